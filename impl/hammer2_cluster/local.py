@@ -117,6 +117,11 @@ class Store:
         tids = [root.mirror_tid for root in masters]
         return bool(tids) and tids.count(max(tids)) < majority(masters[0].inode.pfs_nmasters) <= len(tids)
 
+    @property
+    def masters(self) -> int:
+        """The number of masters, absent ones included. Without a readable root, every node may be one."""
+        return max((root.inode.pfs_nmasters for root in self._roots.values()), default=len(self.volumes))
+
     def evidence(self) -> Evidence:
         """Return lower bounds on the version to serve. Raises DivergedError if the nodes hold two histories."""
         return examine(self._histories)

@@ -7,8 +7,9 @@ from typing import Final, TypeVar
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.diagnosis import Diagnosis, agreed_version
-from hammer2_cluster.api.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
+from hammer2_cluster.api.errors import ClusterError, NoQuorumError, TimedOutError, UnknownOutcomeError
 from hammer2_cluster.api.media import Media
+from hammer2_cluster.api.node_health import Problem
 from hammer2_cluster.api.nodes import Mode, NodeSet
 from hammer2_cluster.core.deadline import always, check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
@@ -21,6 +22,7 @@ from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.scrub import Verified, scrub
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.store.lineage import last_write
 from hammer2_cluster.store.members import members_of
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
@@ -46,6 +48,12 @@ class _Remedy(Enum):
     WAIT_FOR_ALL = auto()
     """An evicted node may be needed now, and one that cannot write can still be read."""
     SCRUB = auto()
+    REPEAT = auto()
+    """The recovery after a failed commit may have brought other nodes up to date."""
+
+
+class _NotWrittenError(QuorumLostError):
+    """A commit has failed, and is known to have no effect."""
 
 
 async def _nothing() -> None:
@@ -133,7 +141,7 @@ class Connection:
         try:
             engine.read(0, _nothing, self.patience)
         except QuorumLostError:  # no session can open, but a majority may still be readable
-            self.diagnosis.keep_write_errors(engine)
+            self.diagnosis.take_notes()
             self.nodes.unmount()
             self.engine.read_without_newest(0, _nothing, self.patience)
         if (version := agreed_version(self.engine)) is None:
@@ -169,31 +177,63 @@ class Connection:
         return self.engine.control.now.client(0).prior_tid
 
     def write(self, change: Change) -> None:
-        """Commit a change. It may be run twice, and takes effect once. Raises ClusterError."""
+        """Commit a change. It may be run several times, and takes effect once. Raises ClusterError."""
         self._with_quorum(lambda: self._write(change))
         self.media.note(notes.CAUSES, self.diagnosis.left_out())
 
     def _write(self, change: Change) -> None:
         engine = self.engine
-        is_made = False
+        made_as: int | None = None
+        """The tid of the version with the change, from the time that the commit begins."""
 
         async def make() -> None:
-            nonlocal is_made
+            nonlocal made_as
+            tid = engine.control.now.client(0).tid
             await change(engine.clients[0].filesystem)
-            is_made = True
+            made_as = tid
 
         try:
-            engine.write(0, make, self.patience)
-        except (Unwritten, TimedOutError) as error:
-            if is_made:
-                why = self.diagnosis.causes() if isinstance(error, Unwritten) else error
-                raise UnknownOutcomeError(f"unknown outcome, the change may still take effect: {why}") from None
-            if isinstance(error, Unwritten):
-                raise QuorumLostError(str(error)) from None
-            raise
+            try:
+                engine.write(0, make, self.patience)
+            except (Unwritten, TimedOutError) as error:
+                cause = self.diagnosis.causes() if isinstance(error, Unwritten) else str(error)
+                if made_as is not None and self._has_taken_effect(made_as, cause):
+                    return
+                if isinstance(error, Unwritten):
+                    raise _NotWrittenError(cause) from None
+                raise
         except KeyboardInterrupt:
             in_doubt = "during the commit: the change takes effect as a whole, or not at all"
-            raise KeyboardInterrupt(in_doubt if is_made else "nothing was changed") from None
+            raise KeyboardInterrupt("nothing was changed" if made_as is None else in_doubt) from None
+
+    def _has_taken_effect(self, tid: int, cause: str) -> bool:
+        """Settle a commit that too few masters have confirmed, with all nodes that can write. Raises UnknownOutcomeError.
+
+        A node that the commit went on without may take the place of one that has failed in it. The new session commits
+        a version in a later epoch, so a write that this version lacks can never appear.
+        """
+        with suppress(ClusterError):
+            check_deadline()
+            self.diagnosis.take_notes()
+            self.nodes.readmit_all(but=self.diagnosis.health().nodes_with(Problem.UNWRITABLE))
+            self.nodes.unmount()
+            self.nodes.set_mode(Mode.PATIENT)  # until the end of ``_with_quorum``
+            recovered = self._recover_last_write()
+            if recovered <= tid:  # otherwise another client has written since
+                return recovered == tid
+        raise UnknownOutcomeError(f"unknown outcome, the change may still take effect: {cause}") from None
+
+    def _recover_last_write(self) -> int:
+        """Open a session, and return the tid of the last write in the version that it has committed."""
+        engine = self.engine
+        session = engine.clients[0].session
+        engine.run(0, session.open, self.patience)
+        tid = engine.control.now.client(0).tid
+        engine.run(0, session.leave_receipts, self.patience)
+        for volume in engine.chains.volumes:
+            if volume is not None and volume.header.mirror_tid == tid:
+                return last_write(volume.header.lineage)
+        raise QuorumLostError("a node failed during the recovery")
 
     # ---- remedies for a lost quorum
 
@@ -208,9 +248,12 @@ class Connection:
                 except QuorumLostError as error:
                     check_deadline()  # a timeout is not a lost quorum
                     refusal = self.diagnosis.refusal(str(error))
+                    was_recovered = isinstance(error, _NotWrittenError)
                 self.diagnosis.take_notes()
                 may_be_damage = self.nodes.engine is None or self.diagnosis.damaged_volumes()
-                if _Remedy.WAIT_FOR_ALL in untried and self.nodes.readmit_all():
+                if _Remedy.REPEAT in untried and was_recovered:
+                    untried.remove(_Remedy.REPEAT)
+                elif _Remedy.WAIT_FOR_ALL in untried and self.nodes.readmit_all():
                     untried.remove(_Remedy.WAIT_FOR_ALL)
                     self.nodes.set_mode(Mode.PATIENT)
                 elif _Remedy.SCRUB in untried and may_be_damage and self.scrub():

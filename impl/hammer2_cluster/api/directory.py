@@ -45,12 +45,18 @@ class _Use(Enum):
     """Read-only, and without a lock."""
     LOCKED = auto()
     QUEUED = auto()
-    """Locked, and each image behind a queue."""
+    """Locked, and each image behind a queue. One whose first sync outlasts the time for an answer joins later."""
+    QUEUED_PATIENTLY = auto()
+    """The same, but that sync gets its full time."""
     QUEUED_UNLESS_SLOW = auto()
     """The same, but an image that is slow to open goes on opening in the background."""
 
 
-def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
+class _StillOpeningError(BusyError):
+    """An image goes on opening in the background."""
+
+
+def _file(path: Path, must_write: bool, observing: bool, before_sync: Callable[[], None] = lambda: None) -> FileDevice:
     try:
         file = FileDevice(path, writable=not observing, locked=not observing)
     except DeviceError as error:
@@ -58,6 +64,7 @@ def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
             raise
         file = FileDevice(path, writable=False)
     if not observing:
+        before_sync()
         try:
             at_once(make_durable(file))
         except WriteError:
@@ -149,6 +156,8 @@ class Directory(Media):
         self._postponed: Final[set[int]] = set()
         self._opening: Final[dict[Path, TimedDevice]] = {}
         """The images that are still being opened for this client."""
+        self._syncing: Final[set[Path]] = set()
+        """The images whose last opening has got as far as its sync."""
         self._reported: dict[int, Faults] = {}
         """The faults of the nodes that keep their own, as of the last ``observe``."""
 
@@ -202,7 +211,11 @@ class Directory(Media):
                 if self.cluster_id is None:  # later, an invalid file must not stop the open cluster
                     notes.injected_failures(self._path)
                 for n in range(len(paths)):
-                    self._open_node(opened, n, paths, use)
+                    try:
+                        self._open_node(opened, n, paths, use)
+                    except _StillOpeningError as error:
+                        opened.trouble[n] = str(error)
+                        self._postponed.add(n)
             except (ValueError, BusyError, ShortageError) as error:
                 raise StoreError(str(error)) from None
             yield opened
@@ -228,7 +241,7 @@ class Directory(Media):
             self._postponed.add(n)
             _close_node(opened, n)
             try:
-                self._open_node(opened, n, paths, _Use.QUEUED if patient else _Use.QUEUED_UNLESS_SLOW)
+                self._open_node(opened, n, paths, _Use.QUEUED_PATIENTLY if patient else _Use.QUEUED_UNLESS_SLOW)
                 self._postponed.remove(n)
             except (BusyError, ShortageError) as error:
                 opened.trouble[n] = str(error)
@@ -267,11 +280,16 @@ class Directory(Media):
             yield self._timed(path, is_observed=is_observed, waits=True)
         else:
             if path not in self._opening:
+                self._syncing.discard(path)
                 self._opening[path] = self._timed(path, is_observed=False, waits=False)
             timed = self._opening[path]
             if use is _Use.QUEUED_UNLESS_SLOW and not timed.opens_within(timing.LATE_SECONDS):
-                raise BusyError(f"{path}: it is slow to open")
-            timed.opens_within(self.timeouts.answer)  # a deadline that ends this wait leaves it to a later attempt
+                raise _StillOpeningError(f"{path}: it is slow to open")
+            # A deadline that ends one of these waits leaves the image to a later attempt.
+            if not timed.opens_within(self.timeouts.answer) and path in self._syncing:
+                if use is not _Use.QUEUED_PATIENTLY:
+                    raise _StillOpeningError(f"{path}: did not answer within {self.timeouts.answer:g} s")
+                timed.opens_within(self.timeouts.sync)
             yield timed
             del self._opening[path]
             timed.await_opening()
@@ -279,7 +297,7 @@ class Directory(Media):
             yield QueuedDevice(file, str(path), answer_seconds=self.timeouts.answer, sync_seconds=self.timeouts.sync)
 
     def _timed(self, path: Path, *, is_observed: bool, waits: bool) -> TimedDevice:
-        make = partial(_file, path, self._must_write, is_observed)
+        make = partial(_file, path, self._must_write, is_observed, partial(self._syncing.add, path))
         answer, sync = self.timeouts
         return TimedDevice(make, str(path), answer_seconds=answer, sync_seconds=sync, waits=waits)
 

@@ -5,11 +5,13 @@ from contextlib import suppress
 from typing import Final
 
 from hammer2_cluster.api import notes
+from hammer2_cluster.api.diagnosis import warning
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, NotFoundError
-from hammer2_cluster.api.long_work import frozen, is_lost, volumes_on
+from hammer2_cluster.api.long_work import frozen, volumes_on
+from hammer2_cluster.api.node_health import Problem
 from hammer2_cluster.api.operation import Operation
 from hammer2_cluster.core.deadline import check_deadline
-from hammer2_cluster.device.frozen_queue import FrozenDevice
+from hammer2_cluster.device.frozen_queue import FrozenDevice, lost_views
 from hammer2_cluster.filesystem.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.filesystem.view import View, copy_file
 
@@ -95,12 +97,13 @@ class Download:
             try:
                 copy_file(Replicas.of(volumes, check_deadline), {n: file[n] for n in file if n in volumes}, deliver)
             except DamagedError:
-                if causes := [f"node {n}: {view.lost}" for n, view in views.items() if view.lost]:
+                if causes := [f"node {n}: {view.cause}" for n, view in lost_views(devices).items()]:
                     raise _ViewsLostError(f"no quorum: {'; '.join(causes)}") from None
                 raise
             finally:
-                read = {n: volume for n, volume in volumes.items() if not is_lost(volume.device)}
-                errors = {n: volume.unreadable for n, volume in read.items() if volume.unreadable}
+                errors = {n: volume.unreadable for n, volume in volumes.items() if volume.unreadable}
                 connection.media.note(notes.UNREADABLE, errors)
-                connection.warnings.update({n: f"had read errors: {why}" for n, why in errors.items()})
-                connection.warnings.update({n: f"takes no part: {view.lost}" for n, view in views.items() if view.lost})
+                connection.warnings.update({n: warning(Problem.DAMAGED, why) for n, why in errors.items()})
+                connection.warnings.update(
+                    {n: warning(Problem.ABSENT, view.cause) for n, view in lost_views(devices).items()}
+                )

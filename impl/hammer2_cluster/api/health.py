@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, DivergedError
 from hammer2_cluster.api.media import Media
+from hammer2_cluster.api.node_health import Observation, Problem, judge
 from hammer2_cluster.core import deadline
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import shown
@@ -56,44 +57,54 @@ class Status(NamedTuple):
 def missing_snapshots(view: View) -> dict[int, str]:
     """Return a message for each node that has the live tree and lacks a snapshot."""
     snapshots = view.catalog.snapshots.values()
-    return {n: f"lacks the snapshot {shown(it.label)}" for it in snapshots for n in view.live if n not in it.copies}
+    return {
+        node: f"lacks the snapshot {shown(snapshot.label)}"
+        for snapshot in snapshots
+        for node in view.live
+        if node not in snapshot.copies
+    }
 
 
-def damaged_nodes(store: Store) -> set[int]:
-    """Return the nodes of an assessed store with faults that only a check of every block repairs."""
-    damaged = {n for n, volume in enumerate(store.volumes) if volume is not None and volume.unreadable}
+def observe_disks(store: Store, unwritable: dict[int, str], unreadable: dict[int, str]) -> list[Observation]:
+    """Return what the disks of an open store show, together with the noted faults of its nodes."""
+    nodes = store.status()
+    lacking = {}
     with suppress(DamagedError):
-        view = store.view()
-        damaged |= {n for n in missing_snapshots(view) if view.live[n].mirror_tid == view.tid}
-    return damaged
+        lacking = missing_snapshots(store.view())
+    observations = []
+    for n, (node, volume) in enumerate(zip(nodes, store.volumes, strict=True)):
+        faults = {Problem.ABSENT: node.trouble, Problem.LACKS_SNAPSHOT: lacking.get(n, "")}
+        if volume is not None:
+            faults[Problem.UNWRITABLE] = at_once(obstacle(volume)) or unwritable.get(n, "")
+            faults[Problem.DAMAGED] = volume.unreadable or unreadable.get(n, "")
+        if node.root is None:
+            observations.append(Observation(None, faults))
+        else:
+            observations.append(Observation(node.root.mirror_tid, faults, node.root.inode.pfs_type == PfsType.MASTER))
+    return observations
 
 
 def assess(store: Store, unwritable: dict[int, str], unreadable: dict[int, str]) -> Status:
     """Judge an open store, given the known faults of its nodes."""
-    nodes = store.status()
-    roots = {n: node.root for n, node in enumerate(nodes) if node.root is not None}
-    masters = {n: root.mirror_tid for n, root in roots.items() if root.inode.pfs_type == PfsType.MASTER}
-    needed = majority(max((root.inode.pfs_nmasters for root in roots.values()), default=1))
-    newest = max(masters.values(), default=0)
-    volumes = {n: it for n, it in enumerate(store.volumes) if it is not None}
-    problems = {n: f"at tid {root.mirror_tid}, not {newest}" for n, root in roots.items() if root.mirror_tid != newest}
-    with suppress(DamagedError):
-        problems = missing_snapshots(store.view()) | problems
-    unwritable = unwritable | {n: why for n, it in volumes.items() if (why := at_once(obstacle(it)))}
-    problems |= unreadable | {n: it.unreadable for n, it in volumes.items() if it.unreadable} | unwritable
-    rows = [
-        NodeHealth(n, roots[n].mirror_tid if n in roots else None, node.free, node.trouble or problems.get(n, ""))
-        for n, node in enumerate(nodes)
-    ]
+    observations = observe_disks(store, unwritable, unreadable)
+    tids = [node.tid or 0 for node in observations if node.is_master]
+    newest = max(tids, default=0)
+    committed = 0
+    conflict = ""
     try:
         evidence = store.evidence()
-        evidence.require(newest if len(masters) >= needed else evidence.committed)
+        committed = evidence.committed
+        if len(tids) >= majority(store.masters):
+            evidence.require(newest)
     except DivergedError as error:
-        return Status(False, False, rows, str(error))
-    writers = [tid for n, tid in masters.items() if n not in unwritable]
-    writable = len(writers) >= needed and max(writers) >= evidence.committed
-    agreed = any([*masters.values()].count(tid) >= needed for tid in masters.values() if tid >= evidence.committed)
-    return Status(agreed or writable, writable, rows)
+        conflict = str(error)
+    health = judge(observations, newest, store.masters, committed)
+    problems = health.nodes_with(*Problem)
+    rows = [
+        NodeHealth(n, node.tid, volume.freemap.free_bytes if volume else 0, problems.get(n, ""))
+        for n, (node, volume) in enumerate(zip(observations, store.volumes, strict=True))
+    ]
+    return Status(health.readable and not conflict, health.writable and not conflict, rows, conflict)
 
 
 async def obstacle(volume: Volume) -> str:

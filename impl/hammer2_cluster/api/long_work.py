@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
-from typing import Final
 
 from hammer2_cluster.api.nodes import Mode
 from hammer2_cluster.api.operation import Turn
@@ -14,27 +13,12 @@ from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.frozen_queue import FrozenDevice
 from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
-from hammer2_cluster.network.remote import LockLostError
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
-
-VIEW_DROPPED: Final = "it could not be checked, because it has restarted or has dropped the view that was being read"
 
 Worked = Callable[[Engine[Inline]], None]
 """Called after each round of the resync workers."""
-
-
-def is_lost(device: Device | None) -> bool:
-    """Return whether a frozen view has ended early. Its read errors are then no sign of damage."""
-    return isinstance(device, FrozenDevice) and device.lost is not None
-
-
-def dropped_views(devices: Sequence[Device | None]) -> list[int]:
-    """Return the served nodes that answer, but no longer keep their frozen view. A new view may last."""
-    views = {n: device for n, device in enumerate(devices) if isinstance(device, FrozenDevice)}
-    return [n for n, view in views.items() if isinstance(view.lost, LockLostError)]
 
 
 def volumes_on(devices: Sequence[Device | None], volumes: Mapping[int, Volume]) -> dict[int, Volume]:
@@ -75,54 +59,44 @@ def await_queues(engine: Engine[Inline]) -> None:
 def catch_up(turn: Turn, worked: Worked = lambda _: None) -> None:
     """Copy the last version to every node that lacks it. Raises UnavailableError.
 
-    A new session ends the copy of any other client, and not all of a copy's work survives that. So a copy that another
-    has ended leaves the store to it, twice as long each time, until one of them has the time to finish. The healer
-    begins with a longer rest, so that it gives way to a resync that a user waits for.
+    One rule says who repairs a node: the client that holds the locks. It lends them out between two slices. Once
+    another session has ended its copy that way, it lends them only at a checkpoint, and only after it has copied for as
+    long as taking over took. So no further work is lost, and about half of the time goes into copying, however many
+    clients write or repair. No client needs to know which of the two the others do.
     """
     connection = turn.connection
-    rest = timing.LOOK_SECONDS if connection.nodes.mode is Mode.HEALING else timing.COPY_SLICE_SECONDS
-    was_ended = False
+    taken_over_at = None
     for _ in range(2):  # the first round mounts new media, which the second records and fills
-        while True:
+        connection.open_session()
+        while not copy_in_slices(turn, worked, taken_over_at):
+            connection.nodes.members()  # the wait for the locks is no part of taking over
+            taken_over_at = host.now()
             connection.open_session()
-            own_tid = connection.confirmed_tid()
-            if copy_in_slices(turn, worked, must_save=was_ended):
-                break
-            was_ended = True
-            if _is_rival_copy(own_tid, connection.confirmed_tid()):
-                turn.leave()
-                pause(rest)
-                rest = min(2 * rest, timing.REPAIR_PAUSE_SECONDS)
-                turn.enter()
+        if taken_over_at is not None:
+            taken_over_at = host.now()
     connection.engine.run(0, connection.engine.clients[0].session.leave_receipts, FAIL)
 
 
-def _is_rival_copy(own_tid: int, tid: int) -> bool:
-    """Return whether the last version is that of a later session which has written no more than this copy's.
-
-    The session of a copy writes nothing, or only the record of a new medium.
-    """
-    return tid > own_tid and tid % (1 << EPOCH_BITS) <= own_tid % (1 << EPOCH_BITS)
-
-
-def copy_in_slices(turn: Turn, worked: Worked, *, must_save: bool = False) -> bool:
+def copy_in_slices(turn: Turn, worked: Worked, taken_over_at: float | None = None) -> bool:
     """Run the resync workers to their end, and return False if the engine was dropped between two slices.
 
-    must_save: end a slice only at a checkpoint, from which another engine can go on. That may take longer.
+    taken_over_at: when this client began to take its copy back from another session, if it had to.
     """
     nodes = turn.connection.nodes
     engine = turn.connection.engine
     rest = timing.COPY_SLICE_SECONDS if nodes.mode is Mode.HEALING else 0
-    copy_slice = _copy_to_checkpoint if must_save else _copy_briefly
+    began = taken_over_at
     turn.is_copying = True
     try:
-        while not copy_slice(engine, worked):
+        while not (_copy_briefly(engine, worked) if began is None else _copy_to_checkpoint(engine, worked, began)):
             turn.leave()
             await_queues(engine)
             pause(rest)
             turn.enter()
             if nodes.engine is not engine:
                 return False
+            if began is not None:
+                began = host.now()
     finally:
         turn.is_copying = False
     return True
@@ -140,16 +114,12 @@ def _copy_briefly(engine: Engine[Inline], worked: Worked) -> bool:
     return True
 
 
-def _copy_to_checkpoint(engine: Engine[Inline], worked: Worked) -> bool:
-    """The same, but copy something, and save it.
-
-    After another client's write, they first compare the directories again. A slice copies for at least that long.
-    """
+def _copy_to_checkpoint(engine: Engine[Inline], worked: Worked, began: float) -> bool:
+    """The same, but copy for at least as long as it took from ``began`` to the first block, and save that."""
 
     def copied() -> int:
         return sum(worker.progress.copied for worker in engine.watchers)
 
-    began = host.now()
     before = copied()
     end = None
     for _ in engine.runner.rounds():

@@ -14,16 +14,17 @@ from hammer2_cluster.core.deadline import always
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device import queued
-from hammer2_cluster.device.device import BusyError, Device
+from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.node_state import NodeState
 from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.network.locks import NodeLocks
-from hammer2_cluster.network.remote import LockLostError
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.members import Members
+from hammer2_spec.participation import Member, may_go_on_without
 from hammer2_spec.protocol.state import Setup, majority
 from hammer2_spec.semantics import Semantics
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 
 class Mode(Enum):
@@ -99,6 +100,8 @@ class NodeSet:
         for n, queue in queues.items():
             queue.is_spare = partial(self._is_dispensable, n)
         self._locks = NodeLocks(queues)
+        for n, remote in self._locks.remote.items():
+            remote.is_needed = partial(self._is_needed, n)
         self.queues = queues
         self.set_mode(self.mode)
 
@@ -179,7 +182,7 @@ class NodeSet:
         if (probe := self._probes.get(n)) is None:
             if not queue.may_resume():
                 return False
-            if isinstance(queue.problem, LockLostError):  # its refusal was an answer
+            if queue.state is NodeState.LOCKED_OUT:  # its refusal was an answer
                 return True
             remote = self._locks.remote.get(n)
             self._probes[n] = queue.call(remote.hello if remote else lambda: at_once(queue.below.sync()))
@@ -192,7 +195,8 @@ class NodeSet:
             return False
         for n in self._locks.remote:
             queue = self.queues[n]
-            if queue.backlog > queue.limit + queued.BATCH_BYTES:  # writers stop at the limit, but readers add locks
+            is_overfull = queue.backlog > queue.limit + queued.BATCH_BYTES  # writers stop earlier; readers add locks
+            if is_overfull and self._can_do_without(n):
                 queue.evict("it lags behind the other nodes")
         setup = engine.control.setup
         mounted = {n for n in range(setup.masters) if engine.failures.is_mounted(n)}
@@ -243,12 +247,12 @@ class NodeSet:
         for n in nodes:
             self.queues[n].resume()
 
-    def readmit_all(self) -> bool:
+    def readmit_all(self, but: Collection[int] = ()) -> bool:
         """Let the next mount try every node that may answer now. Return False if that would change nothing."""
         stale = self.changed() | self.media.postponed()
         if stale:
             self.reopen(stale, patient=True)
-        if left_out := self.failed() | self._unrecognized():
+        if left_out := (self.failed() | self._unrecognized()).difference(but):
             self.readmit(left_out)
         return bool(stale or left_out)
 
@@ -265,10 +269,8 @@ class NodeSet:
 
     def readmit_evicted(self) -> None:
         """For a repair: mount anew if a node is out only for being slow, or because another client had its lock."""
-        evicted = [n for n, queue in self.queues.items() if queue.state is NodeState.EVICTED]
-        locked_out = [n for n, queue in self.queues.items() if isinstance(queue.problem, BusyError)]
-        if evicted or locked_out:
-            self.readmit(evicted + locked_out)
+        if sound := [n for n, queue in self.queues.items() if queue.state in (NodeState.EVICTED, NodeState.LOCKED_OUT)]:
+            self.readmit(sound)
 
     # ---- eviction
 
@@ -276,12 +278,28 @@ class NodeSet:
         """Decide whether to go on without a node that is late."""
         if self.mode is Mode.PATIENT:
             return False
-        if self.engine is None:  # if the others prove too few, the connection tries again patiently
-            others = self.queues.keys() - self.failed() - {node}
-            return self._setup is not None and sum(n < self._setup.masters for n in others) >= majority(self._setup)
-        if self.mode is Mode.HEALING and self.queues[node].silent_seconds < timing.LATE_SECONDS:
+        is_copying = self.mode is Mode.HEALING and self.engine is not None
+        if is_copying and self.queues[node].silent_seconds < timing.LATE_SECONDS:
             return False
-        return self.engine.can_do_without(node)
+        return self._can_do_without(node)
+
+    def _can_do_without(self, node: int) -> bool:
+        if self.engine is not None:
+            return self.engine.can_do_without(node)
+        # The versions are unknown before a mount. If the others prove too few, the connection tries again patiently.
+        up = self.queues.keys() - self.failed()
+        members = tuple(Member(takes_writes=n in up) for n in range(MAXCLUSTER))
+        return self._setup is not None and may_go_on_without(members, self._setup.masters, node)
+
+    def _is_needed(self, node: int) -> bool:
+        """Decide whether to go on waiting for a node that may be busy with a sync. Any thread may call this."""
+        queues = self.queues
+        members = [Member(takes_writes=False)] * MAXCLUSTER
+        for n, queue in queues.items():
+            is_sound = queue.state in (NodeState.UP, NodeState.LOCKED_OUT)
+            members[n] = Member(takes_writes=is_sound, keeps_up=queue.silent_seconds < timing.LATE_SECONDS)
+        masters = len(queues) if self._setup is None else self._setup.masters
+        return node < masters and not may_go_on_without(tuple(members), masters, node)
 
     def drain(self) -> None:
         """Let lagging nodes write their queues, unless they are late. Any thread may call this."""
@@ -303,7 +321,7 @@ class NodeSet:
         """Evict and return the local images that stay busy. Mounting one would hold up every caller."""
         slow = set()
         for n, queue in self.busy_images().items():
-            if queue.problem or not queue.drain(timing.COPY_SLICE_SECONDS):
+            if queue.problem or (not queue.drain(timing.COPY_SLICE_SECONDS) and self._can_do_without(n)):
                 queue.evict("it is too slow")
                 slow.add(n)
         return slow

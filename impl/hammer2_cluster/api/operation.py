@@ -81,6 +81,8 @@ class Turn:
         """Use a connection."""
         self.connection: Final = connection
         self.is_copying = False
+        self.was_displaced = False
+        """Whether another operation has ended a part of this one's work for good."""
 
     def leave(self) -> None:
         """Give up the turn and the nodes' locks."""

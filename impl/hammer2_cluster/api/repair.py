@@ -7,16 +7,13 @@ from typing import Final, NamedTuple
 import icontract
 
 from hammer2_cluster.api import notes
+from hammer2_cluster.api.audit import Audit, audit, volume_ids
 from hammer2_cluster.api.connection import Connection, peek
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, StoreError
-from hammer2_cluster.api.health import missing_snapshots
 from hammer2_cluster.api.long_work import (
-    VIEW_DROPPED,
     catch_up,
     copy_in_slices,
-    dropped_views,
     frozen,
-    is_lost,
     volumes_on,
 )
 from hammer2_cluster.api.nodes import Mode
@@ -24,25 +21,20 @@ from hammer2_cluster.api.operation import Turn
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
-from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError
+from hammer2_cluster.device.device import MAX_BLOCK_BYTES, DeviceError
+from hammer2_cluster.device.frozen_queue import lost_views
 from hammer2_cluster.filesystem.directory import about, printable, shown
-from hammer2_cluster.filesystem.fsck import fsck
-from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.filesystem.view import View
-from hammer2_cluster.replication import checkpoint
-from hammer2_cluster.replication.comparison import differences, files_on
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failures import ROOT, Cause
 from hammer2_cluster.replication.resync import is_out_of_sync
 from hammer2_cluster.replication.scrub import Verified, is_damaged, recount
 from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.store.chains import at_once, dirhash
+from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
-from hammer2_spec.protocol.state import majority
-
-_MOST_FURTHER_AUDITS: Final = 4
+from hammer2_spec.participation import Member, may_go_on_without
 
 
 class NodeReport(NamedTuple):
@@ -87,8 +79,6 @@ class Repair:
         self._counting: Engine[Inline] | None = None
         """The engine whose work is not yet part of the reports."""
         self._rounds = 0
-        self._audited: dict[int, bytes] = {}
-        """The volume id of each node that the last audit could read to the end."""
 
     def _in_sync(self) -> list[int]:
         engine = self._connection.engine
@@ -111,7 +101,8 @@ class Repair:
 
     def _totals(self) -> list[NodeReport]:
         """Add the work of the present engine to that of the earlier ones."""
-        engine, in_sync = self._connection.engine, self._in_sync()
+        engine = self._connection.engine
+        in_sync = self._in_sync()
         if self._counting not in (None, engine):
             self._reports = self._added(deref(self._counting))
         self._counting = engine
@@ -150,6 +141,7 @@ class Repair:
             for _ in engine.runner.rounds():
                 self._worked(engine)
         elif not copy_in_slices(self._turn, self._worked):
+            self._turn.was_displaced = True
             self._connection.open_session()
             return
         engine.run(0, engine.clients[0].session.leave_receipts, FAIL)
@@ -163,82 +155,34 @@ class Repair:
         """Rewrite damaged blocks. The search for them does not keep other clients out."""
         self._connection.nodes.unmount()
         confirmed = self._connection.confirmed_tid()
-        volume_ids = self._volume_ids()
-        verified: dict[int, Verified] = {n: {} for n in volume_ids}
+        ids = volume_ids(self._connection)
+        verified: dict[int, Verified] = {n: {} for n in ids}
         has_damage = False
         with frozen(self._turn) as devices:
             for n, device in enumerate(devices):
                 with suppress(BadVolumeError):
                     if device and at_once(is_damaged(peek(device, confirmed), check_deadline, verified.get(n))):
-                        has_damage = has_damage or not is_lost(device)
+                        has_damage = has_damage or n not in lost_views(devices)
         if has_damage:
-            same = {n: verified[n] for n, _ in volume_ids.items() & self._volume_ids().items()}
+            same = {n: verified[n] for n in self._not_replaced(ids)}
             self._on_media(lambda: self._connection.scrub(self._count_rewritten, same))
+
+    def _not_replaced(self, ids: dict[int, bytes]) -> set[int]:
+        """Return the nodes that still have these volumes. Another client may replace one between two turns."""
+        return {node for node, _ in ids.items() & volume_ids(self._connection).items()}
 
     def _count_rewritten(self, node: int) -> None:
         self._reports = [report._replace(copied=report.copied + (report.node == node)) for report in self._reports]
 
-    async def _first_problem(self, device: Device, confirmed: int) -> str:
-        async for progress in fsck(device, confirmed):
-            check_deadline()
-            if progress.problems:
-                return str(progress.problems[0])
-        return ""
-
-    def _volume_ids(self) -> dict[int, bytes]:
-        return {
-            n: found.newest.volume_id
-            for n, found in enumerate(self._connection.nodes.members().found)
-            if found is not None
-        }
-
-    def _audit(self) -> dict[int, str]:
-        """Read every block of the nodes present, and return a problem for each faulty one.
-
-        It begins again if a node drops its view. The healer does not, because it would take the view of another client.
-        """
-        problems = self._audit_once()
-        for _ in range(0 if self._is_healing else _MOST_FURTHER_AUDITS):
-            if not (unchecked := [n for n, problem in problems.items() if problem == VIEW_DROPPED]):
-                break
-            problems = self._audit_once()
-            problems = {n: VIEW_DROPPED for n in unchecked if n not in self._audited} | problems
-        return problems
-
-    def _audit_once(self) -> dict[int, str]:
-        connection = self._connection
-        confirmed, files = connection.confirmed_tid(), {}
-        volumes = connection.volumes(confirmed)
-        wasteful = [n for n, volume in volumes.items() if at_once(checkpoint.is_outdated(volume, dirhash(LABEL)))]
-        problems = dict.fromkeys(wasteful, "it keeps the checkpoint of an earlier resync")
-        problems |= missing_snapshots(View(volumes))
-        # Neither is damage on a node that lags. A note of it would outlast the copy that ends the lag.
-        problems = {n: problem for n, problem in problems.items() if self._reports[n].in_step}
-        ids = self._volume_ids()
-        with frozen(self._turn) as devices:
-            for n, device in enumerate(devices):
-                if device is None:
-                    continue
-                try:
-                    if problem := at_once(self._first_problem(device, confirmed)):
-                        problems[n] = problem
-                    else:
-                        files[n] = at_once(files_on(device, confirmed))
-                except (BadVolumeError, DeviceError) as error:
-                    problems[n] = str(error)
-            self._audited = {n: volume_id for n, volume_id in ids.items() if not is_lost(devices[n])}
-            problems |= dict.fromkeys(dropped_views(devices), VIEW_DROPPED)
-        for found in differences(files):
-            problems |= {n: f"{shown(found.name)} differs between nodes" for group in found.groups[1:] for n in group}
-        return problems
+    def _audit(self) -> Audit:
+        in_sync = [report.node for report in self._reports if report.in_step]
+        return audit(self._turn, in_sync, renews_views=not self._is_healing)
 
     def _fix(self) -> None:
         """Rewrite damaged blocks in place, recopy what remains damaged, and free leaked blocks."""
         self._scrub()
         self._catch_up()
-        faulty = sorted(
-            self._audit().keys() & self._audited.keys() & {report.node for report in self._reports if report.in_step}
-        )
+        faulty = [node for node in sorted(self._audit().problems) if self._reports[node].in_step]
         for n in faulty:
             self._catch_up(damaged=n)
         self._on_media(lambda: self._recount(faulty))
@@ -254,21 +198,20 @@ class Repair:
         """Bring every node present up to date, and repair its damage. Raises UnavailableError."""
         self._scrub()  # first: a lagging node may hold the last good copy of a block
         self._catch_up()
-        if (problems := self._audit()).keys() & self._audited.keys():
+        result = self._audit()
+        if result.problems:
             self._fix()
-            problems = self._audit()
-        reports = [
-            report._replace(in_step=False, why=problems[report.node])
-            if report.in_step and report.node in problems
-            else report
-            for report in self._reports
-        ]
-        same = {n for n, _ in self._audited.items() & self._volume_ids().items()}  # another client may replace a node
+            result = self._audit()
+        reports = [*self._reports]
+        for node, report in enumerate(reports):
+            if report.in_step and (objection := result.objection(node)):
+                reports[node] = report._replace(in_step=False, why=objection)
+        same = self._not_replaced(result.checked)
         media = self._connection.media
         sound = [report.node for report in reports if report.in_step and report.node in same]
         self._connection.nodes.unmount()
         self._connection.warnings.clear()  # those of earlier turns; the reports replace them
-        media.note(notes.UNREADABLE, {n: problems[n] for n in problems.keys() & same}, sound)
+        media.note(notes.UNREADABLE, {n: result.problems[n] for n in result.problems.keys() & same}, sound)
         for topic in (notes.CAUSES, notes.UNWRITABLE):
             media.note(topic, {}, [report.node for report in self._reports if report.in_step])
         for n in sound:
@@ -286,10 +229,9 @@ class Repair:
             volumes = volumes_on(devices, flushed)
             kept = View({n: volume for n, volume in volumes.items() if n in others}, tid, check_deadline).readable()
             readable = View(volumes, tid, check_deadline).readable()
-        if dropped := dropped_views(devices):
-            return f"it may have the only good copy of a file; node {dropped[0]}: {VIEW_DROPPED}"
-        if is_lost(devices[node]) and not repaired:  # one more chance: a disk that always hangs must be replaceable
-            return "it did not answer"
+        for n, view in lost_views(devices).items():
+            if view.is_renewable or (n == node and not repaired):  # a disk that always hangs must be replaceable
+                return f"it may have the only good copy of a file; node {n}: {view.cause}"
         for (label, name), is_whole in readable.items():
             if is_whole and not kept.get((label, name)):
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
@@ -308,8 +250,9 @@ class Repair:
                 self._worked(engine)
             self._connection.nodes.settle()
             engine.failures.evict_failed_queues()
-        setup, others = engine.control.setup, {*self._in_sync()} - {node}
-        return others if sum(n < setup.masters for n in others) >= majority(setup) else set()
+        in_sync = {*self._in_sync()}
+        members = tuple(Member(takes_writes=n in in_sync) for n in range(len(self._reports)))
+        return in_sync - {node} if may_go_on_without(members, engine.control.setup.masters, node) else set()
 
     def _require_own_medium(self, node: int) -> None:
         """Refuse to empty a medium that belongs to another node, unless it is only a copy."""
@@ -330,8 +273,8 @@ class Repair:
         self._require_own_medium(node)
         try:
             self._check_size(size)
-            setup = connection.engine.control.setup
-            if sum(n != node and connection.devices[n] is not None for n in range(setup.masters)) < majority(setup):
+            present = tuple(Member(takes_writes=device is not None) for device in connection.devices)
+            if not may_go_on_without(present, connection.engine.control.setup.masters, node):
                 raise StoreError(f"node {node} cannot be replaced, the others need it: no quorum without it")
             if need := self._need_for(node):
                 need = self._need_for(node, [report.node for report in self.resync() if report.in_step])

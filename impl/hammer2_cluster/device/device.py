@@ -30,6 +30,10 @@ class DisconnectedError(ReadError, WriteError):
     """The device is disconnected."""
 
 
+class LockLostError(DisconnectedError):
+    """A served node has answered, but no longer takes orders under this client's lock or view."""
+
+
 class BusyError(DeviceError):
     """Another process has the device open."""
 
@@ -68,6 +72,11 @@ class Device(Protocol):
 def is_write_fault(error: DeviceError | None) -> bool:
     """Return whether the medium itself has refused a write or sync, rather than its link or this process's access."""
     return isinstance(error, WriteError) and not isinstance(error, DisconnectedError | ReadOnlyError)
+
+
+def is_lock_lost(error: BaseException | None) -> bool:
+    """Return whether a node has refused a client only because of its lock. That is no fault of the node."""
+    return isinstance(error, BusyError | LockLostError)
 
 
 def has_unsynced_writes(device: object, before: int) -> bool:

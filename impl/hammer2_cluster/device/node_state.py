@@ -16,6 +16,8 @@ class NodeState(Enum):
     UP = auto()
     EVICTED = auto()
     """The client goes on without it. Its queued writes still arrive."""
+    LOCKED_OUT = auto()
+    """The client has lost the node's lock, and the writes behind that were dropped. The node itself is sound."""
     FAILED = auto()
     """A call has failed, and the writes behind it were dropped."""
     HUNG = auto()
@@ -27,6 +29,7 @@ class Event(Enum):
     """What can happen to a node."""
 
     EVICT = auto()
+    LOSE_LOCK = auto()
     FAIL = auto()
     HANG = auto()
     RETURN = auto()
@@ -37,13 +40,18 @@ class Event(Enum):
 
 TRANSITIONS: Final = {
     (NodeState.UP, Event.EVICT): NodeState.EVICTED,
+    (NodeState.UP, Event.LOSE_LOCK): NodeState.LOCKED_OUT,
     (NodeState.UP, Event.FAIL): NodeState.FAILED,
     (NodeState.UP, Event.HANG): NodeState.HUNG,
     (NodeState.UP, Event.CLOSE): NodeState.CLOSED,
     (NodeState.EVICTED, Event.RESUME): NodeState.UP,
+    (NodeState.EVICTED, Event.LOSE_LOCK): NodeState.LOCKED_OUT,
     (NodeState.EVICTED, Event.FAIL): NodeState.FAILED,
     (NodeState.EVICTED, Event.HANG): NodeState.HUNG,
     (NodeState.EVICTED, Event.CLOSE): NodeState.CLOSED,
+    (NodeState.LOCKED_OUT, Event.RESUME): NodeState.UP,
+    (NodeState.LOCKED_OUT, Event.HANG): NodeState.HUNG,
+    (NodeState.LOCKED_OUT, Event.CLOSE): NodeState.CLOSED,
     (NodeState.FAILED, Event.RESUME): NodeState.UP,
     (NodeState.FAILED, Event.HANG): NodeState.HUNG,
     (NodeState.FAILED, Event.CLOSE): NodeState.CLOSED,

@@ -19,12 +19,14 @@ from hammer2_cluster.device.cache import BlockCache
 from hammer2_cluster.device.crash import Sync, Write
 from hammer2_cluster.device.device import (
     MAX_BLOCK_BYTES,
+    BusyError,
     Device,
     DeviceError,
     DisconnectedError,
     ReadError,
     ShortageError,
     check_block,
+    is_lock_lost,
 )
 from hammer2_cluster.device.frozen import Frozen, FrozenView
 from hammer2_cluster.device.node_state import Backoff, Condition, Event, NodeState
@@ -71,6 +73,8 @@ class _Item:
     done: "Future[Any] | None" = None
     is_awaited: bool = False
     """Its caller gets any error, so the queue need not fail unless the device is gone."""
+    is_independent: bool = False
+    """It relies neither on the lock nor on earlier writes, so their failure does not drop it."""
 
     @property
     def cost(self) -> int:
@@ -95,6 +99,8 @@ class QueuedDevice:
         self.limit = QUEUE_BYTES
         self.backlog = 0
         """Bytes queued or in progress."""
+        self.errors = 0
+        """Counts the failed calls and the evictions. A wait for another client's lock is neither."""
         self.last_sync = _finished()
         self.changed: Final = Signal()
         """Notified when a call, a read or a watched sync has ended, and when the queue fails, has room or is empty."""
@@ -163,6 +169,7 @@ class QueuedDevice:
     def evict(self, why: str) -> None:
         """Refuse further reads and writes. The queued writes still reach the device."""
         with self._mutex:
+            self.errors += 1
             self._condition = self._condition.after(Event.EVICT, DisconnectedError(f"{self.name}: {why}"))
 
     def may_resume(self) -> bool:
@@ -173,7 +180,7 @@ class QueuedDevice:
         """Accept reads and writes again, unless the device still hangs. The caller must mount the volume anew."""
         with self._mutex:
             self._cache.clear()
-            if self.state is NodeState.FAILED:
+            if self.state in (NodeState.FAILED, NodeState.LOCKED_OUT):
                 if self._owes_sync:  # reads show what the failed sync has left in the device's cache
                     self._queue_sync()
                 else:
@@ -187,14 +194,20 @@ class QueuedDevice:
             self._fail(Event.CLOSE, DisconnectedError(f"{self.name}: closed"))
         self._work.notify()
 
-    @contracts.ensure(lambda self: self.has_lost_writes and not self._items, "no write follows a lost one")
+    @contracts.ensure(
+        lambda self: self.has_lost_writes and all(item.is_independent for item in self._items),
+        "no write follows a lost one",
+    )
     def _fail(self, event: Event, error: DeviceError) -> None:
         self._condition = self._condition.after(event, error)
+        can_go_on = event in (Event.FAIL, Event.LOSE_LOCK)
+        kept = [item for item in self._items if item.is_independent and can_go_on]
         for item in (*self._running, *self._items):
-            if item.done is not None and not item.done.done():
+            if item.done is not None and not item.done.done() and item not in kept:
                 item.done.set_exception(DisconnectedError(str(error)) if item.is_awaited else error)
         self._items.clear()
-        self.backlog = sum(item.cost for item in self._running)
+        self._items.extend(kept)
+        self.backlog = sum(item.cost for item in (*self._running, *kept))
         self.changed.notify()
 
     def _require_usable(self) -> None:
@@ -285,14 +298,17 @@ class QueuedDevice:
 
     # ---- for the owner
 
-    def call(self, function: Callable[[], Result]) -> "Future[Result]":
-        """Let the worker call a function after all that is queued. A DeviceError from it fails the queue."""
+    def call(self, function: Callable[[], Result], *, is_independent: bool = False) -> "Future[Result]":
+        """Let the worker call a function after all that is queued. A DeviceError from it fails the queue.
+
+        is_independent: call it even if an earlier item fails, as the release of a lock and the use of a view need.
+        """
         done: Future[Result] = Answer()
         with self._mutex:
             if self.state is NodeState.CLOSED:
                 done.set_exception(DisconnectedError(f"{self.name}: closed"))
             else:
-                self._append(_Item(function, done))
+                self._append(_Item(function, done, is_independent=is_independent))
                 self.send()
         return done
 
@@ -313,7 +329,7 @@ class QueuedDevice:
             return self.call(self._served.freeze)
         # The node may not be locked. Its refusal would fail the queue, and drop the next operation's requests.
         refused: Future[Frozen] = Answer()
-        refused.set_exception(DisconnectedError(str(problem)))
+        refused.set_exception(problem)
         return refused
 
     def watch_last_sync(self) -> Future[None]:
@@ -361,7 +377,8 @@ class QueuedDevice:
     def _queue_sync(self) -> None:
         done: Future[None] = Answer()
         self._append(_Item(Sync(), done))
-        self.last_sync, self.first_unsynced = done, math.inf
+        self.last_sync = done
+        self.first_unsynced = math.inf
 
     def _overtake(self, read: Callable[[], bytes]) -> "Future[bytes]":
         """Queue a read ahead of the writes, but behind any call, which may take the node's lock."""
@@ -466,9 +483,10 @@ class QueuedDevice:
         """Pass on the outcome of the running items."""
         with self._mutex:
             batch = self._running
+            self.errors += failure is not None and not isinstance(failure, BusyError)
             if failure is not None and (isinstance(failure, DisconnectedError) or not batch[0].is_awaited):
                 error = failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}")
-                self._fail(Event.FAIL, error)
+                self._fail(Event.LOSE_LOCK if is_lock_lost(error) else Event.FAIL, error)
             if self._condition.state is NodeState.HUNG:
                 self._condition = self._condition.after(Event.RETURN)
             if isinstance(batch[0].step, Sync) and self._batching is None:

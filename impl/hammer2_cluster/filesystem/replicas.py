@@ -76,13 +76,12 @@ class Replicas:
             volume = volumes[n]
             try:
                 data, error = await volume.read(entry)
-                why = "check code is wrong" if error else ""
             except ReadError as failure:
-                data, why = bytearray(), str(failure)
-            if why and not volume.unreadable:
-                kind = BrefType(entry.type).name.lower()
-                volume.unreadable = f"{kind} {entry.key:#x} at block {entry.offset:#x}: {why}"
-            return Block(bytes(data), not why)
+                volume.note_unreadable(_place_of(entry), failure)
+                return Block(b"", False)
+            if error:
+                volume.note_unreadable(_place_of(entry))
+            return Block(bytes(data), not error)
 
         return cls(read)
 
@@ -178,6 +177,10 @@ class Replicas:
                 raise _damaged(inode.name, f"the block at byte {offset}")
             length = min(BLOCK_BYTES, inode.size - offset)
             yield data[:length].ljust(length, b"\0")
+
+
+def _place_of(entry: Entry) -> str:
+    return f"{BrefType(entry.type).name.lower()} {entry.key:#x} at block {entry.offset:#x}"
 
 
 def _damaged(name: bytes, part: str) -> DamagedError:

@@ -5,7 +5,6 @@ from concurrent.futures import Future
 from enum import Enum, auto
 from functools import partial
 from itertools import count
-from operator import contains
 from typing import Final, NamedTuple
 
 import icontract
@@ -13,7 +12,8 @@ import icontract
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import check_deadline, pause
 from hammer2_cluster.core.errors import TimedOutError
-from hammer2_cluster.device.device import BusyError
+from hammer2_cluster.device.device import is_lock_lost
+from hammer2_cluster.device.node_state import NodeState
 from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.network.messages import LAST_TICKET
 from hammer2_cluster.network.remote import RemoteNode, lock_pause
@@ -82,13 +82,18 @@ class _Requests(NamedTuple):
                 found.pending.append(n)
             elif request.exception() is None:
                 found.granted.append(n)
-            elif isinstance(request.exception(), BusyError):
+            elif is_lock_lost(request.exception()):
                 found.busy.append(n)
         return found
 
 
 class NodeLocks:
-    """The locks of one client."""
+    """The locks of one client.
+
+    Requests go through the nodes' queues, so a lock is released only after the writes that were made under it. Every
+    request is followed by a release, which no failure drops. A node that refuses the client is LOCKED_OUT until the
+    next ``take``, and needs no probe.
+    """
 
     def __init__(self, queues: Mapping[int, QueuedDevice]) -> None:
         """Manage those of the queues that lead to remote nodes."""
@@ -101,9 +106,8 @@ class NodeLocks:
         """The oldest unanswered lock request of each node, and when it was sent."""
         self._ticket = LAST_TICKET
         self._has_majority = False
-        for n, node in self.remote.items():
+        for node in self.remote.values():
             node.has_majority = lambda: self._has_majority
-            node.is_lock_wanted = partial(contains, self._asked, n)
             node.is_client_active = self._is_active
 
     def _is_active(self) -> bool:
@@ -118,18 +122,10 @@ class NodeLocks:
 
     def _request(self, n: int, *, unchanged: bool) -> Future[None]:
         self._asked[n] = next(self._numbers)
-        request = self._queues[n].call(partial(self._lock, n, self._ticket, unchanged=unchanged))
+        request = self._queues[n].call(partial(self.remote[n].lock, self._ticket, unchanged=unchanged))
         if n not in self._oldest or self._oldest[n][0].done():
             self._oldest[n] = request, host.now()
         return request
-
-    def _lock(self, n: int, ticket: int, *, unchanged: bool) -> None:
-        try:
-            self.remote[n].lock(ticket, unchanged=unchanged)
-        except BusyError:
-            if n not in self._asked:  # the operation is over, and this failure drops the release that it has queued
-                self.remote[n].unlock()
-            raise
 
     def _was_silent(self, n: int, at: float) -> bool:
         """Return whether a node had used up its time before a moment, and has not answered since.
@@ -140,7 +136,7 @@ class NodeLocks:
         return asked_at + timing.STRAGGLER_SECONDS < at and not request.done()
 
     def _usable(self) -> list[int]:
-        return [n for n, queue in self._queues.items() if isinstance(queue.problem, BusyError | None)]
+        return [n for n, queue in self._queues.items() if queue.state in (NodeState.UP, NodeState.LOCKED_OUT)]
 
     def keep(self, voters: Collection[int], needed: int, *, patient: bool = False) -> bool:
         """Return whether enough voters are locked and unchanged since this client's last operation.
@@ -174,7 +170,6 @@ class NodeLocks:
         greetings = []
         for n in usable:
             self._queues[n].resume()
-            self._queues[n].call(self.remote[n].unlock)  # a failed queue may have dropped the last release
             greetings.append(self._queues[n].call(self.remote[n].hello))
         wait_for_queues(lambda: all(greeting.done() for greeting in greetings), self._queues.values())
 
@@ -213,7 +208,7 @@ class NodeLocks:
     def _back_off(self, granted: list[int]) -> None:
         """Hold no lock while waiting for another client. A node that has failed may still be locked from before."""
         for n in granted:
-            self._queues[n].call(partial(self.remote[n].unlock, waits=True))
+            self._queues[n].call(partial(self.remote[n].unlock, waits=True), is_independent=True)
         self._release(self._asked.keys() - self._usable())
 
     def _ask(self, nodes: list[int], requests: dict[int, Future[None]]) -> _Requests:
@@ -234,7 +229,7 @@ class NodeLocks:
 
     def _release(self, nodes: Collection[int]) -> None:
         for n in nodes:
-            self._queues[n].call(partial(self._unlock, n, self._asked[n]))
+            self._queues[n].call(partial(self._unlock, n, self._asked[n]), is_independent=True)
             del self._asked[n]
 
     def _unlock(self, n: int, number: int) -> None:

@@ -15,6 +15,7 @@ from hammer2_cluster.device.device import (
     DeviceError,
     DisconnectedError,
     FullError,
+    LockLostError,
     ReadError,
     WriteError,
 )
@@ -25,10 +26,6 @@ from hammer2_cluster.store.promises import promised_in
 from hammer2_spec import locking
 
 Expected = TypeVar("Expected", m.State, m.Data)
-
-
-class LockLostError(DisconnectedError):
-    """The node has answered, but no longer takes orders under this client's lock. That is no fault of the node."""
 
 
 _FIRST_BATCH_BYTES: Final = 1 << 16
@@ -42,7 +39,10 @@ _ERRORS: Final[dict[m.Reason, type[DeviceError]]] = {
 
 
 class Link(Protocol):
-    """A transport that may lose, delay and repeat messages. Its methods raise DisconnectedError."""
+    """A transport that may lose, delay and repeat messages. Its methods raise DisconnectedError.
+
+    One that is connected, and would notice the death of its peer, may say so in an attribute ``has_heartbeat``.
+    """
 
     name: str
 
@@ -104,12 +104,14 @@ class RemoteNode:
         self._is_in_line = False
         self.used_at = 0.0
         """The time at which the last request ended, or infinity during one. Renewals and views do not count."""
-        self.is_lock_wanted: Callable[[], bool] = lambda: True
-        """Whether an operation is under way that has asked for the lock."""
         self.is_client_active: Callable[[], bool] = lambda: True
         """Whether to renew the lease."""
         self.has_majority: Callable[[], bool] = lambda: False
         """Whether the operation has locked a majority of the nodes, and so goes first at this one."""
+        self.is_needed: Callable[[], bool] = lambda: False
+        """Whether the other nodes that answer are too few."""
+        self._silent_seconds = 0.0
+        """How long the client has waited in vain since the node's last reply."""
         self.size = 0
         """In bytes; known after ``hello`` or ``lock``."""
         self.batch_bytes = _FIRST_BATCH_BYTES
@@ -135,19 +137,31 @@ class RemoteNode:
     def _waits(self, question: m.Question) -> Iterator[float]:
         yield from self._resends
         steps = question.steps if isinstance(question, m.Commit) else ()
-        if isinstance(question, m.Replace | m.Retire) or any(isinstance(it, m.Barrier | m.Promise) for it in steps):
-            waited = sum(self._resends)
-            while waited < self._sync_seconds:  # few probes, because a syncing node reads none
-                yield min(waited, self._sync_seconds - waited)
-                waited *= 2
+        syncs = isinstance(question, m.Replace | m.Retire) or any(
+            isinstance(step, m.Barrier | m.Promise) for step in steps
+        )
+        waited = sum(self._resends)
+        while waited < self._sync_seconds and (syncs or self._may_outwait_another_sync()):
+            yield min(waited, self._sync_seconds - waited)  # few probes, because a syncing node reads none
+            waited *= 2
+
+    def _may_outwait_another_sync(self) -> bool:
+        """A node answers one request at a time, so one whose process is alive may be syncing for another client."""
+        return (
+            getattr(self._link, "has_heartbeat", False)
+            and self._silent_seconds < self._sync_seconds
+            and self.is_needed()
+        )
 
     def _exchange(self, question: m.Question) -> m.Reply:
         """Send a question, and again only if a later probe is answered first: then it, or its reply, was lost."""
         number = first_probe = self._send(question, self._client)
+        waited = 0.0
         for attempt, seconds in enumerate(self._waits(question)):
             if attempt:
                 self._send(m.Hello(), self._prober)
             while (received := self._link.receive(seconds)) is not None:
+                self._silent_seconds = 0
                 try:
                     reply = msgspec.msgpack.decode(received, type=m.Reply)
                 except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
@@ -157,7 +171,9 @@ class RemoteNode:
                 if first_probe < reply.number <= self._number:
                     first_probe = self._number
                     self._link.send(self._frame(number, self._client, question))
-        raise DisconnectedError(f"{self.name}: did not answer within {sum(self._waits(question)):g} s")
+            waited += seconds
+            self._silent_seconds += seconds
+        raise DisconnectedError(f"{self.name}: did not answer within {waited:g} s")
 
     def _exchange_or_reconnect(self, question: m.Question) -> m.Reply:
         """Repeat a question that needs no lock if an old link breaks: its node may have restarted long ago."""
@@ -241,7 +257,7 @@ class RemoteNode:
 
     def _held(self) -> bytes:
         if not self._token:
-            raise DisconnectedError(f"{self.name}: it is not locked")
+            raise LockLostError(f"{self.name}: it is not locked")
         return self._token
 
     def apply(self, steps: Sequence[Write | Sync]) -> None:
@@ -264,9 +280,7 @@ class RemoteNode:
 
     def idle(self) -> None:
         """Renew the lease during a long operation. Raises DeviceError."""
-        if not self.is_lock_wanted():  # a failed write has dropped the release that was queued behind it
-            self.unlock()
-        elif self._token and self.is_client_active():
+        if self._token and self.is_client_active():
             self._renew()
 
     def replace(self, size: int) -> None:

@@ -79,6 +79,11 @@ class SocketLink:
         self._poller = zmq.Poller()
         self._has_connected = self._has_shaken_hands = False
 
+    @property
+    def has_heartbeat(self) -> bool:
+        """See ``Link``."""
+        return self._sockets is not None and self._has_shaken_hands
+
     def _connected(self) -> "tuple[zmq.Socket[bytes], zmq.Socket[bytes]]":
         if self._sockets is None:
             try:

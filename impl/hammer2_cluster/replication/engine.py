@@ -48,6 +48,7 @@ from hammer2_cluster.store.promises import EPOCH_BITS, SOFT_WRITE, read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_cluster.store.write_digest import Journal
+from hammer2_spec.participation import Member, may_go_on_without
 from hammer2_spec.protocol.state import Phase, majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
@@ -209,20 +210,22 @@ class Engine(Generic[Scheduler]):
         return not self.queues[node].writes_through and self.can_do_without(node)
 
     def can_do_without(self, node: int) -> bool:
-        """Return whether a majority of the masters is in sync and keeps up without this node.
-
-        A majority behind the node does not count: it may include an image that was restored from a backup.
-        Nor does a node that has the version but takes no writes, because its damaged blocks are being copied again.
-        """
-        nodes, clients, setup = self.control.state.nodes, self.control.state.clients, self.control.setup
-        lagging = {n for n, queue in self.queues.items() if queue.problem or queue.backlog > queue.limit // 2} | {node}
-        others = [nodes[n] for n in range(setup.masters) if n not in lagging]
+        """Return whether writes may go on without a node, by the rule of ``hammer2_spec.participation``."""
+        now = self.control.now
         # A recovery restamps the nodes in turn, so one that is waiting for its turn is as good as one that is done.
-        restamped = {client.prior_tid: client.tid for client in clients if client.phase is Phase.RECOVER}
-        writable = [other for other in others if other.eligible or other.durable_tid in restamped]
-        held = [other.durable_tid for other in writable if other.connected and not other.blank]
-        tids = [restamped.get(tid, tid) for tid in held]
-        return any(tid >= nodes[node].durable_tid and tids.count(tid) >= majority(setup) for tid in tids)
+        restamped = {client.prior_tid: client.tid for client in now.clients() if client.phase is Phase.RECOVER}
+        members = []
+        for n, state in enumerate(now.nodes()):
+            queue = self.queues.get(n)
+            is_present = state.connected and not state.blank and not (queue and queue.problem)
+            members.append(
+                Member(
+                    takes_writes=is_present and (state.eligible or state.durable_tid in restamped),
+                    tid=restamped.get(state.durable_tid, state.durable_tid),
+                    keeps_up=queue is None or queue.backlog <= queue.limit // 2,
+                )
+            )
+        return may_go_on_without(tuple(members), self.control.setup.masters, node)
 
     async def _mount(self, on: FrontEnd) -> tuple[Cluster, InodeData, list[int]]:
         """Open the nodes, and return the PFS's root cluster, the newest root inode, and each node's promise."""

@@ -10,8 +10,7 @@ from dataclasses import replace
 from enum import Enum
 from typing import Final
 
-import icontract
-
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device, FullError, WriteError
@@ -300,9 +299,9 @@ class Failures:
         await make_root(on, self._chains, volume, mine)
         return deref(await find_root(on, self._chains, volume, self._label))
 
-    @icontract.require(lambda n, new: new.hmp == n, "the medium was opened for this node")
-    @icontract.ensure(lambda self, n: not self._control.state.nodes[n].eligible, "a new medium takes no writes")
-    @icontract.ensure(
+    @contracts.require(lambda n, new: new.hmp == n, "the medium was opened for this node")
+    @contracts.ensure(lambda self, n: not self._control.state.nodes[n].eligible, "a new medium takes no writes")
+    @contracts.ensure(
         lambda self, n: n >= self._control.setup.masters or self._control.state.nodes[n].blank, "and has no vote"
     )
     def _lose_media(self, n: int, new: Volume) -> None:

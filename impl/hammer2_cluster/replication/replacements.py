@@ -8,8 +8,7 @@ medium that is put back is recognized and takes no part.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-import icontract
-
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
@@ -74,7 +73,7 @@ def is_pending(control: Control, c: int) -> bool:
     return replacement_pending(control.setup, control.state, c)
 
 
-@icontract.ensure(
+@contracts.ensure(
     lambda control, result: all(n < control.setup.masters for n in result), "only the media of masters are recorded"
 )
 def to_record(client: Client, control: Control) -> list[int]:

@@ -8,8 +8,7 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 from typing import Final
 
-import icontract
-
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.objects import Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import DeviceError, FullError
@@ -117,8 +116,8 @@ class Resync:
         self._failed_sources: Final[dict[int, str]] = {}
         """The nodes that this run does without, and why. A full one fails again and again, and would end every pass."""
 
-    @icontract.require(lambda self: self._sources is None, "one pass at a time")
-    @icontract.ensure(lambda self: self._sources is None and not self._has_turn(), "writers no longer wait for it")
+    @contracts.require(lambda self: self._sources is None, "one pass at a time")
+    @contracts.ensure(lambda self: self._sources is None and not self._has_turn(), "writers no longer wait for it")
     async def run(self) -> Progress:
         """Run passes within the present session until the node is in sync. Raises Interrupted."""
         self.progress = Progress()
@@ -320,9 +319,9 @@ class Resync:
         session = now.client(client)
         return now.node(self.target).copied_tid == session.prior_tid != session.tid
 
-    @icontract.require(lambda root, tid: root.bref.mirror_tid == tid, "the whole tree was flushed as that version")
-    @icontract.require(lambda root, tid: is_confirmed(root.volume, tid), "the copy is durable")
-    @icontract.ensure(lambda self, root: self._steps not in root.volume.pins, "the old version is released")
+    @contracts.require(lambda root, tid: root.bref.mirror_tid == tid, "the whole tree was flushed as that version")
+    @contracts.require(lambda root, tid: is_confirmed(root.volume, tid), "the copy is durable")
+    @contracts.ensure(lambda self, root: self._steps not in root.volume.pins, "the old version is released")
     def _admit(self, root: StoredChain, tid: int, when: Callable[[], bool]) -> bool:  # noqa: ARG002 - for the contracts
         """Let the target vote again, unless the pass was overtaken."""
         return self.control.attempt(Action.SYNC_FINISH, self.target, when=when)

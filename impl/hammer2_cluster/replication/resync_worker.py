@@ -17,7 +17,8 @@ from hammer2_cluster.replication.resync import Resync, is_out_of_sync, sessions_
 from hammer2_cluster.replication.tree_copy import Progress
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.store.volume_header import BadVolumeError
-from hammer2_spec.protocol.state import Phase, majority, syncing
+from hammer2_spec.participation import Member, may_go_on_without
+from hammer2_spec.protocol.state import Phase, syncing
 
 ATTEMPTS: Final = 3
 """Failures in a row after which a worker retries only on new activity, or after a pause."""
@@ -117,7 +118,8 @@ class SynchronizationThread:
 
         One of two masters is always needed. It is repaired between two writes, if another node can read its bad blocks.
         """
-        setup, state = self._control.setup, self._control.state
+        setup = self._control.setup
+        state = self._control.state
         if any(state.clients[c].phase is Phase.RECOVER for c in sessions_by_epoch(self._control)[:1]):
             return False  # the recovery would restamp it again, and may need its flush
         others = [n for n in range(len(state.nodes)) if n != self._target]
@@ -125,7 +127,8 @@ class SynchronizationThread:
             return False  # that pass may read from this node, and a remount would end it
         in_sync = [n for n in others if self._failures.is_mounted(n) and state.nodes[n].eligible]
         if setup.masters > 2:
-            return sum(n < setup.masters for n in in_sync) >= majority(setup)
+            members = tuple(Member(takes_writes=n in in_sync) for n in range(len(state.nodes)))
+            return may_go_on_without(members, setup.masters, self._target)
         is_calm = all(client.phase is not Phase.WRITE for client in state.clients)
         return is_calm and any(self._can_repair_from(n) for n in in_sync)
 

@@ -9,8 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, ClassVar, Final, Generic, TypeVar
 
-import icontract
-
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.retry import Cancelled
@@ -106,9 +105,9 @@ class Session:
 
     # ---- opening
 
-    @icontract.require(lambda self: self._root.refs > 0, "the client holds the root")
-    @icontract.ensure(lambda self: is_promised(self._control, self._c), "a majority has promised the epoch")
-    @icontract.ensure(lambda self: is_durable(self._control, self._c), "the recovered version is on a majority")
+    @contracts.require(lambda self: self._root.refs > 0, "the client holds the root")
+    @contracts.ensure(lambda self: is_promised(self._control, self._c), "a majority has promised the epoch")
+    @contracts.ensure(lambda self: is_durable(self._control, self._c), "the recovered version is on a majority")
     async def open(self, brought: dict[int, int] | None = None) -> None:
         """Collect promises from a majority, and restamp the last version with the new epoch. Raises UnavailableError.
 
@@ -243,8 +242,8 @@ class Session:
         await self._commit(await writer.majority_digest())
         return result
 
-    @icontract.require(lambda self: self.client.phase in (Phase.WRITE, Phase.IDLE), "a write has begun, or was cut off")
-    @icontract.ensure(lambda self: is_durable(self._control, self._c), "an acknowledged write is on a majority")
+    @contracts.require(lambda self: self.client.phase in (Phase.WRITE, Phase.IDLE), "a write has begun, or was cut off")
+    @contracts.ensure(lambda self: is_durable(self._control, self._c), "an acknowledged write is on a majority")
     async def _commit(self, decided: bytes | None) -> None:
         """Commit the write on the nodes whose journal has the decided digest. Raises Doubtful."""
         await self._writer.deliver(decided, until=self._may_acknowledge)

@@ -6,7 +6,15 @@ from typing import Final
 
 from hammer2_cluster.core.objects import Blockref, Pfs
 from hammer2_cluster.core.waiting import NeverWaits, Waiting
-from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError, FullError, ReadError, WriteError
+from hammer2_cluster.device.device import (
+    MAX_BLOCK_BYTES,
+    Device,
+    DeviceError,
+    DisconnectedError,
+    FullError,
+    ReadError,
+    WriteError,
+)
 from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import Entry, bref_of, size_of
 from hammer2_cluster.store.chain import StoredChain, table_in
@@ -222,12 +230,17 @@ class Volume:
             data, error = await self.read(chain.entry())
         except ReadError as failure:
             chain.error = Error.IO
-            self.unreadable = self.unreadable or f"{chain.place}: {failure}"
+            self.note_unreadable(chain.place, failure)
             return
         if error:
-            self.unreadable = self.unreadable or f"{chain.place}: check code is wrong"
+            self.note_unreadable(chain.place)
         if chain.data is None:  # another holder of a shared lock may have loaded it first
             chain.data, chain.error = data, error
+
+    def note_unreadable(self, place: str, failure: ReadError | None = None) -> None:
+        """Note a read error, or else a wrong check code. A lost connection, lock or view is no damage."""
+        if not (self.unreadable or isinstance(failure, DisconnectedError)):
+            self.unreadable = f"{place}: {failure or 'check code is wrong'}"
 
     async def read(self, entry: Entry) -> tuple[bytearray, Error]:
         """Return a block's content, and CHECK if it does not match its check code. Raises ReadError."""

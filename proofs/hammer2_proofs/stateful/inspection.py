@@ -9,9 +9,9 @@ import hammer2_cluster
 from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.errors import ClusterError, NoSpaceError, StoreError
 from hammer2_cluster.api.health import Status
-from hammer2_cluster.api.long_work import dropped_views
 from hammer2_cluster.api.opening import inspected
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.device.frozen_queue import lost_views
 from hammer2_cluster.filesystem.fsck import problems_of
 from hammer2_proofs.stateful.checks.answers import is_refused
 from hammer2_proofs.stateful.history import Trouble
@@ -103,8 +103,9 @@ class Inspection(Tampering):
                         else members.trouble[n:][:1]
                     )
                 if MOST_VIEWS in self.world.thresholds:  # other clients may have taken them
-                    for n in dropped_views(members.devices):
-                        del problems[n]
+                    for n, view in lost_views(members.devices).items():
+                        if view.is_renewable:
+                            del problems[n]
         except ClusterError as error:
             require(self.history.since(call.began), f"fsck has failed without a fault: {error}")
         else:

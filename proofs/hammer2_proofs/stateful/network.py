@@ -134,6 +134,11 @@ class Link:
             raise received
         return received if isinstance(received, bytes) else None
 
+    @property
+    def has_heartbeat(self) -> bool:
+        """See ``Link``."""
+        return self._server is not None and self._silent_since is None
+
     def _check_heartbeat(self) -> None:
         if (server := self._server) is not None:
             route, now = self._route(server), self._owner.monotonic()

@@ -13,7 +13,7 @@ from hammer2_proofs.mutation.runner import print_result
 from hammer2_proofs.smt import obligations as smt
 from hammer2_proofs.support.progress import Update, progress_display
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_proofs.survival import ablations, conformance, copies, headers, link
+from hammer2_proofs.survival import ablations, conformance, copies, eviction, headers, link
 from hammer2_proofs.survival.induction import Goal, Induction
 from hammer2_proofs.survival.invariants import INVARIANTS
 from hammer2_proofs.survival.machine import Machine
@@ -135,6 +135,20 @@ def prove_snapshots(update: Update) -> str:
     return f"snapshots survive on up to {MAXCLUSTER} nodes (z3; the store agrees in {cases} cases)"
 
 
+def prove_participation(update: Update) -> str:
+    """Prove that no client chooses to give up its majority, and that each part of the rule is needed."""
+    for obligation in eviction.obligations(MAXCLUSTER):
+        update(text=obligation.name)
+        require(obligation)
+    for function, fault, old, new in ablations.PARTICIPATION:
+        with ablations.in_place(function, ablations.edited(function, old, new)):
+            results = (smt.discharge(obligation, "z3", TIMEOUT) for obligation in eviction.obligations(SMALL_CLUSTER))
+            if not any(result.status is smt.Status.REFUTED for result in results):
+                raise Failed(f"the theorem is not refuted if {fault}")
+        print_result("participation", fault)
+    return f"leaving out a node keeps a majority of up to {MAXCLUSTER} (z3)"
+
+
 def _ablate_rules(update: Update) -> int:
     """Find a run that breaks its theorem without each rule for mounting and snapshots, and return their number."""
     for machine, edits in ((headers.MACHINE, ablations.MOUNTING), (copies.machine(SMALL_CLUSTER), ablations.SNAPSHOTS)):
@@ -174,6 +188,7 @@ def check_ablations(update: Update) -> str:
 PARTS: dict[str, Callable[[Update], str]] = {
     "mounting": prove_mounting,
     "snapshots": prove_snapshots,
+    "participation": prove_participation,
     "page": prove_page,
     "link": prove_link,
     "ablations": check_ablations,

@@ -8,7 +8,7 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from hammer2_proofs.smt.source import load, source_of
-from hammer2_spec import mounting, mounting_model, snapshots
+from hammer2_spec import mounting, mounting_model, participation, snapshots
 from hammer2_spec import survival as page
 from hammer2_spec.survival import Tid
 
@@ -69,14 +69,21 @@ SNAPSHOTS: Final = (
     (snapshots.do_without, "nodes make room at the same time", "n != s.turn or ", ""),
     (snapshots.refill_earlier, "a blank disk is filled without its snapshot", "s.nodes[n].had_copy", "False"),
 )
-"""The rules for mounting and for snapshots, in the form of EDITS."""
+PARTICIPATION: Final = (
+    (participation.may_go_on_without, "a slave stands in for a master", "n < masters and ", ""),
+    (participation.may_go_on_without, "a node counts for the majority without it", "n != node", "True"),
+    (participation.may_go_on_without, "half of the masters are enough to go on", "> masters", ">= masters"),
+    (participation.may_go_on_without, "an older majority goes on", "leader.tid >= members[node].tid", "True"),
+    (participation.may_go_on_without, "no node in sync is left out", "leader.tid >=", "leader.tid >"),
+)
+"""The rules for mounting, snapshots and participation, in the form of EDITS."""
 
 
 @contextmanager
 def in_place(function: Function, variant: Function) -> Iterator[None]:
-    """Let the models of mounting and of snapshots call a variant of one of their functions."""
+    """Let the models of mounting, snapshots and participation call a variant of one of their functions."""
     with ExitStack() as stack:
-        for module in (mounting, mounting_model, snapshots):
+        for module in (mounting, mounting_model, snapshots, participation):
             if getattr(module, function.__name__, None) is function:
                 stack.enter_context(patch.object(module, function.__name__, variant))
         yield

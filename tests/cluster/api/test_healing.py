@@ -8,11 +8,11 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.api.directory import Directory
-from hammer2_cluster.api.long_work import VIEW_DROPPED
 from hammer2_cluster.api.opening import inspected
 from hammer2_cluster.core import host
 from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.faults import Fault, Kind
+from hammer2_cluster.device.frozen_queue import VIEW_DROPPED
 from hammer2_cluster.filesystem.fsck import problems_of
 from hammer2_cluster.network.remote import RemoteNode
 from hammer2_cluster.network.views import Views
@@ -434,7 +434,7 @@ def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
 
 
 def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.api.long_work.save_progress", lambda *_: None)  # as on a nearly full node
+    monkeypatch.setattr("hammer2_cluster.replication.tree_copy.CheckpointSchedule.is_due", False)  # as on a full node
     store.away(2)
     store.put(0, "large", LARGE[:400_000])
     for client in (0, 1):

@@ -1,11 +1,14 @@
 """The step ``survival`` refutes a store or a specification that lacks a rule for mounting or snapshots."""
 
+import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.replication import reclaim
 from hammer2_cluster.store import making
+from hammer2_cluster.store.volume_header import Generations
+from hammer2_proofs.schedules.injected_bugs import edited
 from hammer2_proofs.survival import __main__ as step
-from hammer2_proofs.survival import ablations
+from hammer2_proofs.survival import ablations, conformance
 from hammer2_proofs.survival.masters import Bounds, Exploration
 
 
@@ -43,4 +46,29 @@ def test_store_that_votes_with_an_unsettled_choice_is_refuted(monkeypatch):
 
 def test_store_that_counts_slaves_is_refuted(monkeypatch):
     monkeypatch.setattr(reclaim, "counts_as_holder", lambda n, full_node, _masters: n != full_node)
-    assert "drops its copy, which the model keeps" in refutation("snapshots")
+    assert "1 do without a copy, and in the model 0" in refutation("snapshots")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "function", "old", "new"),
+    [
+        (reclaim.Reclaimer, "_is_spare", "may_do_without(holders, ", "may_do_without(holders + 1, "),
+        (reclaim, "_is_copy", "return (", "return root.key == other.key or ("),
+        (reclaim.Reclaimer, "_count_copies", "waiting[:1] == [steps.target]", "True"),
+    ],
+    ids=["one holder too many", "a reused label", "two nodes at once"],
+)
+def test_store_that_miscounts_the_holders_is_refuted(owner, function, old, new):
+    with edited(owner, function, ((old, new),)):
+        assert "do without a copy, and in the model" in next(filter(None, conformance.drops()))
+
+
+def test_store_that_undoes_a_counted_flush_is_refuted():
+    with edited(Generations, "current", (("tid > latest_tid", "tid >= latest_tid"),)):
+        assert "the store votes with generation" in next(filter(None, conformance.mounts()))
+
+
+def test_rule_that_gives_up_a_majority_is_refuted():
+    with without(ablations.PARTICIPATION):
+        assert "refuted: participation: a majority remains" in refutation("participation")

@@ -5,9 +5,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.api import notes
-from hammer2_cluster.api.long_work import VIEW_DROPPED, dropped_views, is_lost
 from hammer2_cluster.api.opening import inspected
 from hammer2_cluster.device.device import Device, ReadError
+from hammer2_cluster.device.frozen_queue import lost_views
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.fsck import Kind, damaged_headers, fsck, used_bytes
 from hammer2_cluster.replication.comparison import Difference, differences, files_on
@@ -54,9 +54,11 @@ def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
                 continue
             with byte_progress(f"fsck of node {node}", at_once(used_bytes(device, confirmed))) as counter:
                 checked, unreadable = at_once(_check(node, device, confirmed, counter))
-            is_dropped = node in dropped_views(members.devices)
-            nodes.append(Checked(node, checked.blocks, [VIEW_DROPPED], []) if is_dropped else checked)
-            if unreadable and not is_lost(device):
+            if lost := lost_views(members.devices).get(node):
+                nodes.append(Checked(node, checked.blocks, [lost.cause], []))
+                continue
+            nodes.append(checked)
+            if unreadable:
                 media.note(notes.UNREADABLE, {node: unreadable[0]})
             with suppress(BadVolumeError, ReadError):  # reported above
                 files[node] = at_once(files_on(device, confirmed))
