@@ -16,7 +16,7 @@ from hammer2_oracle.conform.port.messages import MESSAGES
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations import record
 from hammer2_oracle.protocol import record as protocol_record
-from hammer2_oracle.sync.records import SyncRecord
+from hammer2_oracle.sync import records as sync_records
 from hammer2_oracle.vectors.manifest import Manifest, Receipt
 from hammer2_oracle.vote.records import CheckRecord, CollectRecord
 
@@ -33,7 +33,7 @@ SCHEMAS: Final[dict[str, tuple[str, Callable[[], dict[str, Any]]]]] = {
     "resolve-vector": ("resolve vector", lambda: msgspec.json.schema(Vector)),
     "check-record": ("check record", lambda: msgspec.json.schema(CheckRecord)),
     "collect-record": ("collect record", lambda: msgspec.json.schema(CollectRecord)),
-    "sync-record": ("sync record", lambda: msgspec.json.schema(SyncRecord)),
+    "sync-record": ("sync record", sync_records.schema),
     "operation-trace": ("operation trace", record.schema),
     "protocol-trace": ("protocol trace", protocol_record.schema),
     "manifest": ("manifest", lambda: msgspec.json.schema(Manifest)),

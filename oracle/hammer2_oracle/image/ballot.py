@@ -59,7 +59,7 @@ def look_up(copies: Sequence[Copy], types: Sequence[int], nmasters: int, repairs
 
 
 def _feed(node: Node | None, damage: Damage | None) -> list[calls.Entry]:
-    error = ECHECK if damage else OK
+    error = damage.error if damage else OK
     if not node:
         return [calls.Entry(error=error)]
     # Copies are matched by path, so they share a key even if their inode numbers differ.

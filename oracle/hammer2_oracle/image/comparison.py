@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.image.ballot import Answer, Copy, look_up
 from hammer2_oracle.image.errors import Damage
+from hammer2_oracle.image.layout import FIRST_INODE
 from hammer2_oracle.image.membership import Membership, membership
 from hammer2_oracle.image.partitions import Location
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
@@ -62,6 +63,14 @@ class Comparison:
     interrupted: bool = False
     locations: dict[int, list[Location]] = field(default_factory=dict)
     """By the index of the image: the partitions that were read, and the damage to their disks."""
+    warnings: list[str] = field(default_factory=list)
+    """Faults of a replica that change no file, and therefore do not count as disagreement."""
+
+    @property
+    def unnoticed(self) -> list[int]:
+        """The nodes that differ although their root has the quorum's tid, so that no pass looks below it."""
+        trusted = [*self.cluster.at_quorum_tid()]
+        return sorted({node for difference in self.differences for node in _dissenters(difference, trusted)})
 
     @property
     def agree(self) -> bool | None:
@@ -80,9 +89,39 @@ def compare(images: Sequence[Image], pfs: str | None = None, nmasters: int | Non
             result.paths += 1
             if kind := _kind(copies):
                 result.differences.append(_difference(path, kind, copies, cluster))
+        result.warnings += _low_counters(cluster)
+        if not result.unnoticed:
+            result.warnings += _stale_root_times(cluster)
     except KeyboardInterrupt:
         result.interrupted = True
     return result
+
+
+def _dissenters(difference: Difference, nodes: list[int]) -> list[int]:
+    """Select the nodes whose copy is damaged, or differs from the quorum's or, without one, from each other's."""
+    copies = difference.copies
+    references = {_version(copies[node]) for node in difference.quorum or nodes if not copies[node].damage}
+    return [node for node in nodes if references != {_version(copies[node])}]
+
+
+def _low_counters(cluster: Membership) -> Iterator[str]:
+    for node, pfs in enumerate(cluster.members):
+        if pfs and (highest := pfs.highest_inode()) >= max(pfs.inode_counter + 1, FIRST_INODE):
+            yield (
+                f"node {node} has inode {highest}, but its inode counter (pfs_inum) is {pfs.inode_counter}; "
+                "written alone, it would reuse inode numbers (R07)"
+            )
+
+
+def _stale_root_times(cluster: Membership) -> Iterator[str]:
+    """Compare the roots that have entries. The write or the pass that made an entry should also have set the time."""
+    times = {node: pfs.root.inode.mtime for node, pfs in cluster.at_quorum_tid().items() if not pfs.empty}
+    votes = Counter(time for node, time in times.items() if cluster.types[node] in VOTERS)
+    if max(votes.values(), default=0) < cluster.quorum:
+        return
+    for node, time in times.items():
+        if votes[time] < cluster.quorum:
+            yield f"the root of node {node} has the quorum's tid but another mtime; resynchronization will never notice"
 
 
 def _merged(images: Sequence[Image], members: list[Pfs | None]) -> Iterator[tuple[str, list[Copy]]]:

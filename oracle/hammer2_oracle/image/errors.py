@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from hammer2_oracle.image.layout import KEY_END, Blockref
+from hammer2_spec.vote.constants import OK
 
 
 class ImageError(Exception):
@@ -19,6 +20,8 @@ class Damage(Exception):
     ref: Blockref | None = None
     keys: range = range(KEY_END)
     """The keys of the enclosing inode that are in doubt."""
+    error: int = OK
+    """The error that a node would report to the vote. A wrong block with a valid check code has none."""
 
     def __str__(self) -> str:
         block = f" ({self.ref.type_name} at {self.ref.offset:#x})" if self.ref else ""

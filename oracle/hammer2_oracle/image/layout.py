@@ -18,6 +18,10 @@ SHORT_NAME: Final = 64
 LONGEST_NAME: Final = 255
 NAME_KEYS: Final = 2**63
 """Keys from here on are name hashes. Under a PFS root, smaller ones are inode numbers."""
+FIRST_INODE: Final = 1024
+"""The lowest number that a mount gives to a new inode."""
+PFS_INUM: Final = slice(0x88, 0x90)
+"""The place of the inode counter in a PFS root."""
 KEY_END: Final = 2**64
 XXHASH_SEED: Final = 0x4D617474446C6C6E
 

@@ -1,5 +1,6 @@
 """Find the PFS that several images replicate, the type of each node, and the number of masters."""
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -29,6 +30,12 @@ class Membership(NamedTuple):
     def quorum(self) -> int:
         """The number of masters that decide."""
         return self.nmasters // 2 + 1
+
+    def at_quorum_tid(self) -> dict[int, Pfs]:
+        """Return the nodes whose root has the tid of a quorum. Resynchronization takes them for up to date."""
+        present = {node: pfs for node, pfs in enumerate(self.members) if pfs}
+        votes = Counter(pfs.root.node.ref.modify_tid for node, pfs in present.items() if self.types[node] in VOTERS)
+        return {node: pfs for node, pfs in present.items() if votes[pfs.root.node.ref.modify_tid] >= self.quorum}
 
 
 _Nodes = list[tuple[int, Pfs | None]]

@@ -10,6 +10,7 @@ from hammer2_oracle.image.layout import (
     BLOCK_BYTES,
     HASH_COLLISIONS,
     NAME_KEYS,
+    PFS_INUM,
     PFS_TYPES,
     SNAPSHOT_SUBTYPES,
     Inode,
@@ -46,7 +47,14 @@ class Pfs:
         self.type = PFS_TYPES.get(self.root.inode.pfs_type, f"{self.root.inode.pfs_type:#x}")
         self.cluster_id = self.root.inode.pfs_clid.hex()
         self.snapshot = self.root.inode.pfs_subtype in SNAPSHOT_SUBTYPES
+        self.inode_counter = int.from_bytes(tree.volume.read(node.place, node.ref)[PFS_INUM], "little")
+        """``pfs_inum``. A mount numbers new inodes from the next value."""
         self.empty = not tree.children(node)
+
+    def highest_inode(self) -> int:
+        """Return the highest number in the readable part of the inode index, or 0 if it is empty."""
+        index = self._tree.leaves(self._tree.children(self.root.node), range(NAME_KEYS))
+        return max((leaf.ref.key for leaf in index if isinstance(leaf, Node)), default=0)
 
     def lookup(self, path: str) -> Entry:
         """Find a path. Raise ImageError if it does not exist, and Damage if it is or may be hidden by damage."""

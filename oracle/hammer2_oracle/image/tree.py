@@ -31,6 +31,7 @@ from hammer2_oracle.image.layout import (
     Inode,
 )
 from hammer2_oracle.image.volume import Volume
+from hammer2_spec.vote.constants import EIO
 
 DEPTH_LIMIT: Final = 128
 CACHED_TABLES: Final = 128
@@ -99,8 +100,9 @@ class Tree:
         if scope is Scope.FREEMAP:
             return _table(header.freemap, "freemap[", scope, ALL_KEYS, ()) if header else []
         if not header:
-            return [Damage("sroot", "no volume header is valid")]
-        return _table(header.sroot, "sroot[", scope, ALL_KEYS, ()) or [Damage("sroot", "the super-root is missing")]
+            return [Damage("sroot", "no volume header is valid", error=EIO)]
+        table = _table(header.sroot, "sroot[", scope, ALL_KEYS, ())
+        return table or [Damage("sroot", "the super-root is missing", error=EIO)]
 
     def table(self, node: Node, inode: Inode | None = None) -> list[Node | Damage]:
         """Return the table of an inode or indirect block: misplaced entries first, then the others by key.

@@ -26,6 +26,7 @@ from hammer2_oracle.image.layout import (
     crc32c,
 )
 from hammer2_oracle.image.partitions import locate
+from hammer2_spec.vote.constants import ECHECK, EIO
 
 
 def _sha192(data: bytes) -> bytes:
@@ -172,9 +173,9 @@ class Volume:
         if not (check := CHECKS.get(method)):
             self.unverified += method not in UNCHECKED
         elif not ref.check.startswith(check(data)):
-            raise _damage(place, ref, "check code mismatch")
+            raise _damage(place, ref, "check code mismatch", ECHECK)
         return data
 
 
-def _damage(place: str, ref: Blockref, reason: str) -> Damage:
-    return Damage(place, reason, ref, ref.keys)
+def _damage(place: str, ref: Blockref, reason: str, error: int = EIO) -> Damage:
+    return Damage(place, reason, ref, ref.keys, error)

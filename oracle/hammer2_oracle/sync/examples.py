@@ -64,7 +64,8 @@ def draw(case: Case, repairs: Repairs) -> Iterator[str]:
     for step in steps[:SHOWN]:
         yield from textwrap.wrap(step, 100, initial_indent="- ", subsequent_indent="  ")
     yield from ["- ..."] * (len(steps) > SHOWN)
-    yield f"{_slot(case, case.own)}, at the end{ENDS[end]}:"
+    place = "on disk " if case.on_disk else ""
+    yield f"{_slot(case, case.own)}, {place}at the end{ENDS[end]}:"
     yield from (f"    {it}" for it in tree_lines(tree))
 
 

@@ -10,25 +10,46 @@ from hammer2_cluster.decision.registry import SYNC
 from hammer2_cluster.decision.sync.chains import Chain
 from hammer2_cluster.decision.sync.host import Halt, Host
 from hammer2_cluster.decision.sync.thread import synchronize
-from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
+from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
 from hammer2_oracle.sync.records import SyncRecord, decode, row_of
 from hammer2_spec.sync.notation import entry_text
 from hammer2_spec.sync.repairs import Repairs
-from hammer2_spec.sync.runs import Outcome, Tree
+from hammer2_spec.sync.runs import Case, Outcome, Tree
 
 OVERRUN: Final = 100_000
 """The reference is stopped when its log is this much longer than the record's, which bounds time and memory."""
+MAX_UNLOGGED: Final = 500_000
+"""The same bound for a record without a log."""
 CONTEXT: Final = 4
 """The number of log entries to show before a difference."""
 
 
-def judge(records: Sequence[SyncRecord], _decision: object, repairs: Repairs) -> Iterator[tuple[int, list[Difference]]]:
-    """Yield the index and the differing fields of each record that diverges."""
-    for i, record in enumerate(records):
-        most, got = len(record.log) + OVERRUN, record.outcome()
-        expected = synchronize(record.case(), repairs, _bounded_host(most))
-        if expected != got:
-            yield i, [it for it in differences(expected, got) if it.field == "log" or len(expected.log) <= most]
+def judge(
+    records: Sequence[SyncRecord], _decision: object, repairs: Repairs
+) -> Iterator[tuple[int, list[Difference] | Undecided]]:
+    """Yield the index and the verdict of each record that does not agree."""
+    for index, record in enumerate(records):
+        case = record.case()
+        verdict = _compare(record, case, repairs)
+        # A real create can fail before or after it links the chain. A record that does not say which may show either.
+        may_be_halfway = case.refuse and record.halfway is msgspec.UNSET
+        if verdict and (not may_be_halfway or _compare(record, case._replace(halfway=True), repairs)):
+            yield index, verdict
+
+
+def _compare(record: SyncRecord, case: Case, repairs: Repairs) -> list[Difference] | Undecided:
+    """Run a case, and compare the outputs that the record has."""
+    got = record.outcome()
+    most = MAX_UNLOGGED if record.log is msgspec.UNSET else len(got.log) + OVERRUN
+    expected = synchronize(case, repairs, _bounded_host(most))
+    if expected == got:
+        return []
+    fields = {field for field in Outcome._fields if getattr(record, field) is not msgspec.UNSET}
+    if len(expected.log) > most:
+        if "log" not in fields:
+            return Undecided(None, f"the reference takes more than {most:,} steps")
+        fields = {"log"}
+    return [difference for difference in differences(expected, got) if difference.field in fields]
 
 
 def _bounded_host(most: int) -> type[Host]:

@@ -12,7 +12,8 @@ from msgspec.structs import astuple
 
 from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
 from hammer2_oracle.vote.records import Strict
-from hammer2_spec.sync.runs import DATA, DIRENT, Case, End, Event, LogEntry, Outcome, Tree
+from hammer2_spec.sync.assumptions import enough_requests
+from hammer2_spec.sync.runs import DATA, DIRENT, QUEUE, Case, End, Event, LogEntry, Outcome, Tree
 from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.constants import INODE, TOP
 
@@ -23,6 +24,10 @@ MAX_CHAINS: Final = 5_000
 MAX_REQUESTS: Final = 20_000
 MAX_LIST: Final = 10_000
 """Turns, events and refusals."""
+OF_THE_RUN: Final = ("turns", "ev", "refuse", "passes", "limit", "log")
+"""The fields that a record of a disk may leave out."""
+FATAL_ENDS: Final = ("panic", "crash")
+"""After these, a recorder may be unable to dump the tree."""
 
 Count: TypeAlias = Annotated[int, Meta(ge=0, le=MAX_REQUESTS)]
 
@@ -119,63 +124,94 @@ LOG_LENGTHS: Final = {
 }
 
 
-class SyncRecord(Strict):
+class SyncRecord(Strict, kw_only=True):
     """The life of one thread. Keys and tids are below 2^64, and ``t``, ``nodes`` and each turn have the same length."""
 
     m: U8
     t: Annotated[tuple[U8, ...], Meta(min_length=1, max_length=MAXCLUSTER)]
     own: SlotIndex
     nodes: Annotated[list[InodeRow | None], Meta(max_length=MAXCLUSTER)]
-    turns: Annotated[tuple[tuple[Tid, ...], ...], Meta(min_length=1, max_length=MAX_LIST)]
-    ev: Annotated[EventRows, Meta(max_length=MAX_LIST)]
-    refuse: Annotated[tuple[Tid, ...], Meta(max_length=MAX_LIST)]
-    passes: Count
-    limit: Count
-    log: tuple[LogRow, ...]
+    turns: Annotated[tuple[tuple[Tid, ...], ...], Meta(min_length=1, max_length=MAX_LIST)] | UnsetType = UNSET
+    ev: Annotated[EventRows, Meta(max_length=MAX_LIST)] | UnsetType = UNSET
+    refuse: Annotated[tuple[Tid, ...], Meta(max_length=MAX_LIST)] | UnsetType = UNSET
+    passes: Count | UnsetType = UNSET
+    limit: Count | UnsetType = UNSET
+    log: tuple[LogRow, ...] | UnsetType = UNSET
     end: End
-    tree: InodeRow
+    tree: InodeRow | UnsetType = UNSET
     id: int | UnsetType = UNSET
     k: str | UnsetType = UNSET
     indirect: bool | UnsetType = UNSET
+    on_disk: bool | UnsetType = UNSET
+    halfway: bool | UnsetType = UNSET
+
+    def _required(self) -> Iterator[str]:
+        """Name the optional fields that this form of record must have. ``schema`` states the same."""
+        if self.on_disk is not True:
+            yield from OF_THE_RUN
+        if self.log is UNSET or self.end not in FATAL_ENDS:
+            yield "tree"
 
     def __post_init__(self) -> None:
+        for field in self._required():
+            if getattr(self, field) is UNSET:
+                raise ValueError(f"Object missing required field `{field}`")
         size = len(self.t)
-        for path, row in (("nodes", self.nodes), *((f"turns[{i}]", it) for i, it in enumerate(self.turns))):
+        for path, row in (("nodes", self.nodes), *((f"turns[{i}]", it) for i, it in enumerate(self.turns or ()))):
             if len(row) != size:
                 _reject(f"`array` of length {size}, like t", path)
         if self.own >= size or self.nodes[self.own] is None:
             _reject("a slot that has a node", "own")
         for i, root in enumerate(self.nodes):
             _check_input(root, f"nodes[{i}]")
-        for i, event in enumerate(self.ev):
+        for i, event in enumerate(self.ev or ()):
             _check_event(event, f"ev[{i}]", size)
-        for i, entry in enumerate(self.log):
+        for i, entry in enumerate(self.log or ()):
             if not entry or len(entry) not in LOG_LENGTHS.get(cast("str", entry[0]), ()) or str in map(type, entry[1:]):
                 _reject("a log entry that the format lists", f"log[{i}]")
-        for _ in _rows(self.tree, "tree", 2 * MAX_DEPTH + 1):
-            pass
+        if self.tree is not UNSET:
+            for _ in _rows(self.tree, "tree", 2 * MAX_DEPTH + 1):
+                pass
 
     def case(self) -> Case:
-        """Convert the inputs to the specification's type."""
-        nodes = tuple(None if it is None else _tree(it) for it in self.nodes)
-        events = tuple(map(_event, self.ev))
-        rest = self.refuse, self.passes, self.limit, self.indirect is True
-        return Case(self.m, self.t, self.own, nodes, self.turns, events, *rest)
+        """Convert the inputs. The default is one undisturbed pass, in which all nodes answer at once."""
+        case = Case(
+            nmasters=self.m,
+            types=self.t,
+            own=self.own,
+            nodes=tuple(None if root is None else _tree(root) for root in self.nodes),
+            turns=self.turns or ((QUEUE,) * len(self.t),),
+            events=tuple(map(_event, self.ev or ())),
+            refuse=self.refuse or (),
+            passes=1 if self.passes is UNSET else self.passes,
+            indirect=self.indirect is True,
+            on_disk=self.on_disk is True,
+            halfway=self.halfway is True,
+        )
+        return case._replace(limit=enough_requests(case) if self.limit is UNSET else self.limit)
 
     def outcome(self) -> Outcome:
-        """Convert the outputs to the specification's type."""
-        return Outcome(cast("tuple[LogEntry, ...]", self.log), self.end, _tree(self.tree))
+        """Convert the outputs. A log or tree that was not recorded is empty."""
+        tree = Tree() if self.tree is UNSET else _tree(self.tree)
+        return Outcome(cast("tuple[LogEntry, ...]", self.log or ()), self.end, tree)
 
 
-class SyncResult(SyncRecord, kw_only=True, omit_defaults=True):
+class SyncResult(SyncRecord, kw_only=True):
     """The nodes before a pass, and its result. The other fields of a sync record are optional."""
 
-    turns: Annotated[tuple[tuple[Tid, ...], ...], Meta(max_length=MAX_LIST)] = ()
-    ev: Annotated[EventRows, Meta(max_length=MAX_LIST)] = msgspec.field(default_factory=list)
-    refuse: Annotated[tuple[Tid, ...], Meta(max_length=MAX_LIST)] = ()
-    passes: Count = 1
-    limit: Count = 0
-    log: tuple[LogRow, ...] = ()
+    turns: Annotated[tuple[tuple[Tid, ...], ...], Meta(max_length=MAX_LIST)] | UnsetType = UNSET
+
+    def _required(self) -> Iterator[str]:
+        if self.end not in FATAL_ENDS:
+            yield "tree"
+
+
+def schema() -> dict[str, Any]:
+    """Return the JSON schema of a record, with the fields that each of its forms requires."""
+    on_disk = {"properties": {"on_disk": {"const": True}}, "required": ["on_disk"]}
+    fatal = {"properties": {"end": {"enum": FATAL_ENDS}}, "required": ["log"]}
+    forms = [{"if": on_disk, "else": {"required": OF_THE_RUN}}, {"if": fatal, "else": {"required": ["tree"]}}]
+    return msgspec.json.schema(SyncRecord) | {"allOf": forms}
 
 
 DECODER: Final = msgspec.json.Decoder(SyncRecord)
@@ -190,7 +226,8 @@ def decode(line: bytes, decoder: msgspec.json.Decoder[Any] = DECODER) -> SyncRec
         return cast("SyncRecord", decoder.decode(line))
     except msgspec.ValidationError as error:
         if "missing required field `turns`" in str(error) and "log" not in msgspec.json.decode(line):
-            raise msgspec.ValidationError("Has no turns and no log; judge it with --properties-only") from None
+            remedy = 'judge it with --properties-only, or add "on_disk": true if its tree is that of a disk'
+            raise msgspec.ValidationError(f"Has no turns and no log; {remedy}") from None
         if "at most length" not in str(error):
             raise
         record = msgspec.json.decode(line)
@@ -299,4 +336,4 @@ def record_of(case: Case, outcome: Outcome) -> dict[str, Any]:
     events = [*map(_event_row, case.events)]
     inputs = (*case[:3], [*map(row_of, case.nodes)], case.turns, events, case.refuse, case.passes, case.limit)
     record = dict(zip(SyncRecord.__struct_fields__, (*inputs, *outcome[:2], row_of(outcome.tree)), strict=False))
-    return record | ({"indirect": True} if case.indirect else {})
+    return record | {option: True for option in ("indirect", "on_disk", "halfway") if getattr(case, option)}

@@ -4,10 +4,11 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
+from msgspec import UNSET
+
 from hammer2_oracle.records.kinds import Difference, Undecided
 from hammer2_oracle.sync import kind
 from hammer2_oracle.sync.records import RESULT_DECODER, SyncResult, decode, row_of
-from hammer2_proofs.sync.evaluation import at_once
 from hammer2_spec.sync import properties
 from hammer2_spec.sync.assumptions import broken_assumptions, enough_requests
 from hammer2_spec.sync.definitions import chains, falsely_certified, goal, own
@@ -28,7 +29,6 @@ OF_AN_UNDISTURBED_PASS: Final = (properties.an_undisturbed_pass_converges, prope
 def history_of(record: SyncResult) -> History:
     """Read a record as one pass that makes all its changes at once."""
     case, (_, end, tree) = record.case(), record.outcome()
-    case = case if case.turns else at_once(case)
     case = case._replace(limit=case.limit or enough_requests(case))
     nodes = replaced(case.nodes, case.own, tree)
     moments = Moment("start", case.nodes), Moment("change", nodes), Moment("pass", nodes)
@@ -38,6 +38,8 @@ def history_of(record: SyncResult) -> History:
 def verdict(record: SyncResult) -> list[Difference] | Undecided:
     """Return the violated properties, or the reason why the record cannot show them."""
     history = history_of(record)
+    if record.tree is UNSET:
+        return [*_violations_by_the_end(history)]
     if any(it.is_write for it in history.case.events):
         reason: str | None = "a write changes the other nodes, and the record has them only at the start"
     else:

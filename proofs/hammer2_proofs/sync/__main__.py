@@ -14,10 +14,10 @@ from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.sync.advice import further_step, planner, problems_with
 from hammer2_proofs.sync.evaluation import violates
-from hammer2_proofs.sync.exploration import BOUNDS, DEEP_BOUNDS, SMALL_BOUNDS, explore
+from hammer2_proofs.sync.exploration import BOUNDS, DEEP_BOUNDS, MOUNTED, SMALL_BOUNDS, explore
 from hammer2_proofs.sync.random_cases import numbered_case
 from hammer2_proofs.sync.shrinking import shrink
-from hammer2_spec.sync.findings import GROUPS, VOTE, property_table, repairs_of
+from hammer2_spec.sync.findings import GROUPS, REMAINING, THREE_PATCHES, VOTE, property_table, repairs_of
 from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM, describe
 
 SAMPLES: Final = 3000
@@ -48,7 +48,7 @@ class Steps(click.Group):
 
 @click.group(cls=Steps)
 def main() -> None:
-    """Verify the resynchronization thread of current HAMMER2."""
+    """Verify the resynchronization thread of upstream HAMMER2."""
 
 
 @main.command("explore")
@@ -70,26 +70,33 @@ def explore_all(deep: bool) -> None:
         if not deep and (held := sorted(expected - refuted)):
             finish([f"{it} holds with the semantics {describe(repairs)}, contrary to the findings" for it in held], "")
         counts[column] = len(refuted)
+    patched = explore(MOUNTED, THREE_PATCHES)
+    total += patched.runs
+    for number, name in REMAINING.items():
+        if name not in patched.counterexamples:
+            finish([f"{name} holds after the three patches, contrary to {number}"], "")
+        print(f"{describe(THREE_PATCHES)}: {MOUNTED}: {name} is still refuted ({number})")
     finish(
         [],
         f"sync: {counts['upstream']} of {len(table)} properties refuted upstream, {counts['repaired_vote']} with the "
-        f"vote repaired, none with all repairs; {total:,} runs of 1 to 4 masters in every arrival order",
+        f"vote repaired, none with all repairs, in the model; {total:,} runs "
+        "of 1 to 4 masters in every arrival order",
     )
 
 
 @main.command
-@click.option("--derive", is_flag=True, help="Use larger bounds, and also look for a further safe step.")
+@click.option("--derive", is_flag=True, help="Use larger bounds, and also look for a further such step.")
 @seed_option()
 def advice(derive: bool, seed: int) -> None:
-    """Check that no recommended step makes any property fail on an input where it held."""
+    """Check that none of the three patches makes any property fail on an input where it held, in the model."""
     plans = planner(BOUNDS if derive else SMALL_BOUNDS)
     with progress_display("checking the steps") as update:
         for problem in plans.unsafe(GROUPS, lambda case, _: str(case)):
             finish([problem], "")
         update(text="looking for a further step")
         if derive and (group := further_step(planner(BOUNDS, [*map(numbered_case, range(seed, seed + SAMPLES))]))):
-            finish([f"no input was found that {' + '.join(group)} makes worse after the recommended steps"], "")
-    summary = f"sync: none of the {len(GROUPS)} recommended steps makes an input worse"
+            finish([f"no input was found that {' + '.join(group)} makes worse after the three patches"], "")
+    summary = f"sync: in the model, none of the {len(GROUPS)} steps makes an input worse"
     finish([], summary + ", and every group of the other patches does" * derive)
 
 
@@ -98,7 +105,7 @@ def advice(derive: bool, seed: int) -> None:
 @click.option("--minutes", type=click.IntRange(1), help="Go on for this long instead.")
 @seed_option()
 def random_runs(examples: int, minutes: int | None, seed: int) -> None:
-    """Check the recommended steps and the property table on large random cases."""
+    """Check the three patches and the property table on large random cases."""
     deadline, done = monotonic() + 60 * (minutes or 0), 0
     with progress_display("random cases") as update:
         while monotonic() < deadline if minutes else done < examples:
@@ -110,7 +117,8 @@ def random_runs(examples: int, minutes: int | None, seed: int) -> None:
             update(text=f"{done:,} random cases")
     finish(
         [],
-        f"sync: no step makes any of {done:,} random cases worse, and the property table holds (seed {seed})",
+        f"sync: in the model, no step makes any of {done:,} random cases worse, "
+        f"and the property table holds (seed {seed})",
     )
 
 

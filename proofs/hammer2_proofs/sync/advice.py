@@ -1,4 +1,4 @@
-"""Check that the recommended steps make nothing worse, and that no further step could be recommended.
+"""Check that, in the model, each of the three patches makes nothing worse, and that every further step does.
 
 A step makes an input worse if a property fails that held before, with the same schedule and the same events. A panic
 counts as a failure of every property: it is the worst result, and the run has no later behaviour to compare with.
@@ -28,7 +28,7 @@ def harm(case: Case, switches: Switches) -> set[str]:
 
 
 def problems_with(case: Case) -> Iterator[str]:
-    """Yield whatever a case contradicts: a recommended step, or the property table.
+    """Yield whatever a case contradicts: a step, or the property table.
 
     The steps are checked on every case, and the table on those that meet the assumptions.
     """
@@ -42,7 +42,10 @@ def problems_with(case: Case) -> Iterator[str]:
         if (changed := both_histories(case, repairs_of(applied))) != histories:
             before, histories, failing = _counted(failing), changed, violated_in(*changed)
             yield from (f"{' + '.join(group)} breaks {it}" for it in sorted(failing - before))
-    yield from (f"{it} fails after the recommended steps" for it in GUARANTEED if it in failing)
+    guaranteed = {*GUARANTEED}
+    if case.halfway and case.refuse:
+        guaranteed.remove(the_thread_never_panics.__name__)  # S19's crash remains
+    yield from (f"{name} fails after the three patches" for name in sorted(guaranteed & failing))
     histories = both_histories(case, REPAIRED)
     if assumed(histories[0]):
         yield from (f"{it} fails with all repairs" for it in sorted(violated_in(*histories)))
@@ -60,7 +63,7 @@ def planner(all_bounds: Sequence[Bounds], samples: Sequence[Case] = (), known: I
 
 
 def further_step(plans: Planner[Case]) -> Group | None:
-    """Find a group of the remaining patches that is safe after the recommended steps."""
+    """Find a group of the remaining patches that makes no input worse after the first three."""
     applied = frozenset(it for group in GROUPS for it in group)
     with suppress(NoSafePlan):
         return plans.smallest(applied, [it for it in PATCHES if it not in applied])

@@ -32,8 +32,7 @@ class Observed(Host):
         """Run the thread."""
         outcome = Thread(self).run()
         if outcome.end != "done":  # it may have stopped within a change
-            nodes = replaced(self.moments[-1].nodes, self.case.own, outcome.tree)
-            self.moments.append(Moment("change", nodes, self.requests, self.front_end.is_settled))
+            self.observe("change")
         return History(self.case, tuple(self.moments), outcome, self.stranded)
 
 

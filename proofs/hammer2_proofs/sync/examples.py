@@ -1,15 +1,16 @@
 """Find the smallest run that shows a finding."""
 
-from functools import cache
+from functools import cache, partial
 from itertools import product
 from typing import Final
 
 from hammer2_proofs.sync.evaluation import at_once, history_of, violated, violates
-from hammer2_proofs.sync.exploration import BOUNDS, DEEP_BOUNDS, SMALL_BOUNDS, runs
+from hammer2_proofs.sync.exploration import BOUNDS, DEEP_BOUNDS, MOUNTED, SMALL_BOUNDS, runs
 from hammer2_proofs.sync.shrinking import oddities, shrink, size
 from hammer2_proofs.sync.worlds import SMALL_FILES, Bounds
 from hammer2_spec.sync.assumptions import occurs_in_the_kernel
-from hammer2_spec.sync.findings import Finding
+from hammer2_spec.sync.findings import THREE_PATCHES, Finding
+from hammer2_spec.sync.properties import the_thread_never_panics
 from hammer2_spec.sync.repairs import NAMES, Repairs, applying
 from hammer2_spec.sync.runs import Case
 
@@ -77,4 +78,13 @@ def smallest(finding: Finding, name: str) -> tuple[Case, int] | None:
         candidates = sorted(sorted(dict.fromkeys(found), key=size)[:RANKED], key=simplicity)
         if candidates and any(rank(best := max(candidates, key=rank))):
             return shrunk(best), searched
+    return None
+
+
+def crash_after_the_patches() -> tuple[Case, int] | None:
+    """Return a smallest case that still crashes after step 3 (S19), and the number of runs that were searched."""
+    name = the_thread_never_panics.__name__
+    for searched, (case, names) in enumerate(runs(MOUNTED, THREE_PATCHES), 1):
+        if name in names:
+            return shrink(case, partial(violates, name, THREE_PATCHES)), searched
     return None

@@ -11,6 +11,7 @@ from hammer2_spec.sync.assumptions import assumed
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import Case
 
+MOUNTED: Final = Bounds(1, 1, FEW[:2], 0, 1, mounted=True)
 BOUNDS: Final = (
     Bounds(1, 1, ALL, 1, 0),
     Bounds(1, 1, WIDE, 0, 0),
@@ -25,6 +26,7 @@ BOUNDS: Final = (
     Bounds(3, 0, FLAT[:1], 1, 1),
     Bounds(3, 1, FEW[:2], 1, 0),
     Bounds(4, 0, FLAT, 1, 0),
+    MOUNTED,
 )
 DEEP_BOUNDS: Final = (
     Bounds(1, 1, PAIR, 0, 2),
@@ -38,6 +40,8 @@ DEEP_BOUNDS: Final = (
     Bounds(4, 0, FEW, 1, 0),
     Bounds(4, 0, FLAT, 0, 1),
     Bounds(4, 1, FLAT, 1, 0),
+    Bounds(1, 1, ALL, 1, 0, mounted=True),
+    Bounds(3, 0, FEW[:2], 0, 1, mounted=True),
 )
 SMALL_BOUNDS: Final = (
     Bounds(1, 1, (*ALL, *WIDE), 0, 0),
@@ -49,8 +53,9 @@ SMALL_BOUNDS: Final = (
     Bounds(3, 0, FEW[:2], 1, 0),
     Bounds(3, 0, SMALL_FILES, 0, 1),
     Bounds(3, 1, FEW[:1], 1, 0),
+    MOUNTED,
 )
-"""For the quick check of the recommended steps, which explores once for each."""
+"""For the quick check of the three patches, which explores once for each."""
 
 
 class Explored(NamedTuple):

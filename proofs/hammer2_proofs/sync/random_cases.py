@@ -51,7 +51,7 @@ def random_cluster(random: Random) -> Case:
     if random.random() < 0.5:
         turns = [tuple(random.choices((0, 1, 2, QUEUE), k=len(types))) for _ in range(random.randrange(6))]
         case = case._replace(turns=(*turns, (1,) * len(types)))
-    return with_limit(case)
+    return with_limit(case._replace(on_disk=random.random() < 0.25, halfway=random.random() < 0.25))
 
 
 def with_disturbance(case: Case, random: Random) -> Case:

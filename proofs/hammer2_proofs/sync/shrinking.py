@@ -52,6 +52,8 @@ def _simpler(case: Case) -> Iterator[Case]:
             events=tuple(it for it in events if it.slots or it in case.events),
         )
     yield case._replace(indirect=False)
+    yield case._replace(on_disk=False)
+    yield case._replace(halfway=False)
     yield case._replace(passes=max(1, case.passes - 1))
     for field in ("events", "refuse", "turns"):
         items = getattr(case, field)

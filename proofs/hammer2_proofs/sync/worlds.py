@@ -69,9 +69,13 @@ class Bounds(NamedTuple):
     steps: Steps
     faults: int
     disturbances: int
+    mounted: bool = False
+    """Whether the own node has a disk, and its refused creates fail halfway."""
 
     def __str__(self) -> str:
         cluster = f"masters {self.masters}, slaves {self.slaves}, pairs of shapes {len(self.steps)}"
+        if self.mounted:
+            cluster += ", mounted"
         return f"{cluster}, faults {self.faults}, disturbances {self.disturbances}"
 
 
@@ -110,6 +114,7 @@ def worlds(bounds: Bounds) -> Iterator[Case]:
                     roots = [*(dict(zip(slots, faults, strict=True)).get(i, new) for i in range(own)), tree]
                     nodes = tuple(it and it._replace(rest=i) for i, it in enumerate(roots))
                     case = Case(bounds.masters, types, own, nodes, ((QUEUE,) * len(types),), indirect=True)
+                    case = case._replace(on_disk=bounds.mounted, halfway=bounds.mounted)
                     if occurs_in_the_kernel(case):
                         yield with_limit(case)
 

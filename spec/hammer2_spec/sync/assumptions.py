@@ -1,4 +1,11 @@
-"""The runs to which the properties of the thread apply."""
+"""The runs to which the properties of the thread apply.
+
+The real code breaks two assumptions, so a property that holds in the model can fail on a real cluster:
+
+- Tids identify contents. A flush can lower a master's tid to one that a stale node still has (R03).
+- A current node gets every write. A late node misses some, and still gets a later tid (R05). Every explored write
+  reaches the own node, and the model has no write of which a node runs only a part.
+"""
 
 from collections.abc import Iterator
 from itertools import pairwise
@@ -23,7 +30,7 @@ def occurs_in_the_kernel(case: Case) -> bool:
 
 
 def assumed(history: History) -> bool:
-    """Test whether a run is one of a real cluster."""
+    """Test whether a run meets all assumptions."""
     return next(broken_assumptions(history), None) is None
 
 
@@ -64,7 +71,7 @@ def _broken_by_the_trees(history: History) -> Iterator[str]:
             yield "a chain has an error other than EIO or CHECK"
         for path, chain in chains(intact(root)).items():
             if not same(path, versions.setdefault((path, chain.tid), chain), chain):
-                yield "two nodes have different contents under one tid, without the thread's doing"
+                yield "two nodes have different contents under one tid, without the thread's doing (see R03 and R05)"
             layouts.add((path[:-1] if path else (-1,), chain.key, last_key(chain.key, chain.keybits), chain.type))
     if any(next(falsely_certified(case, it), None) is not None for it in moments):
         yield "the own node has damage below an inode that is up to date, which only a scrub can find"

@@ -1,7 +1,7 @@
-"""The defects of upstream's resynchronization, and the repairs that can be recommended.
+"""The defects of upstream's resynchronization, as the model shows them.
 
-Those that are simplest to reach and to fix come first. ``python -m hammer2_proofs.sync`` checks that the properties
-named here are exactly those that upstream violates, and that no recommended step makes anything worse.
+``python -m hammer2_proofs.sync`` checks that the properties named here are exactly those that upstream violates.
+``hammer2_oracle.findings.real`` has the evidence from the real code, and the defects that lie outside the model.
 data/findings/sync.jsonl has a smallest run for each finding and property.
 """
 
@@ -12,23 +12,26 @@ from hammer2_spec.sync.properties import BY_NAME
 from hammer2_spec.sync.repairs import OF_THE_THREAD, OF_THE_VOTE, Repairs, applying
 
 VOTE: Final = "vote"
-"""In a recommendation: all repairs of the vote, which are safe only together."""
+"""In a step: all repairs of the vote together."""
 GROUPS: Final[tuple[tuple[str, ...], ...]] = (
     ("resize",),
     ("scan_inodes_only",),
     ("avoid_panics",),
 )
-"""The recommended steps. A port may stop after any of them."""
+"""The three patches. None makes an input of the model worse, but they do not give a correct replica."""
+THREE_PATCHES: Final = applying([switch for group in GROUPS for switch in group])
+REMAINING: Final = {"R01": "copies_reach_the_disk", "S19": "the_thread_never_panics"}
+"""Failures of the real code with the three patches, and the properties by which the explorer must find them."""
 GUARANTEED: Final = ("the_thread_never_panics", "no_worker_is_stranded")
-"""The properties that hold on every input after the last step."""
+"""The properties that hold in the model after the last step, except that a create which fails halfway crashes."""
 DESIGN: Final = ("hold_writes", "skip_stale", "quiet_flush", "complete_handles")
-"""These switches do what today's kernel cannot. They show that the properties can be met together, and no more."""
+"""These switches do what the upstream kernel cannot. They only show that the properties can be met together."""
 PATCHES: Final = (VOTE, *(it for it in OF_THE_THREAD if it not in DESIGN))
 """The repairs that need only what a kernel thread can know and do."""
 
 
 def repairs_of(switches: Collection[str]) -> Repairs:
-    """Apply some recommended repairs."""
+    """Apply the repairs of some steps."""
     return applying({*switches, *(OF_THE_VOTE if VOTE in switches else ())})
 
 
@@ -59,7 +62,7 @@ class Finding(NamedTuple):
 
     @property
     def needs_design(self) -> bool:
-        """Whether we know no repair that today's kernel could carry out."""
+        """Whether the model's repair is one that the upstream kernel could not carry out."""
         return self.repair in DESIGN
 
     @property
@@ -80,6 +83,22 @@ _CHECK: Final = "`hammer2_cluster_check` in `hammer2_cluster.c`"
 _COLLECT: Final = "`hammer2_xop_collect` in `hammer2_admin.c`"
 
 FINDINGS: Final = {
+    "R01": Finding(
+        "Copied inodes never reach the disk of a mounted PFS",
+        "deep_flush",
+        ("copies_reach_the_disk",),
+        place="`hammer2_flush_core` in `hammer2_flush.c`, lines 559-574",
+        needs="a pass while the PFS is mounted",
+        cause="On a mounted PFS a flush stops at inodes, because a sync flushes each queued inode separately. Only the "
+        "front end queues inodes. Those that the thread has copied stay in memory, while the root is written with its "
+        "entries and the master's tid.",
+        example="The slave copies a file, and is unmounted cleanly. Its disk has the new root without that copy.",
+        loss="Every new or changed file on this node. After the next mount the roots have equal tids, so the thread "
+        "does nothing.",
+        remedy="Let the flush of the root descend into the inodes. The model does so on any node, and the real change "
+        "only on a slave.",
+        recorded=None,
+    ),
     "S02": Finding(
         "A block that changes its size is copied at its old size",
         "resize",
@@ -109,7 +128,7 @@ FINDINGS: Final = {
         "of slave 1 looks into that entry. The pass itself succeeds.",
         loss="One worker thread of the other node, and every request that is later queued for it.",
         remedy="Before the lookup in `hammer2_xop_scanall`, test that `parent` is an inode. If it is not, unlock and "
-        "drop it, and return without feeding anything, not even an end mark. The vote then sees the same as today. "
+        "drop it, and return without feeding anything, not even an end mark. The vote then sees the same as before. "
         "The wrong chain stays in the in-memory inode; see S13.",
         recorded=1995,
         also_cured_by=("complete_handles",),
@@ -121,26 +140,31 @@ FINDINGS: Final = {
         place=f"{_SLAVES}, lines 417 and 692, and `hammer2_sync_insert`, line 758",
         needs="a full disk, a damaged inode, or a file removed during a pass",
         cause="The thread assumes that each earlier change has worked, and that nothing else changes its node. S03, "
-        "S06, S09, S14 and S15 each break that assumption.",
-        example="The slave has no space for a new inode. The thread visits that inode all the same.",
+        "S06, S09, S14 and S15 each break that assumption. So does a create that fails halfway: "
+        "`hammer2_chain_create` links the chain (`hammer2_chain.c`, line 3618) before it allocates the block (line "
+        "3644). Without space, the chain stays in memory with the tid 0, no block and no error, and insert returns 0.",
+        example="The slave has no space for a new inode, and the create fails before it links the chain. The "
+        "thread visits that inode all the same.",
         loss="The kernel panics.",
         remedy="Return EIO from `hammer2_sync_slaves` in three places, after the usual unlocks and retire. (1) Before "
         "line 417, if `ip->cluster.array[idx].chain` is NULL. (2) In line 692, if `parent` is NULL; skip the replace. "
         "(3) In line 758, if the lookup finds a chain, or `*parentp` has an error or is an inode with DIRECTDATA; skip "
         "the create. Report that case apart from the others, since line 844 overwrites the error, and leave the scan "
-        "loop at once with `merror` set. The pass then fails, and the other defects remain.",
+        "loop at once with `merror` set. The pass then fails, and the other defects remain. **This does not cure a "
+        "full disk**: an inode whose create failed halfway passes all three tests.",
         recorded=3837,
         also_cured_by=("check_changes",),
     ),
     "S17": Finding(
-        "A fifth child marks an unfinished inode as up to date",
+        "A new indirect block marks an unfinished inode as up to date",
         "stamp_last",
         ("success_means_synchronized", "an_equal_tid_means_equal_contents"),
         place=f"{_INSERT}, lines 761-765",
-        needs="five chains below one inode",
+        needs="more than four chains below one inode",
         cause="Insert creates a block or directory entry with its final tid. If the parent is full, "
         "`hammer2_chain_create` makes an indirect block and gives that tid to the parent (`hammer2_chain.c`, line "
-        "4058). The thread later finds equal tids, and skips the parent.",
+        "4058). The thread later finds equal tids, and skips the parent. The model makes an indirect block only for the "
+        "fifth child. The real code makes more, and showed the defect at a later child.",
         example="A new slave copies a few files. The fifth chain gives the root the master's tid, so the root's own "
         "attributes are never copied.",
         loss="The root's new attributes. If the pass is interrupted, also whatever was not yet copied.",
@@ -212,9 +236,9 @@ FINDINGS: Final = {
         "The thread then finds equal tids and stops.",
         example="The slave is behind when a write reaches both nodes. Their roots now have the same tid.",
         loss="Everything that the node had missed. A master in this state votes with the right tid.",
-        remedy="The front end would have to leave a stale node out of writes, and know when it has missed one. That "
-        "alone starves the node: under steady writes it never catches up. Writes must be held off for a last pass, "
-        "as the 2015 design says.",
+        remedy="A slave can be left out of all writes. For a master, the front end would have to leave it out while it "
+        "is stale, and know when it has missed a write. In the model that alone starves the node under steady writes. "
+        "Writes must be held off for a last pass, as the 2015 design says.",
         recorded=4897,
     ),
     "S16": Finding(
@@ -229,8 +253,8 @@ FINDINGS: Final = {
         loss="This node's copy of an acknowledged write. A slave gets it back in a later pass. One of three masters "
         "can keep the write's tid without the file, and vote with it.",
         remedy="The thread cannot tell a write in flight from one that failed. It would have to wait for the writes "
-        "in flight and their flushes, and hold new ones off while it deletes. Today's transactions offer no such "
-        "barrier.",
+        "in flight and their flushes, and hold new ones off while it deletes. A slave that is left out of all "
+        "writes needs no such barrier.",
         recorded=None,
         linux_port="It saw 66 keys deleted that were newer than the source, and now keeps such chains.",
     ),
@@ -245,7 +269,7 @@ FINDINGS: Final = {
         example="The slave is flushed just after a file is copied. Its root takes the file's tid, and is then skipped.",
         loss="The inode's new attributes. If the pass is interrupted, also the children that were not yet copied.",
         remedy="The flush would have to pass up only the tids of front-end writes. It cannot tell who changed a chain "
-        "or an indirect block.",
+        "or an indirect block, except on a slave that only the thread writes.",
         recorded=4526,
         linux_port="It reported this.",
     ),
@@ -303,8 +327,8 @@ FINDINGS: Final = {
         cause="If the first vote of a visit fails, the visit returns 0.",
         example="The master's root is damaged, so the vote fails. The pass returns 0 with the node still behind.",
         loss="The warning that the node is out of date.",
-        remedy="Before line 436, return EIO if `merror` is not 0. With today's vote, one damaged slave then fails the "
-        "passes of a node that is up to date.",
+        remedy="Before line 436, return EIO if `merror` is not 0. With upstream's vote, one damaged slave then fails "
+        "the passes of a node that is up to date.",
         recorded=5616,
     ),
     "S11": Finding(
@@ -355,7 +379,7 @@ FINDINGS: Final = {
         cause="If the scan of the root fails, the inodes that it has deferred stay on the list. A later pass visits "
         "them with their old chains.",
         example="The scan of the root fails after one inode. That inode is deleted before the next pass reaches it.",
-        loss="The kernel panics, which step 3 prevents. After a stop, the inodes leak.",
+        loss="The kernel panics, which step 3 prevents in the model. After a stop, the inodes leak.",
         remedy="Before line 242, empty the list as lines 230-235 do.",
         recorded=5296,
     ),
@@ -367,7 +391,7 @@ FINDINGS: Final = {
         needs="the key 2^64-1",
         cause="Collect returns that key again and again. The second time, the thread inserts a chain that exists.",
         example="The master has a directory entry with that key.",
-        loss="The kernel panics, which step 3 prevents.",
+        loss="The kernel panics, which step 3 prevents in the model.",
         remedy="End the scan after the largest key.",
         recorded=5981,
     ),

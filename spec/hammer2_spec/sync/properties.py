@@ -183,6 +183,20 @@ def a_node_catches_up_under_writes(history: History) -> bool:
     return any(is_synchronized(case, it) for it in history.moments if it.requests <= deadline)
 
 
+def copies_reach_the_disk(history: History) -> bool:
+    """After a clean unmount, the disk has every chain that had a tid in memory (C97)."""
+    if not history.case.on_disk or history.outcome.end != "done":
+        return True
+    in_memory = readable(own(history.case, history.moments[-1]))
+    on_disk = readable(history.outcome.tree)
+    # The last flush may raise a tid, so only the contents are compared.
+    return all(
+        path in on_disk and on_disk[path]._replace(tid=chain.tid) == chain
+        for path, chain in in_memory.items()
+        if chain.tid != 0
+    )
+
+
 def arrival_order_is_irrelevant(history: History, at_once: History) -> bool:
     """The own node and the end of the run are the same as when all nodes answer at once."""
     return history.outcome.end == at_once.outcome.end and same((), history.outcome.tree, at_once.outcome.tree)
@@ -205,6 +219,7 @@ PROPERTIES: Final = (
     an_undisturbed_pass_converges,
     a_minority_cannot_stop_a_pass,
     a_node_catches_up_under_writes,
+    copies_reach_the_disk,
 )
 """The properties of one history. ``arrival_order_is_irrelevant`` compares two."""
 BY_NAME: Final = {it.__name__: it for it in (*PROPERTIES, arrival_order_is_irrelevant)}

@@ -8,7 +8,7 @@ from hammer2_spec.vote import repairs as of_vote
 
 
 class Repairs(NamedTuple):
-    """The repairs that are applied. The findings say which of them are recommended."""
+    """The repairs that are applied. The findings say which of them were tried on the real code."""
 
     vote: of_vote.Repairs = of_vote.UPSTREAM
     resize: bool = False
@@ -23,6 +23,7 @@ class Repairs(NamedTuple):
     scan_inodes_only: bool = False
     avoid_panics: bool = False
     hold_writes: bool = False
+    deep_flush: bool = False
 
 
 OF_THE_VOTE: Final = of_vote.Repairs._fields

@@ -96,11 +96,15 @@ class Case(NamedTuple):
     limit: int = 30
     """The number of requests after which the run is cut off."""
     indirect: bool = False
-    """Whether the own node needs an indirect block for a fifth child, as in the kernel."""
+    """Whether a fifth child needs an indirect block. The real code needs further ones later, which are left out."""
+    on_disk: bool = False
+    """Whether the own node is a mounted PFS with a disk. The outcome then has the tree that is left on that disk."""
+    halfway: bool = False
+    """Whether a refused create has already linked its chain when it fails to allocate the block."""
 
 
 class Outcome(NamedTuple):
-    """The thread's actions, the reason why it ended, and the own node at that point."""
+    """The thread's actions, the reason why it ended, and the own node at that point, in memory or on disk."""
 
     log: tuple[LogEntry, ...]
     end: End

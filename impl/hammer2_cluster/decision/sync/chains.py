@@ -1,4 +1,4 @@
-"""A stand-in for the chain layer, without locks or media. Of indirect blocks it has only the effect on tids."""
+"""A stand-in for the chain layer, in memory and without locks. An indirect block shows only in a tid."""
 
 from bisect import insort
 from dataclasses import dataclass, field
@@ -28,6 +28,10 @@ class Chain:
     deleted: bool = False
     is_written: bool = False
     """Whether the front end has given it a tid that no flush has passed up yet."""
+    is_queued: bool = False
+    """Whether the front end has queued this inode for the next sync."""
+    is_allocated: bool = True
+    """False after a create that failed halfway. The chain has no error, but its block is missing."""
 
     @property
     def last(self) -> int:
@@ -37,7 +41,7 @@ class Chain:
     @property
     def can_have_children(self) -> bool:
         """Whether it is a sound inode without embedded data."""
-        return self.type == INODE and self.error == 0 and self.embedded is None
+        return self.type == INODE and self.error == 0 and self.embedded is None and self.is_allocated
 
 
 def load(tree: Tree) -> Chain:
@@ -104,6 +108,12 @@ def flush(chain: Chain, *, only_writes: bool) -> None:
         child.is_written = False
 
 
+def _queue_all(chain: Chain) -> None:
+    chain.is_queued = chain.type == INODE
+    for child in chain.children:
+        _queue_all(child)
+
+
 def write(root: Chain, event: Event) -> None:
     """Carry out a front-end write, unless the node cannot reach the inode."""
     inodes = [root]
@@ -120,9 +130,13 @@ def write(root: Chain, event: Event) -> None:
     new = load(event.chain) if event.chain else None
     if new:
         link(parent, new)
+        _queue_all(new)
+    for inode in inodes:
+        inode.is_queued = True
     if event.kind == "write":
         for inode in inodes:
             inode.tid = max(inode.tid, event.tid)
     else:
         changed = new or parent  # a delete gives its tid to the parent at once
-        changed.tid, changed.is_written = max(changed.tid, event.tid), True
+        changed.tid = max(changed.tid, event.tid)
+        changed.is_written = True

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from hammer2_cluster.decision.sync import chains
 from hammer2_cluster.decision.sync.chains import Chain
+from hammer2_cluster.decision.sync.disk import Disk
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import Case, Event
 from hammer2_spec.vote.constants import MASTER
@@ -14,8 +15,11 @@ class FrontEnd:
     """The writes of one run. A write is known by its tid."""
 
     def __init__(self, case: Case, repairs: Repairs, roots: Sequence[Chain | None]) -> None:
-        self.case, self.repairs = case, repairs
+        self.case = case
+        self.repairs = repairs
         self.roots = {slot: root for slot, root in enumerate(roots) if root}
+        self.disk = Disk(self.roots[case.own], repairs) if case.on_disk else None
+        """The disk of the own node, if the case has one."""
         self.events_left = Counter(it.tid for it in case.events if it.is_write)
         self.in_flight: set[int] = set()
         self.unflushed_slots: set[int] = set()
@@ -30,7 +34,10 @@ class FrontEnd:
     def flush(self, event: Event) -> None:
         """Flush some nodes."""
         for slot in self.roots.keys() & (event.slots or (self.case.own,)):
-            chains.flush(self.roots[slot], only_writes=self.repairs.quiet_flush)
+            if self.disk and slot == self.case.own:
+                self.disk.sync()
+            else:
+                chains.flush(self.roots[slot], only_writes=self.repairs.quiet_flush)
             self.unflushed_slots.discard(slot)
 
     def write(self, event: Event) -> None:
@@ -41,7 +48,7 @@ class FrontEnd:
             return
         slots = self._admitted_slots() & {*event.slots}
         for slot in slots:
-            chains.write(self.roots[slot], event)
+            self._write_on(slot, event)
         if event.kind == "deliver":
             self.unflushed_slots |= slots
         self.events_left[event.tid] -= 1
@@ -55,7 +62,12 @@ class FrontEnd:
         tid, admitted = self.held.pop(0), self._admitted_slots()
         for event in (it for it in self.case.events if it.is_write and it.tid == tid):
             for slot in admitted & {*event.slots}:
-                chains.write(self.roots[slot], event._replace(kind="write"))
+                self._write_on(slot, event._replace(kind="write"))
+
+    def _write_on(self, slot: int, event: Event) -> None:
+        chains.write(self.roots[slot], event)
+        if self.disk and slot == self.case.own and event.kind == "write":
+            self.disk.sync()
 
     def _admitted_slots(self) -> set[int]:
         """Return the nodes that take writes. With ``skip_stale``, their roots have the tid of a quorum."""

@@ -12,7 +12,7 @@ from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.decision.sync.chains import Chain, child_after, child_at, link, lookup, resize, save, unlink
 from hammer2_cluster.decision.sync.host import Halt, Host
 from hammer2_spec.sync.repairs import UPSTREAM, Repairs
-from hammer2_spec.sync.runs import DATA, DIRECT_CHILDREN, DIRENT, EAGAIN, ROOT_NUMBER, Case, End, Outcome
+from hammer2_spec.sync.runs import DATA, DIRECT_CHILDREN, DIRENT, EAGAIN, ROOT_NUMBER, Case, End, Outcome, Tree
 from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.constants import EINPROGRESS, EIO, ENOENT, INODE, OK, TOP
 
@@ -73,13 +73,19 @@ def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Cha
         raise Halt("panic")
     first_tid = 0 if host.repairs.stamp_last else tid
     code = host.change("create", theirs.key, first_tid)
-    if code != OK:
+    # A create links the chain, and then allocates its block. One that needs no block can fail only before that.
+    fails_halfway = code != OK and host.case.halfway and theirs.bytes != 0
+    if code != OK and not fails_halfway:
         return code, None
     if host.case.indirect and len(parent.children) == DIRECT_CHILDREN:
         parent.tid = first_tid or parent.tid  # making an indirect block modifies the parent with the child's tid
     mine = Chain(theirs.type, theirs.key, theirs.keybits, first_tid, theirs.bytes)
     link(parent, mine)
-    code = modify(host, mine, tid)
+    if fails_halfway:
+        mine.tid = 0
+        mine.is_allocated = False
+    else:
+        code = modify(host, mine, tid)
     if code == OK:
         copy_contents(mine, theirs)
     host.observe("change")
@@ -124,8 +130,9 @@ def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
 def modify(host: Host, mine: Chain, tid: int) -> int:
     """Make a chain writable, and give it the tid unless that is 0."""
     code = host.change("modify", mine.key, tid)
-    if code == OK and tid != 0:
-        mine.tid = tid
+    if code == OK:
+        mine.is_allocated = True
+        mine.tid = tid or mine.tid
     return code
 
 
@@ -154,7 +161,9 @@ class Thread:
     """The thread of one node."""
 
     def __init__(self, host: Host) -> None:
-        self.host, self.repairs, self.own = host, host.repairs, host.case.own
+        self.host = host
+        self.repairs = host.repairs
+        self.own = host.case.own
         self.root = Handle(ROOT_NUMBER, host.roots)
         self.stack: list[Handle] = []
         self.abandoned: list[Handle] = []
@@ -174,7 +183,18 @@ class Thread:
                 host.end_pass()
         except Halt as halt:
             end = halt.end
-        return Outcome(tuple(host.log), end, save(self.own_inode(self.root)))
+        return Outcome(tuple(host.log), end, self.final_tree(end))
+
+    def final_tree(self, end: End) -> Tree:
+        """Return the own node in memory or, if it has a disk, on that disk. Only a finished run is unmounted."""
+        disk = self.host.front_end.disk
+        if disk is None:
+            return save(self.own_inode(self.root))
+        if end == "done":
+            # On the recorded disks, a finished pass leaves the master's tids, even where a child has a higher one.
+            is_finished = self.host.log[-1:] == [("pass", OK)] and self.host.front_end.is_settled
+            disk.sync(raise_tids=not is_finished)
+        return disk.tree
 
     def make_pass(self) -> int:
         """Visit the root, and the inodes that it defers, until it is finished."""
@@ -240,6 +260,8 @@ class Thread:
         """Merge their children into mine, and push the inodes among them that differ."""
         host, height = self.host, len(self.stack)
         host.request("scan", handle.number, handle.chains)
+        if not inode.is_allocated:
+            raise Halt("crash")  # the lookup reads the inode's block
         mine = lookup(inode, 0)
         code, theirs = host.collect()
         while code == OK or (code == ENOENT and mine is not None):

@@ -8,7 +8,7 @@ from hammer2_oracle.image import Comparison, Damage, Difference, Entry, Finding,
 from hammer2_oracle.image.comparison import KINDS
 from hammer2_oracle.image.layout import ZONE_BYTES
 from hammer2_oracle.image.partitions import WHOLE
-from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.terminal.words import counted, listed
 
 Json = dict[str, Any]
 SUBTYPES: Final = {1: " snapshot", 2: " automatic snapshot"}
@@ -81,6 +81,7 @@ def _pfs_json(pfs: Pfs) -> Json:
         "cluster_id": pfs.cluster_id,
         "fsid": inode.pfs_fsid.hex(),
         "nmasters": inode.pfs_nmasters,
+        "inode_counter": pfs.inode_counter,
         "modify_tid": ref.modify_tid,
         "mirror_tid": ref.mirror_tid,
     }
@@ -204,6 +205,8 @@ def compare_json(names: Sequence[str], result: Comparison) -> Json:
         "problems": cluster.problems,
         "paths": result.paths,
         "differences": [_difference_json(it) for it in result.differences],
+        "unnoticed": result.unnoticed,
+        "warnings": result.warnings,
         "interrupted": result.interrupted,
     }
 
@@ -232,9 +235,21 @@ def compare_text(report: Json) -> Iterator[str]:
         for it in report["differences"]:
             if it["kind"] == kind:
                 yield from _difference_text(it)
+    if report.get("unnoticed"):
+        yield _unnoticed_text(report)
+    yield from (f"warning: {warning}" for warning in report.get("warnings", []))
     verdict = {True: "the replicas agree", False: "the replicas differ", None: "undecided"}[report["agree"]]
     counts = [counted(report["paths"], "path"), *(f"{totals[it]:,} {it}" for it in kinds)]
     yield f"PFS {report['pfs']}: {verdict}; {', '.join(counts)}"
+
+
+def _unnoticed_text(report: Json) -> str:
+    nodes = report["unnoticed"]
+    if len(nodes) == 1:
+        subject = f"node {nodes[0]} differs although its root has"
+    else:
+        subject = f"nodes {listed([*map(str, nodes)])} differ although their roots have"
+    return f"{subject} the quorum's tid {report['nodes'][nodes[0]]['modify_tid']}: resynchronization will never notice"
 
 
 def _difference_text(difference: Json) -> Iterator[str]:
@@ -245,7 +260,8 @@ def _difference_text(difference: Json) -> Iterator[str]:
     fields = f" [{', '.join(difference['fields'])}]" if difference["kind"] == "metadata" else ""
     yield f"  {difference['path']}{fields}: {'; '.join(parts)}"
     yield from (f"      node {node}: {it['damage']}" for node, it in enumerate(difference["nodes"]) if it["damage"])
-    if difference["votes_differ"] or difference["kind"] == "conflict":
+    is_read_despite_damage = difference["kind"] == "damaged" and difference["upstream"]["code"] == "OK"
+    if difference["votes_differ"] or difference["kind"] == "conflict" or is_read_despite_damage:
         yield "      " + "; ".join(f"{it} vote: {_answer(difference[it])}" for it in ("upstream", "repaired"))
 
 

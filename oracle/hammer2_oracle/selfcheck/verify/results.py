@@ -40,10 +40,10 @@ def property_tables(run: Run) -> Iterator[tuple[str, list[PropertyRow]]]:
             rows = [
                 PropertyRow(it.name, it.upstream == verdict, True) for it in property_table() if it.repaired == verdict
             ]
-            yield f"{title} (today)", rows
+            yield f"{title} (upstream)", rows
     if run.passed("sync-orders"):
         rows = [PropertyRow(it.name, it.upstream == "explored", True) for it in of_sync.property_table()]
-        yield "sync_slaves (today)", rows
+        yield "sync_slaves (upstream)", rows
     if run.passed("properties"):
         rows = [
             PropertyRow(it["property"], it["seed"]["standing"] == "holds", it["repaired"]["standing"] == "holds")

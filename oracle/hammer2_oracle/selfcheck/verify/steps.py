@@ -29,6 +29,12 @@ def _recordings(count: int, *kinds: str) -> tuple[str, ...]:
     return *CHECK, str(count), *(f"data/golden/{kind}-public.jsonl.xz" for kind in kinds)
 
 
+def _real(count: int, semantics: str, *files: str) -> tuple[str, ...]:
+    paths = (f"data/real/records/{file}" for file in files)
+    return *CHECK, str(count), "--decision", "sync", "--semantics", semantics, *paths
+
+
+STEP_3: Final = "+resize,+scan_inodes_only,+avoid_panics"
 CURRENT_RECORDINGS: Final = 172_007
 ORIGINAL_RECORDINGS: Final = 94_112
 STEPS: tuple[Step, ...] = (
@@ -37,7 +43,19 @@ STEPS: tuple[Step, ...] = (
         _recordings(CURRENT_RECORDINGS, "check", "collect", "sync"),
         25,
         Kind.RECORDED,
-        f"The reference agrees with {CURRENT_RECORDINGS:,} recordings of today's code",
+        f"The reference agrees with {CURRENT_RECORDINGS:,} recordings of upstream",
+        quick=True,
+    ),
+    Step(
+        "recorded-real",
+        joined(
+            _real(151, "upstream", "real-upstream-public.jsonl.xz", "tid-falls-back.jsonl"),
+            _real(301, STEP_3, "real-step3-public.jsonl.xz", "real-disk-public.jsonl.xz", "full-step3.json"),
+            _real(150, "+resize,+avoid_panics,+deep_flush", "real-cured-public.jsonl.xz"),
+        ),
+        6,
+        Kind.RECORDED,
+        "The reference predicts passes and disks of the whole filesystem",
         quick=True,
     ),
     Step(
@@ -99,9 +117,9 @@ STEPS: tuple[Step, ...] = (
         _module("vote", "explore"),
         35,
         Kind.EXPLORED,
-        "The repaired xop_collect is right in every order of answers",
+        "In the model, the repaired xop_collect is right in any order",
     ),
-    Step("advice", _module("vote", "advice"), 15, Kind.EXPLORED, "No recommended repair makes today's vote worse"),
+    Step("advice", _module("vote", "advice"), 15, Kind.EXPLORED, "In the model, neither step makes the vote worse"),
     Step(
         "callers",
         _module("vote", "callers"),
@@ -114,14 +132,7 @@ STEPS: tuple[Step, ...] = (
         _module("sync", "explore"),
         25,
         Kind.EXPLORED,
-        "Patched and redesigned, resynchronization is right in any order",
-    ),
-    Step(
-        "sync-advice",
-        _module("sync", "advice"),
-        10,
-        Kind.EXPLORED,
-        "No recommended repair makes resynchronization worse",
+        "In the model, an idealized resynchronization is right",
     ),
     Step(
         "every-small-configuration",
@@ -137,13 +148,6 @@ STEPS: tuple[Step, ...] = (
         25,
         Kind.EXPLORED,
         "The repaired 2015 operations keep their contracts under faults",
-    ),
-    Step(
-        "original-advice",
-        _module("operations.advice"),
-        20,
-        Kind.EXPLORED,
-        "No recommended repair makes the 2015 code worse",
     ),
     Step(
         "protocol",
@@ -174,7 +178,7 @@ STEPS: tuple[Step, ...] = (
         ("python", "-m", "hammer2_oracle.selfcheck.verify.defects"),
         35,
         Kind.DEFECTS,
-        "Every listed defect is reproduced by its counterexample",
+        "Every defect shows in its counterexample or recorded outcomes",
         quick=True,
     ),
     Step(
@@ -191,7 +195,7 @@ STEPS: tuple[Step, ...] = (
         quick=True,
     ),
     Step(
-        "sync-random", _module("sync", "random"), 10, about="The advice on resynchronization holds on random clusters"
+        "sync-random", _module("sync", "random"), 10, about="The model's results for the thread hold on random clusters"
     ),
     Step(
         "mutation",
@@ -244,12 +248,12 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     _larger("collect-interleavings", 200, _module("vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("sync", "explore", "--deep")),
-    _larger("sync-advice", 70, _module("sync", "advice", "--derive")),
+    Step("sync-advice", _module("sync", "advice", "--derive"), 90, Kind.EXPLORED, "In the model, none of three patches makes the thread worse"),
     _larger("every-small-configuration", 180, _module("decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
     _larger("operations", 140, _module("operations")),
-    _larger("original-advice", 60, _module("operations.advice", "--slots", "6")),
+    Step("original-advice", _module("operations.advice", "--slots", "6"), 60, Kind.EXPLORED, "In the model, no step of repairs makes the 2015 code worse"),
     _extended(
         "schedules",
         600,
