@@ -26,22 +26,25 @@ PAGES: Final = ROOT / "docs" / "reference" / "findings"
 HEAD: Final = """# Findings in the 2015 code
 
 Each page has the broken claims, the smallest counterexample and the repair. `hammer2-cluster findings F01` shows the
-same in a terminal. `make pages` writes these pages. Current HAMMER2 has [its own list](../current-findings.md).
+same in a terminal. `make pages` writes these pages. Upstream has [its own list](../current-findings.md).
 
 - **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
 The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample,
-and the time that `findings --reproduce` takes to find it. Apply the repairs in [the safe order](#the-safe-order).
+and the time that `findings --reproduce` takes to find it. The repairs were checked only in the model, in
+[this order](#the-order-in-the-model).
 
 | finding | defect | claims | steps or slots | CPU-seconds |
 | --- | --- | --- | --- | --- |"""
 ORDER: Final = """
-## The safe order
+<a id="the-safe-order"></a>
 
-A repair can break a property on an input where the original was right. These steps do not, so a port may stop after any
-of them. `make verify` checks each step on every cluster of up to 5 slots (3 for the properties that compare two calls),
+## The order in the model
+
+A repair can break a property on an input where the original was right. In the model, these steps do not.
+`verify original-advice` checks each on every cluster of up to 6 slots (3 for the properties that compare two calls),
 and on the fault-free runs of the operations.
 
 {steps}

@@ -19,7 +19,7 @@ sees it.
 The properties are defined in [properties.py](../../spec/hammer2_spec/decision/properties.py), and formalize the
 [claims](claims.md) in the first column. `make pages` writes this page. Current HAMMER2 has
 [its own table](current-findings.md#properties). A set that suffices for one property can break another, so apply
-repairs in [the safe order](findings/README.md#the-safe-order).
+repairs in [the order that was checked in the model](findings/README.md#the-order-in-the-model).
 
 | claims | property | original | repaired | sufficient repairs |
 |---|---|---|---|---|"""

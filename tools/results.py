@@ -4,12 +4,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from hammer2_oracle.findings import observed, sync
+from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.verify.step import Kind
 from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS, level
 from hammer2_spec.findings import FINDINGS
-from hammer2_spec.sync import findings as of_sync
 from properties import ROOT, replaced
 
 PAGE: Final = ROOT / "docs" / "reference" / "results.md"
@@ -44,7 +45,7 @@ def pages() -> dict[Path, str]:
     counts: dict[str, object] = {
         r"[\d,]+(?=\srecorded\scalls)": f"{CURRENT_RECORDINGS + ORIGINAL_RECORDINGS:,}",
         r"\d+(?= defects\]\(docs/reference/findings/)": len(FINDINGS),
-        r"\d+(?= defects\]\(docs/reference/(?:current-findings.md#resync|sync-findings))": len(of_sync.FINDINGS),
+        r"\d+(?= defects\]\(docs/reference/sync-findings)": len(entries(sync.KIND, observed.KIND)),
     }
     readme = ROOT / "README.md"
     return {PAGE: "\n".join(_lines([*evidence.read(evidence.KEPT)])), readme: replaced(readme, counts)}

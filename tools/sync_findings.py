@@ -1,4 +1,4 @@
-"""Write docs/reference/sync-findings.md.
+"""Write docs/reference/sync-findings.md, and the pages of real_findings.py.
 
 With ``--search``, first find the smallest run of each finding again, store them in data/findings/sync.jsonl, and print
 the shortest public recording that shows each finding.
@@ -12,9 +12,12 @@ from typing import Final
 import click
 import msgspec
 
+import real_findings
 from hammer2_cluster.decision.sync.thread import synchronize
+from hammer2_oracle.findings.real.defects import DEFECTS
+from hammer2_oracle.findings.real.figures import filled
 from hammer2_oracle.findings.rendering import markdown
-from hammer2_oracle.findings.sync import KIND, advice, semantics_after, step_of
+from hammer2_oracle.findings.sync import semantics_after, step_of
 from hammer2_oracle.sync.examples import STORED, showing
 from hammer2_oracle.sync.records import decode, record_of
 from hammer2_oracle.terminal.words import listed
@@ -26,9 +29,12 @@ from hammer2_spec.sync.repairs import applying
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "sync-findings.md"
 HEAD: Final = """# Findings in the resynchronization thread
 
+This is the catalogue of defects. To decide what to change, read [Fix clustering](../how-to/fix-clustering.md).
+
 ## Who is affected
 
-**An ordinary HAMMER2 installation is not affected.** These defects are in the thread that brings one member of a
+**An ordinary installation, with one node, lost no file in any test.**
+These defects are in and around the thread that brings one member of a
 clustered PFS up to date. `hammer2_pfsalloc` starts it for every member except a lone master (`hammer2_vfsops.c`, lines
 569-591), so it runs as soon as a PFS has a second member. According to hammer2(8), these commands add a slave to the
 PFS `DATA` on another mounted volume, and `-t MASTER` adds a master instead:
@@ -36,35 +42,39 @@ PFS `DATA` on another mounted volume, and `-t MASTER` adds a master instead:
     hammer2 -s /mnt/a pfs-clid DATA              # prints the cluster id
     hammer2 -s /mnt/b -u CLUSTER_ID pfs-create DATA
 
-The thread changes only its *own* node. What is lost is that node's copy of a file, usually while the node claims to be
-up to date; or the kernel panics. Upstream calls clustering unfinished.
+Most defects lose the copy on the thread's *own* node, usually while that node claims to be up to date, or they hang or
+panic the kernel. R10 can also damage the master. Upstream calls clustering unfinished.
 
 Line numbers are those of `sys/vfs/hammer2` in DragonFly BSD f875a8eec7 (2020-07-24). `hammer2_synchro.c` is meant where
-no file is named. The examples come from a [reference](sync.md) that agrees with 6,000 recorded runs of that file, over
-stand-ins for the chain layer, writes and flushes. We ran no kernel, and compiled none of the patches. The
-[Linux port](https://github.com/jdmanring/linux_hammer2) has met some of the defects in a real kernel.
+no file is named. There are three kinds of evidence:
+
+- *model*: a counterexample in our [reference](sync.md), which has stand-ins for the chain layer, writes and flushes.
+- *userland*: a run of [the whole filesystem's real code](real-code.md). R02 to R10 are *observed* findings, which have
+  recorded outcomes and no model. All R findings need only healthy nodes.
+- *kernel*: a report of the [Linux port](https://github.com/jdmanring/linux_hammer2). We ran no kernel ourselves.
+
 The vote, which the thread relies on, has [its own findings](current-findings.md).
 
 A *tid* is a `modify_tid`. In each *pass*, the thread asks the other nodes about an inode, and stops if its own tid is
 the same. Otherwise it *scans* the children, changes its own to match the masters' vote, and takes the inode's tid last.
-If your time is short, read the table, the safe order and the first three findings, which you can patch today.
 
-| finding | defect | it takes | repair |
+| finding | defect | it takes | evidence |
 |---|---|---|---|"""
 ORDER: Final = """
-## The safe order
+<a id="the-safe-order"></a>
 
-Apply these steps in order. You may stop after any of them.
+## The steps in the model
+
+These *three patches* are not advice: on the real code, they left an exact replica of a mounted PFS in
+{mounted_patched} histories. All R findings remain after them, and so does S19's crash on a full disk.
 Pass a step's options to `check FILE` to compare your records with it.
 
 {steps}
 
-Each step changes only what the thread does at the moment of the defect. None makes a property fail on an input where it
-held before, [within bounds and on large random inputs](sync.md#verification); a panic counts as the worst result. After
-the last step, none of those inputs panics. **A replica can still be silently wrong**, so
-[compare it with its master](../how-to/check-a-sync-thread.md#from-real-disks) before you rely on it.
+In the model, no step makes a property fail on an input where it held before,
+[within bounds and on large random inputs](sync.md#verification); a panic counts as the worst result.
 
-We recommend nothing more. {design} need a change of design. Until then, every group of the other patches makes some
+The model repairs {design} by a change of design. Without it, every group of the other patches makes some
 input worse, because the thread gets further and meets another defect. For example, with the vote repaired, a thread
 that used to hang goes on to copy files, and a flush then marks its half-copied node as up to date.
 
@@ -73,7 +83,8 @@ stale nodes out. It shows that the properties can be met together, and is not ad
 """
 PROPERTY_TABLE: Final = """## Properties
 
-*Explored* means that a property holds [within the bounds](sync.md#verification). `hammer2-cluster findings S02 --json`
+*Explored* means that a property holds in the model, [within the bounds](sync.md#verification).
+`hammer2-cluster findings S02 --json`
 has a run for each property that a finding violates. `make regenerate` writes this page.
 
 | property | upstream | vote repaired | `repaired` | findings |
@@ -82,22 +93,25 @@ has a run for each property that a finding violates. `make regenerate` writes th
 
 def link(number: str) -> str:
     """Link to a finding on the page."""
-    anchor = re.sub(r"[^\w -]", "", f"{number} {FINDINGS[number].title}".lower()).replace(" ", "-")
-    return f"[{number}](#{anchor})"
+    return real_findings.link(number, page="")
 
 
 def page() -> str:
     """Return the text of the page."""
     lines = [HEAD]
-    lines += [f"| {link(number)} | {it.title} | {it.needs} | {advice(it)} |" for number, it in FINDINGS.items()]
+    entries = sorted(real_findings.FINDINGS.values(), key=lambda entry: entry.number[0])
+    for entry in entries:
+        needs = (FINDINGS.get(entry.number) or DEFECTS[entry.number]).needs
+        lines.append(f"| {link(entry.number)} | {entry.title} | {needs} | {', '.join(entry.evidence().levels)} |")
     steps = [
         f"{step}. The patch of {link(number)}: `--decision sync --semantics {semantics_after(step)}`"
         for number, it in FINDINGS.items()
         if (step := step_of(it))
     ]
     design = listed(sorted(number for number, it in FINDINGS.items() if it.needs_design))
-    lines.append(ORDER.format(steps="\n".join(steps), design=design))
-    lines += ["#" + re.sub(r"(?m)^## .*\n\n", "", markdown(entry)) for entry in KIND.entries()]
+    lines.append("")
+    lines += ["#" + re.sub(r"(?m)^## .*\n\n", "", markdown(entry)) for entry in entries]
+    lines.append(filled(ORDER, steps="\n".join(steps), design=design).lstrip())
     lines.append(PROPERTY_TABLE)
     lines += [f"| `{name}` | {' | '.join(cells)} |" for name, *cells in property_table()]
     return "\n".join(lines) + "\n"
@@ -122,10 +136,12 @@ def search_again() -> None:
 @click.command()
 @click.option("--search", is_flag=True, help="Search for the runs again, which takes a few minutes.")
 def main(*, search: bool) -> None:
-    """Write the page."""
+    """Write the pages."""
     if search:
         search_again()
     PAGE.write_text(page(), encoding="utf-8")
+    for path, text in real_findings.pages().items():
+        path.write_text(text, encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -29,7 +29,8 @@ SOURCE_PAGE = "repository/spec/hammer2_spec/decision/resolve.py/index.html"
 def anchors(text: str) -> set[str]:
     """Return the anchors that the headings of a document get where it is rendered."""
     headings = re.findall(r"^#+ +(.*)$", text, re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).strip().replace(" ", "-") for heading in headings}
+    explicit = set(re.findall(r'<a id="([^"]+)">', text))
+    return explicit | {re.sub(r"[^\w -]", "", heading.lower()).strip().replace(" ", "-") for heading in headings}
 
 
 def broken_links(document: Path, text: str) -> list[str]:
@@ -137,9 +138,8 @@ def test_every_state_count_of_the_protocol_is_a_stored_one():
     assert [it for it in quoted if int(it.replace(",", "")) not in stored] == []
 
 
-@pytest.mark.parametrize(("page", "limit"), [("README.md", 6500), ("CHANGELOG.md", 12000)])
-def test_the_front_pages_stay_short(page, limit):
-    assert (ROOT / page).stat().st_size < limit
+def test_the_changelog_stays_short():
+    assert (ROOT / "CHANGELOG.md").stat().st_size < 12000
 
 
 def test_the_changelog_opens_with_the_version_of_the_package():

@@ -17,7 +17,7 @@ from tests.support.image_kit import SAMPLES, Disk
     ("name", "images"),
     [
         ("check-a-history.md", []),
-        ("compare-images.md", ["mx1", "mx2", "baddata", "disks/lost-sroot"]),
+        ("compare-images.md", ["mx1", "mx2", "baddata", "disks/lost-sroot", "real/grow"]),
         ("check-a-sync-thread.md", ["disks/node-a", "disks/node-b", "mx1", "mx2"]),
     ],
 )

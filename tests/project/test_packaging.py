@@ -158,7 +158,7 @@ def test_every_locked_requirement_has_a_hash_and_no_url() -> None:
 def test_the_recorded_data_is_unchanged() -> None:
     lines = (ROOT / "data" / "SHA256SUMS").read_text().splitlines()
     sums = {name: digest for digest, name in (line.split() for line in lines)}
-    files = [*(ROOT / "data" / "golden").glob("*.xz")]
+    files = [*(ROOT / "data" / "golden").glob("*.xz"), *ROOT.glob("data/real/*/*")]
     assert {
         str(path.relative_to(ROOT / "data")): hashlib.sha256(path.read_bytes()).hexdigest() for path in files
     } == sums

@@ -71,6 +71,13 @@ BUGS = {
     "recorded-syncs": Bug(
         THREAD, "max(mine.snap, theirs.snap)", "theirs.snap", program("check", "sync.jsonl"), "tree at /"
     ),
+    "recorded-real": Bug(
+        "impl/hammer2_cluster/decision/sync/disk.py",
+        "or child.is_queued",
+        "or True",
+        program("check", "data/real/records/real-disk-public.jsonl.xz"),
+        "tree at /",
+    ),
     "sync-orders": Bug(THREAD, "tid=0, has_space", "tid=tid, has_space", [*SYNC, "explore"], "is refuted with"),
     "sync-advice": Bug(
         "spec/hammer2_spec/sync/findings.py",
@@ -212,7 +219,12 @@ SLOW_STEPS = (
 
 
 def test_every_step_has_an_injected_bug() -> None:
-    assert {named(name, STEPS).name for name in BUGS} == {*(step.name for step in STEPS), "tests"}
+    assert {named(name, STEPS).name for name in BUGS} == {
+        *(step.name for step in STEPS),
+        "tests",
+        "sync-advice",
+        "original-advice",
+    }
 
 
 @pytest.fixture(scope="module")

@@ -1,6 +1,12 @@
 """The sentences that say when a repair may be applied."""
 
 from collections.abc import Sequence
+from typing import Final
+
+PAGE: Final = "docs/how-to/fix-clustering.md"
+ONLY_IN_A_SET: Final = (
+    f"A part of a tested set can do harm; choose a whole set from [{PAGE}](../how-to/fix-clustering.md)."
+)
 
 
 def _names(names: Sequence[str]) -> str:
@@ -8,10 +14,12 @@ def _names(names: Sequence[str]) -> str:
 
 
 def when_to_apply(repair: str, groups: Sequence[Sequence[str]]) -> str:
-    """Name a repair's step in the recommended order, with the repairs that precede and accompany it."""
+    """Name a repair's step in the model's order, with the repairs that precede and accompany it."""
     step = next(i for i, group in enumerate(groups) if repair in group)
     earlier, others = [it for group in groups[:step] for it in group], [it for it in groups[step] if it != repair]
     after = f"after steps 1 to {step}" if len(earlier) > 8 else f"after {_names(earlier)}" if earlier else "first"
     company = f"the other {len(others)} repairs of this step" if len(others) > 12 else _names(others)
     together = f", and only together with {company}" if others else ""
-    return f"This is step {step + 1} of {len(groups)} in the safe order: apply it {after}{together}."
+    return (
+        f"In the model, this is step {step + 1} of {len(groups)}: it makes nothing worse if applied {after}{together}."
+    )

@@ -7,10 +7,10 @@ To add a kind of finding, subclass ``Entry``, describe the kind in a ``Kind``, a
 from itertools import groupby
 from typing import Final
 
-from hammer2_oracle.findings import original, protocol, sync, vote
+from hammer2_oracle.findings import observed, original, protocol, sync, vote
 from hammer2_oracle.findings.entry import Entry, Kind
 
-KINDS: Final = (sync.KIND, vote.KIND, original.KIND, protocol.KIND)
+KINDS: Final = (sync.KIND, observed.KIND, vote.KIND, original.KIND, protocol.KIND)
 
 
 def entries(*kinds: Kind) -> dict[str, Entry]:
@@ -21,4 +21,4 @@ def entries(*kinds: Kind) -> dict[str, Entry]:
 def ranges(*kinds: Kind) -> str:
     """Summarize the ids of these kinds: ``P01 to P27, V01 to V11``."""
     groups = [[*group] for _, group in groupby(sorted(entries(*kinds)), key=lambda number: number[0])]
-    return ", ".join(f"{group[0]} to {group[-1]}" for group in groups)
+    return ", ".join(f"{group[0]} to {group[-1]}" if len(group) > 1 else group[0] for group in groups)

@@ -25,6 +25,32 @@ class Section(NamedTuple):
     """Left out in a terminal."""
 
 
+class Evidence(NamedTuple):
+    """The places in which a finding has shown, and in which its repair was tried. An empty text means none."""
+
+    model: str = "Shown by a counterexample."
+    userland: str = ""
+    """On the whole filesystem, in userland."""
+    kernel: str = ""
+    """The report of the Linux port."""
+    repair: str = "Checked in the model. It was not tried on the real code."
+
+    @property
+    def levels(self) -> list[str]:
+        """The names of the places in which the finding has shown."""
+        return [level for level in ("model", "userland", "kernel") if getattr(self, level)]
+
+    def section(self) -> Section:
+        """Describe the evidence."""
+        items = [
+            f"- **In the model:** {self.model or 'Not modelled.'}",
+            f"- **On the real code in userland:** {self.userland or 'Not tried on the whole filesystem.'}",
+        ]
+        if self.kernel:
+            items.append(f"- **In a kernel, by the Linux port:** {self.kernel}")
+        return Section("Evidence", [*items, f"- **The repair:** {self.repair}"])
+
+
 class Again(NamedTuple):
     """The result of a search."""
 
@@ -57,6 +83,10 @@ class Entry(ABC):
     @abstractmethod
     def drawing(self) -> list[str]:
         """Draw the main counterexample."""
+
+    def evidence(self) -> Evidence:
+        """Say where the finding has shown, and where its repair was tried."""
+        return Evidence()
 
     def timeline(self) -> Timeline | None:
         """Return the main counterexample as a table, if it is a scan."""

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping
 
 from hammer2_cluster.core.program import NAME
-from hammer2_oracle.findings.entry import Section, efforts, needs
+from hammer2_oracle.findings.entry import Evidence, Section, efforts, needs
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import Finding
 from hammer2_spec.literal_findings import LiteralFinding
@@ -11,11 +11,12 @@ from hammer2_spec.transition_system import for_display
 
 
 def introduction(finding: Finding | LiteralFinding, fixed_by: str = "") -> Iterator[Section]:
-    """Yield the sections on the claims and the defect."""
+    """Yield the sections on the claims, the defect and the evidence."""
     place = f"See [the original](../../explanation/trusted-base.md#the-original), lines {finding.lines}"
     claims = [f"- **{it}** ({CLAIMS[it].lines or 'derived'}): {CLAIMS[it].promise}" for it in finding.claims]
     yield Section("Claims", claims)
     yield Section("Defect", [finding.story, f"{place}; fixed by the {fixed_by}." if fixed_by else f"{place}."])
+    yield Evidence().section()
 
 
 def links(numbers: Collection[str]) -> str:

@@ -1,4 +1,4 @@
-"""The S findings: defects in the resynchronization thread of current HAMMER2."""
+"""R01 and the S findings: the defects of upstream's resynchronization that the model shows."""
 
 from collections.abc import Iterator
 from typing import Any, Final
@@ -7,76 +7,80 @@ import click
 
 from hammer2_cluster.decision.registry import SYNC
 from hammer2_cluster.decision.sync.thread import synchronize
-from hammer2_oracle.findings.entry import Again, Entry, Kind, Section
+from hammer2_oracle.findings.advice import ONLY_IN_A_SET
+from hammer2_oracle.findings.entry import Again, Entry, Evidence, Kind, Section
+from hammer2_oracle.findings.real.evidence import of_modelled
 from hammer2_oracle.sync.examples import draw, stored
 from hammer2_oracle.sync.records import record_of
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.sync.evaluation import violated
-from hammer2_proofs.sync.examples import evidence, smallest
-from hammer2_spec.sync.findings import FINDINGS, GROUPS, Finding, property_table, repairs_of
+from hammer2_proofs.sync.examples import crash_after_the_patches, evidence, smallest
+from hammer2_spec.sync.findings import FINDINGS, GROUPS, THREE_PATCHES, Finding, property_table, repairs_of
 from hammer2_spec.sync.repairs import REPAIRED, applying, describe
 from hammer2_spec.sync.runs import Case
 from hammer2_spec.vote import findings as of_vote
 
-NOT_RECOMMENDED: Final = "It is **not recommended yet**: it lets the thread run into other defects."
-RECOMMENDED_HEADING: Final = "Repair these, in this order:"
-OTHER_HEADING: Final = "Do not repair these yet; the switch in brackets only names the repair in our model:"
 LEGEND: Final = (
-    '"explored" means that the property holds in every case within the bounds, and "refuted" that it does not.',
+    '"explored" means that the property holds in the model, within the bounds, and "refuted" that it does not.',
     '"vote repaired" has only the repairs of cluster_check and xop_collect.',
     '"repaired" has all switches, including an idealized change of design. Neither set is advice.',
 )
-VOTE_TABLE: Final = "current-findings.md#the-decision-table"
+VOTE_TABLE: Final = "decision-table.md"
 
 
 def step_of(finding: Finding) -> int | None:
-    """Return the number of the recommended step that has a finding's repair, if one does."""
+    """Return the number of the model's step that has a finding's repair, if one does."""
     return next((number for number, group in enumerate(GROUPS, 1) if finding.repair in group), None)
 
 
-def advice(finding: Finding) -> str:
-    """Say in a few words what to do about a finding."""
-    if step := step_of(finding):
-        return f"step {step}"
-    return "needs a change of design" if finding.needs_design else "patch known, not yet safe"
-
-
 def semantics_after(step: int) -> str:
-    """Return the value of ``--semantics`` that applies the first recommended steps."""
+    """Return the value of ``--semantics`` that applies the model's first steps."""
     return describe(repairs_of([switch for group in GROUPS[:step] for switch in group]))
 
 
 def _repair_text(finding: Finding) -> str:
     if finding.needs_design:
-        return f"- **Repair:** None is recommended, because this needs a change of design. {finding.remedy}"
+        return f"- **Repair:** For a master, this needs a change of design. {finding.remedy}"
     text = f"- **Repair `{finding.repair}`:** {finding.remedy}"
     if finding.of_the_vote:
         origin = " and ".join(number for number, it in of_vote.FINDINGS.items() if it.repair == finding.repair)
         text += f" This is {origin}; write the patch from [the vote's decision table]({VOTE_TABLE})."
-    step = step_of(finding)
-    return f"{text} " + (f"This is step {step} of {len(GROUPS)} in the safe order." if step else NOT_RECOMMENDED)
+    if step := step_of(finding):
+        return f"{text} This is step {step} of {len(GROUPS)} in the model."
+    return f"{text} In the model, it lets the thread run into other defects."
 
 
 class _InTheThread(Entry):
     decision = SYNC.name
+    heading = "The switch in parentheses names the repair in the model, and is not advice:"
 
     def __init__(self, number: str, finding: Finding) -> None:
-        self.number, self.title, self.finding = number, finding.title, finding
-        self.repair, self.description = finding.repair, finding.cause
-        self.heading = RECOMMENDED_HEADING if step_of(finding) else OTHER_HEADING
+        self.number = number
+        self.finding = finding
+        self.title = finding.title
+        self.repair = finding.repair
+        self.description = finding.cause
         self.shown = applying(finding.shown_with)
 
     def examples(self) -> dict[str, Case]:
         return {name: stored()[f"{self.number} {name}"].case() for name in self.finding.breaks}
 
+    def evidence(self) -> Evidence:
+        return of_modelled(self.number, self.repair, self.finding.linux_port)
+
     def sections(self) -> Iterator[Section]:
-        it = self.finding
-        yield Section("Defect", [f"{it.place}. {it.cause}"])
-        recorded = "" if it.recorded is None else f" Recording {it.recorded} shows the same defect in the C code."
-        yield Section("Example", [it.example + recorded, self.drawing()])
-        facts = [f"- **It takes:** {it.needs}.", f"- **Loss:** {it.loss}"]
-        facts += [f"- **Linux port:** {it.linux_port}"] * bool(it.linux_port)
-        yield Section("Assessment", [*facts, _repair_text(it)])
+        finding = self.finding
+        yield Section("Defect", [f"{finding.place}. {finding.cause}"])
+        yield from self.example_sections()
+        facts = [f"- **It takes:** {finding.needs}.", f"- **Loss:** {finding.loss}"]
+        yield Section("Assessment", [*facts, f"{_repair_text(finding)} {ONLY_IN_A_SET}"])
+        yield self.evidence().section()
+
+    def example_sections(self) -> Iterator[Section]:
+        text = self.finding.example
+        if self.finding.recorded is not None:
+            text += f" Recording {self.finding.recorded} shows the defect in the C code, over a stand-in chain layer."
+        yield Section("Example", [text, self.drawing()])
 
     def drawing(self) -> list[str]:
         return [*draw(self.examples()[self.finding.breaks[0]], self.shown)]
@@ -100,22 +104,53 @@ class _InTheThread(Entry):
             yield from (f"{name} still fails with the repairs" for name in sorted(violated(case, REPAIRED)))
 
 
+class _PartlyRepaired(_InTheThread):
+    """S19, which has a second example that its patch does not cure."""
+
+    def remaining_crash(self) -> tuple[Case, int]:
+        if (found := crash_after_the_patches()) is None:
+            raise click.ClickException(f"{self.number}: nothing crashes after step 3 any more")
+        return found
+
+    def example_sections(self) -> Iterator[Section]:
+        yield from super().example_sections()
+        case, _ = self.remaining_crash()
+        text = (
+            "On the real code the same create fails halfway, and **step 3 does not cure this example**. The scan reads "
+            "the block that the inode lacks (`hammer2_chain.c`, line 2766). A data block that fails in this way is "
+            "missing on disk, under the master's root tid."
+        )
+        yield Section("After step 3", [text, [*draw(case, THREE_PATCHES)]])
+
+    def as_json(self) -> dict[str, Any]:
+        case, _ = self.remaining_crash()
+        return super().as_json() | {"after_step_3": record_of(case, synchronize(case, THREE_PATCHES))}
+
+    def searches(self) -> Iterator[Again]:
+        yield self.search()
+        case, searched = self.remaining_crash()
+        steps = counted(len(synchronize(case, THREE_PATCHES).log), "step")
+        yield Again(steps, f"{searched:,} runs with step 3 applied", self.finding.breaks[0])
+
+
 def _summary(number: str) -> dict[str, Any]:
-    it = FINDINGS[number]
+    finding = FINDINGS[number]
     return {
         "id": number,
-        "title": it.title,
-        "repair": it.repair,
-        "of_the_vote": it.of_the_vote,
-        "recorded": it.recorded,
-        "step": step_of(it),
-        "needs_design": it.needs_design,
-        "recommended": semantics_after(step_of(it) or len(GROUPS)),
+        "title": finding.title,
+        "repair": finding.repair,
+        "of_the_vote": finding.of_the_vote,
+        "recorded": finding.recorded,
+        "step": step_of(finding),
+        "needs_design": finding.needs_design,
+        "recommended": semantics_after(step_of(finding) or len(GROUPS)),  # a released key; not advice
+        "evidence": of_modelled(number, finding.repair, finding.linux_port)._asdict(),
     }
 
 
 def _entries() -> list[Entry]:
-    return [_InTheThread(number, finding) for number, finding in FINDINGS.items()]
+    classes = {"S19": _PartlyRepaired}
+    return [classes.get(number, _InTheThread)(number, finding) for number, finding in FINDINGS.items()]
 
 
 def _matrix(_decision: str) -> Iterator[str]:
@@ -129,4 +164,4 @@ def _everything(decision: str) -> dict[str, Any]:
     return {"decision": decision, "findings": [*map(_summary, FINDINGS)], "properties": properties, "steps": GROUPS}
 
 
-KIND: Final = Kind("today's resynchronization", (SYNC.name,), _entries, _matrix, _everything)
+KIND: Final = Kind("upstream's resynchronization", (SYNC.name,), _entries, _matrix, _everything)

@@ -1,4 +1,4 @@
-"""The Q findings: defects in check and collect of current HAMMER2."""
+"""The Q findings: defects in check and collect of upstream HAMMER2."""
 
 from collections.abc import Iterator
 from itertools import takewhile
@@ -7,8 +7,9 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.decision.registry import VOTES
-from hammer2_oracle.findings.advice import when_to_apply
-from hammer2_oracle.findings.entry import Again, Entry, Kind, Section
+from hammer2_oracle.findings.advice import ONLY_IN_A_SET, when_to_apply
+from hammer2_oracle.findings.entry import Again, Entry, Evidence, Kind, Section
+from hammer2_oracle.findings.real.evidence import of_modelled
 from hammer2_oracle.terminal.words import counted, listed
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain, statement
 from hammer2_oracle.vote.timeline import Timeline, timeline
@@ -42,9 +43,13 @@ class _InTheVote(Entry):
         self.heading = REACHED_HEADING if self.reached else "Not reached by the callers:"
         self.description = " ".join(map(in_words, self.reached)) or NOT_REACHED[number]
 
+    def evidence(self) -> Evidence:
+        return of_modelled(self.number, self.repair)
+
     def sections(self) -> Iterator[Section]:
         yield Section("Effect on the callers" if self.reached else "Not reached by the callers", [*self._effects()])
-        yield Section("Repair", [*self._advice()])
+        yield Section("Repair", [*self._advice(), ONLY_IN_A_SET])
+        yield self.evidence().section()
         for case in dict.fromkeys(self.examples.values()):
             expected = [f"Expected: {statement(case, name)}" for name, it in self.examples.items() if it == case]
             drawing = [f"$ {command_line(case, UPSTREAM)}", *explain(case, UPSTREAM)]
@@ -124,7 +129,11 @@ def _ranked(number: str) -> dict[str, Any]:
         {"caller": caller, "effect": effect.value, "healthy": healthy, "reproduce": command_line(run, UPSTREAM)}
         for caller, effect, healthy, run in REACHED.get(number, ())
     ]
-    return {"rank": [*REACHED].index(number) + 1 if effects else None, "effects": effects}
+    return {
+        "rank": [*REACHED].index(number) + 1 if effects else None,
+        "effects": effects,
+        "evidence": of_modelled(number, FINDINGS[number].repair)._asdict(),
+    }
 
 
 def _rows(decision: str) -> list[Row]:
@@ -148,4 +157,4 @@ def _everything(decision: str) -> dict[str, Any]:
     }
 
 
-KIND: Final = Kind("today's HAMMER2", tuple(VOTES), _entries, _matrix, _everything)
+KIND: Final = Kind("upstream's vote", tuple(VOTES), _entries, _matrix, _everything)

@@ -111,7 +111,7 @@ class Planner(Generic[Input]):
         if unsafe := [*self.unsafe(recommended, show)]:
             yield from unsafe
         elif (derived := self.plan(switches)) != [*recommended]:
-            yield f"the smallest safe groups are {derived}, not {[*recommended]}"
+            yield f"the smallest groups without a regression are {derived}, not {[*recommended]}"
 
 
 def _first_regression(

@@ -26,7 +26,12 @@ def numbered_case(seed: int) -> Case:
     case = random_cluster(random)
     for _ in range(random.randrange(7)):
         case = with_disturbance(case, random)
-    return case
+    return with_storage(case, random)
+
+
+def with_storage(case: Case, random: Random) -> Case:
+    """Draw whether the own node has a disk, and how its creates fail."""
+    return case._replace(on_disk=random.random() < 0.25, halfway=random.random() < 0.25)
 
 
 def random_cluster(random: Random) -> Case:
@@ -51,7 +56,7 @@ def random_cluster(random: Random) -> Case:
     if random.random() < 0.5:
         turns = [tuple(random.choices((0, 1, 2, QUEUE), k=len(types))) for _ in range(random.randrange(6))]
         case = case._replace(turns=(*turns, (1,) * len(types)))
-    return with_limit(case._replace(on_disk=random.random() < 0.25, halfway=random.random() < 0.25))
+    return with_limit(case)
 
 
 def with_disturbance(case: Case, random: Random) -> Case:

@@ -106,7 +106,7 @@ def explore_all(more_faults: int) -> None:
 
 @main.command
 def advice() -> None:
-    """Check that the recommended groups of repairs are safe, and the smallest safe ones."""
+    """Check that the groups of repairs are the smallest that make nothing worse in the model."""
     from hammer2_proofs.smt.regressions import Undecided  # noqa: PLC0415 - slow to import
     from hammer2_proofs.vote.advice import SCANS, problems  # noqa: PLC0415 - slow to import
 

@@ -1,6 +1,6 @@
-"""The order in which a port of the 2015 code should apply the repairs.
+"""The steps in which the repairs of the 2015 code make nothing worse in the model.
 
-``python -m hammer2_proofs.operations.advice`` derives the groups of resolve, and fails if a group is unsafe.
+``python -m hammer2_proofs.operations.advice`` derives the groups of resolve, and fails if a group does harm.
 """
 
 from typing import Final
@@ -17,6 +17,6 @@ RESOLVE_GROUPS: Final = (
 )
 THE_REST: Final = tuple(it for it in Semantics._fields if it not in RESOLVE_REPAIRS)
 """A run of the operations stops at its first violation, which hides the later ones. Only a set of repairs under which
-every rule holds is therefore known to be safe, and this group is not split."""
+every rule holds is therefore known to make nothing worse, and this group is not split."""
 
 GROUPS: Final = (*RESOLVE_GROUPS, THE_REST)

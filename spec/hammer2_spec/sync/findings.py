@@ -163,8 +163,8 @@ FINDINGS: Final = {
         needs="more than four chains below one inode",
         cause="Insert creates a block or directory entry with its final tid. If the parent is full, "
         "`hammer2_chain_create` makes an indirect block and gives that tid to the parent (`hammer2_chain.c`, line "
-        "4058). The thread later finds equal tids, and skips the parent. The model makes an indirect block only for the "
-        "fifth child. The real code makes more, and showed the defect at a later child.",
+        "4058). The thread later finds equal tids, and skips the parent. The model makes an indirect block only for "
+        "the fifth child. The real code makes more, and showed the defect at a later child.",
         example="A new slave copies a few files. The fifth chain gives the root the master's tid, so the root's own "
         "attributes are never copied.",
         loss="The root's new attributes. If the pass is interrupted, also whatever was not yet copied.",

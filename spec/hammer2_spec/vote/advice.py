@@ -1,4 +1,4 @@
-"""The order in which a port should apply the repairs of the vote.
+"""The steps in which the repairs of the vote make nothing worse in the model. The real code needs more changes.
 
 ``python -m hammer2_proofs.vote advice`` derives the groups, and fails if one makes any input worse.
 """
@@ -43,4 +43,4 @@ HARMED: Final = {
     "wildcard_match": _case(1, "master:1,key=1 master:1,key=1,keybits=1 key=max"),
     "top_tid": _case(1, "master:max,key=1 key=max"),
 }
-"""For each repair that is unsafe alone, an input that it makes worse than upstream."""
+"""For each repair that does harm alone, an input that it makes worse than upstream."""

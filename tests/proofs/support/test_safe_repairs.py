@@ -25,8 +25,8 @@ def test_the_wanted_switch_comes_with_its_prerequisites_in_the_smallest_steps():
     [
         (["c", "ab", "d"], None),
         (["c", "a", "b", "d"], "a breaks p: a with ac"),
-        (["abc", "d"], "the smallest safe groups are"),
-        (["c", "ab"], "the smallest safe groups are"),
+        (["abc", "d"], "the smallest groups without a regression are"),
+        (["c", "ab"], "the smallest groups without a regression are"),
     ],
 )
 def test_a_recommendation_must_be_safe_smallest_and_complete(recommended, problem):

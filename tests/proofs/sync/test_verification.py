@@ -140,5 +140,6 @@ def test_the_pages_are_up_to_date():
     assert sync_findings.PAGE.read_text(encoding="utf-8") == sync_findings.page()
     manual = (ROOT / "docs/reference/sync.md").read_text(encoding="utf-8")
     for tier, all_bounds in (("standard", BOUNDS), ("deep", DEEP_BOUNDS)):
-        for masters, slaves, steps, faults, disturbances in all_bounds:
-            assert f"| {tier} | {masters} | {slaves} | {len(steps)} | {faults} | {disturbances} |" in manual
+        for masters, slaves, steps, faults, disturbances, mounted in all_bounds:
+            label = f"{tier}, mounted" if mounted else tier
+            assert f"| {label} | {masters} | {slaves} | {len(steps)} | {faults} | {disturbances} |" in manual

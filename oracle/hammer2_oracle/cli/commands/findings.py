@@ -26,7 +26,8 @@ def findings(
 ) -> ExitStatus:
     """List the defects that were found and their repairs, or show one in full.
 
-    S and Q findings concern the resynchronization and the vote of current HAMMER2.
+    S and Q findings concern the resynchronization and the vote of upstream HAMMER2 (July 2020).
+    R findings were found by running its whole filesystem in userland.
     The others concern the 2015 original: F its resolve and operations, P the failure and resynchronization protocol,
     and V a literal reading of its comments on that protocol. Stored results that are out of date get a warning.
     """

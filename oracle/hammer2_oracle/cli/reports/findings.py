@@ -8,9 +8,9 @@ from typing import Any
 import click
 
 from hammer2_cluster.decision.registry import Decision, Vote
-from hammer2_oracle.findings import rendering
+from hammer2_oracle.findings import advice, rendering
 from hammer2_oracle.findings.catalogue import KINDS, entries
-from hammer2_oracle.findings.entry import Kind
+from hammer2_oracle.findings.entry import Entry, Kind
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
@@ -33,8 +33,17 @@ def _print_json(members: dict[str, Any]) -> ExitStatus:
     return ExitStatus.AGREE
 
 
+def _list_item(entry: Entry) -> str:
+    text = f"{entry.number}  {entry.title}"
+    if entry.repair:
+        text += f" (+{entry.repair})"
+    if (levels := entry.evidence().levels) != ["model"]:
+        text += f" [{', '.join(levels)}]"
+    return text
+
+
 def overview(decision: Decision | Vote, as_json: bool) -> ExitStatus:
-    """Print the id, title and repair of each finding."""
+    """Print the id, title, repair and evidence of each finding."""
     if as_json:
         parts = [kind.as_json(decision.name) for kind in KINDS if decision.name in kind.decisions]
         return _print_json({key: value for part in parts for key, value in part.items()})
@@ -47,10 +56,12 @@ def overview(decision: Decision | Vote, as_json: bool) -> ExitStatus:
             if heading:
                 screen.line(heading)
             for entry in listed:
-                screen.line(f"{entry.number}  {entry.title}{entry.repair and f' (+{entry.repair})'}")
+                screen.line(_list_item(entry))
     screen.line()
-    screen.line("Most repairs are unsafe alone, so do not apply them in the order of seriousness.")
-    screen.line("`hammer2-cluster findings ID` shows a defect, its patch, and whether and when that is safe to apply.")
+    screen.line("Evidence: userland is the whole filesystem's real code, and kernel is a report of the Linux port.")
+    screen.line("A finding without brackets was shown in the model, and not tried on the whole filesystem.")
+    screen.line("`hammer2-cluster findings ID` shows a defect, its repair, and the evidence for both.")
+    screen.line(f"A single repair can do harm. For the sets that were tested as a whole, read {advice.PAGE}.")
     return ExitStatus.AGREE
 
 
@@ -60,15 +71,16 @@ def matrices(decision: Decision | Vote, number: str | None) -> None:
     for kind in kinds_of(decision):
         if number is None or number in entries(kind):
             for name in kind.decisions if isinstance(decision, Decision) else [decision.name]:
-                for line in ("", *kind.matrix(name)):
-                    screen.line(line)
+                if lines := [*kind.matrix(name)]:
+                    for line in ("", *lines):
+                        screen.line(line)
 
 
 def one(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
     """Print one finding in full."""
     entry, screen = entries(*kinds_of(decision))[number], Screen()
     if as_json:
-        return _print_json(entry.as_json())
+        return _print_json(entry.as_json() | {"evidence": entry.evidence()._asdict()})
     screen.line(f"{number}  {entry.title}", "bold")
     for line in rendering.text(entry):
         screen.line(line)

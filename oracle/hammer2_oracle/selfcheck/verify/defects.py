@@ -16,7 +16,8 @@ def main() -> ExitStatus:
             continue
         for entry in kind.entries():
             problems = "; ".join(entry.problems())
-            print(f"{entry.number}: {problems or 'reproduced'}")
+            success = "reproduced" if entry.evidence().model else "in the recorded outcomes"
+            print(f"{entry.number}: {problems or success}")
             wrong += [entry.number] if problems else []
         summaries.append(f"{len(entries(kind))} in {kind.subject} ({ranges(kind)})")
     summary = f"{', '.join(summaries)}; `hammer2-cluster findings` explains each"

@@ -248,12 +248,24 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     _larger("collect-interleavings", 200, _module("vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("sync", "explore", "--deep")),
-    Step("sync-advice", _module("sync", "advice", "--derive"), 90, Kind.EXPLORED, "In the model, none of three patches makes the thread worse"),
+    Step(
+        "sync-advice",
+        _module("sync", "advice", "--derive"),
+        90,
+        Kind.EXPLORED,
+        "In the model, none of three patches makes the thread worse",
+    ),
     _larger("every-small-configuration", 180, _module("decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
     _larger("operations", 140, _module("operations")),
-    Step("original-advice", _module("operations.advice", "--slots", "6"), 60, Kind.EXPLORED, "In the model, no step of repairs makes the 2015 code worse"),
+    Step(
+        "original-advice",
+        _module("operations.advice", "--slots", "6"),
+        60,
+        Kind.EXPLORED,
+        "In the model, no step of repairs makes the 2015 code worse",
+    ),
     _extended(
         "schedules",
         600,

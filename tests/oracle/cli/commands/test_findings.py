@@ -53,6 +53,7 @@ def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -
     lines = [line for line in printed().splitlines() if line[1:3].isdigit()]
     assert [line[:3] for line in lines] == [
         *of_sync.FINDINGS,
+        *(f"R{number:02}" for number in range(2, 11)),
         *reach.REACHED,
         *reach.NOT_REACHED,
         *FINDINGS,
@@ -163,7 +164,7 @@ def test_no_such_finding_is_bad_usage(number: str) -> None:
     result = run(number)
     assert result.exit_code == Status.BAD_INPUT
     assert f"unknown finding '{number}', expected F01 to " in result.stderr
-    assert ", Q01 to Q13, S01 to S19, V01 to V" in result.stderr
+    assert ", Q01 to Q13, R01 to R10, S01 to S19, V01 to V" in result.stderr
 
 
 @pytest.mark.parametrize("number", ["F3", "f003", "p1"])
