@@ -1,4 +1,4 @@
-"""A Hypothesis state machine that checks the recommended steps and the property table on large random cases."""
+"""A Hypothesis state machine that checks the three patches and the property table on large random cases."""
 
 from random import Random
 
@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from hammer2_proofs.sync.advice import problems_with
-from hammer2_proofs.sync.random_cases import random_cluster, with_disturbance
+from hammer2_proofs.sync.random_cases import random_cluster, with_disturbance, with_storage
 from hammer2_spec.sync.runs import Case
 
 SEEDS = st.integers(0, 2**32)
@@ -20,7 +20,8 @@ class SyncMachine(RuleBasedStateMachine):
     @initialize(seed=SEEDS)
     def start(self, seed: int) -> None:
         """Draw a cluster."""
-        self._check(random_cluster(Random(seed)))  # noqa: S311 - not a secret
+        random = Random(seed)  # noqa: S311 - not a secret
+        self._check(with_storage(random_cluster(random), random))
 
     @rule(seed=SEEDS)
     def disturb(self, seed: int) -> None:
