@@ -17,7 +17,7 @@ eight slots. The last column gives the smallest sets of repairs that make it hol
 sees it.
 
 The properties are defined in [properties.py](../../spec/hammer2_spec/decision/properties.py), and formalize the
-[claims](claims.md) in the first column. `make pages` writes this page. Current HAMMER2 has
+[claims](claims.md) in the first column. `make pages` writes this page. Upstream has
 [its own table](current-findings.md#properties). A set that suffices for one property can break another, so apply
 repairs in [the order that was checked in the model](findings/README.md#the-order-in-the-model).
 

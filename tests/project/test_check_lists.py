@@ -53,7 +53,6 @@ COMMANDS = {
     "collect-interleavings": "python -m hammer2_proofs.vote explore",
     "advice": "python -m hammer2_proofs.vote advice",
     "callers": "python -m hammer2_proofs.vote callers",
-    "original-advice": "python -m hammer2_proofs.operations.advice",
     "collect-random": "python -m hammer2_proofs.vote random",
     "recorded-original": "hammer2-cluster check --records 94112 data/golden/resolve-public.jsonl.xz "
     "data/golden/traces-public.jsonl.xz",

@@ -1,4 +1,4 @@
-"""Check that the recommended groups of repairs make no call or scan worse, and that no smaller groups would do."""
+"""Check that the groups of repairs make no call or scan of the model worse, and that no smaller groups would do."""
 
 from collections import deque
 from collections.abc import Iterator

@@ -77,7 +77,7 @@ def violated(case: Case, repairs: Repairs) -> set[str]:
 
 
 def problems_with(case: Case) -> Iterator[str]:
-    """Yield whatever a case contradicts: a recommended step, or the property table."""
+    """Yield whatever a case contradicts: a step of repairs, or the property table."""
     repairs, failing = UPSTREAM, violated(case, UPSTREAM)
     yield from (f"{it} fails upstream, and has no finding" for it in sorted(failing) if not findings_of(it))
     for group in GROUPS:

@@ -20,7 +20,7 @@ NODES = st.integers(0, MAXCLUSTER - 1)
 
 
 class WrongAnswerError(AssertionError):
-    """A case contradicts a recommended step, or the property table."""
+    """A case contradicts a step of repairs, or the property table."""
 
     def __init__(self, case: Case) -> None:
         super().__init__(f"{'; '.join(problems_with(case))}: hammer2-cluster resolve {' '.join(arguments(case))}")
@@ -28,7 +28,7 @@ class WrongAnswerError(AssertionError):
 
 
 def is_wrong(case: Case) -> bool:
-    """Test whether a case contradicts a recommended step, or the property table."""
+    """Test whether a case contradicts a step of repairs, or the property table."""
     return any(problems_with(case))
 
 
@@ -87,12 +87,12 @@ class VoteMachine(RuleBasedStateMachine):
 
     @rule(seed=st.integers(0, 2**32))
     def vote_once(self, seed: int) -> None:
-        """Check the recommended steps on one call of check, with faults, among the same nodes."""
+        """Check the steps of repairs on one call of check, with faults, among the same nodes."""
         _check(random_call(Random(seed), self.run.types, self.run.nmasters))  # noqa: S311 - not a secret
 
     @invariant()
     def the_property_table_holds(self) -> None:
-        """Require that no recommended step makes the scan worse, and that only properties with a finding fail.
+        """Require that no step of repairs makes the scan worse, and that only properties with a finding fail.
 
         The scan is completed first, because a lost entry shows only at the end.
         """

@@ -1,1 +1,1 @@
-"""The resynchronization thread of current HAMMER2: its runs, properties, repairs and findings."""
+"""The resynchronization thread of upstream HAMMER2: its runs, properties, repairs and findings."""

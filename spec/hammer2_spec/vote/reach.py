@@ -123,7 +123,7 @@ REACHED: Final = {
 """Ranked: first the findings that need no fault, then by the most severe effect."""
 
 NOT_REACHED: Final = {
-    "Q07": "It needs copies with equal tids and different layouts.",
+    "Q07": "It needs copies with equal tids and different layouts. Only another defect, such as S02, makes them.",
     "Q08": "It needs a direct caller of check, and there is none. Through collect the result is EIO, which is right.",
     "Q09": "Mounting already raises pfs_nmasters to the number of visible masters.",
     "Q10": "No caller tests these flags.",

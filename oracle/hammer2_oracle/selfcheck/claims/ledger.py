@@ -175,7 +175,9 @@ def _survival_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 def _sync_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for name, function in sync_properties.BY_NAME.items():
-        statement = f"Today's thread, with all patches and an idealized change of design: {_statement_of(function)}"
+        statement = (
+            f"In the model of upstream's thread, with all patches and an idealized design: {_statement_of(function)}"
+        )
         yield _claims_cited_by(function), Check(Means.EXPLORATION, name, statement, "sync-orders")
 
 

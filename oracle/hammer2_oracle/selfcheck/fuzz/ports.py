@@ -41,7 +41,7 @@ TOO_SLOW: Final = "ordinary and undecided in time"
 WORKS_BY_LUCK: Final = "refuted for undefined behaviour that the compiled port did not show"
 MOST_TOO_SLOW_SHARE: Final = 0.05
 """Arithmetic on flags can be hard for the solver. Beyond this share of the ports, the run is undecided."""
-PREPROCESSORS: Final = {"cc": "cc", "built-in": "no-such-compiler"}
+PREPROCESSORS: Final = {"cc": "cc", "built-in": "built-in"}
 """The value of $CC that selects each."""
 
 

@@ -79,7 +79,7 @@ STEPS: tuple[Step, ...] = (
         _module("vote", "prove"),
         75,
         Kind.PROVED,
-        "The repaired cluster_check has all its properties",
+        "In the model, the repaired cluster_check has all its properties",
         quick=True,
     ),
     Step(
@@ -154,7 +154,7 @@ STEPS: tuple[Step, ...] = (
         _module("protocol.verification", "protocol", "tree"),
         25,
         Kind.EXPLORED,
-        "The protocol is safe, and all nodes catch up once faults stop",
+        "The protocol's invariants hold; nodes catch up once faults stop",
         LLVM,
     ),
     Step(
@@ -301,7 +301,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         joined(_module("protocol.verification", "--deep"), _module("protocol.decisions")),
         430,
         Kind.EXPLORED,
-        "The protocol is safe and makes progress at larger bounds",
+        "The protocol's invariants and progress hold at larger bounds",
         LLVM,
     ),
     Step(

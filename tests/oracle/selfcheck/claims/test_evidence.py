@@ -44,7 +44,7 @@ def test_comments_and_docstrings_invalidate_nothing(copy):
 
 def test_a_logic_edit_invalidates_only_the_results_that_depend_on_it(copy):
     schedules, matrix = evidence.sources_of(SCHEDULES), evidence.sources_of(MATRIX)
-    edit(copy / CONTROL, "] + 1", "] + 2")
+    edit(copy / CONTROL, " == ", " != ")
     assert evidence.sources_of(SCHEDULES) != schedules
     assert evidence.sources_of(MATRIX) == matrix
 
