@@ -21,7 +21,8 @@ This page has the exact bounds and scores that the steps of [`verify --deep`](ve
 
 Results are [stored only for a release](verify.md#stored-results). A step may have changed since the version in its row,
 and a newer step has no row. Results about repairs hold in the model;
-[the real code has its own](real-code.md). The times are from [two cores](performance.md), with two steps running at once.
+[the real code has its own](real-code.md).
+The times are from [two cores](performance.md), with two steps running at once.
 """
 
 

@@ -12,7 +12,9 @@ from hammer2_oracle import schemas
 from hammer2_oracle.cli import main
 from hammer2_oracle.selfcheck.verify.steps import STEP_3
 from hammer2_oracle.sync import kind
+from hammer2_proofs.sync.evaluation import history_of
 from hammer2_proofs.sync.worlds import ALL, Bounds, worlds
+from hammer2_spec.sync.assumptions import assumed
 from hammer2_spec.sync.findings import THREE_PATCHES
 from hammer2_spec.sync.repairs import parse
 from hammer2_spec.sync.runs import DATA, DIRENT, Case, Event, Tree
@@ -90,6 +92,8 @@ def test_the_schema_and_the_reader_require_the_same_fields(check, name):
 def test_a_pass_stores_the_root_and_its_entries_but_no_inode():
     shapes = tuple(pair for pair in ALL if "last entry" not in pair)  # S15 fails the pass at the largest key
     for case in worlds(Bounds(1, 1, shapes, 0, 0, mounted=True)):
+        if not assumed(history_of(case, THREE_PATCHES)):
+            continue  # an inode and a block with overlapping keys
         master, slave = case.nodes
         old = {child.key: child for child in slave.children}
         expected = [old.get(child.key) if child.type == INODE else child for child in master.children]
