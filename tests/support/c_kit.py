@@ -2,6 +2,10 @@
 
 from pathlib import Path
 
+from hammer2_proofs.c_prover.calling import Function
+from hammer2_proofs.c_prover.program import Unsupported
+from hammer2_spec.vote.calls import Call, Chain, Slot
+from hammer2_spec.vote.constants import MASTER
 from tests.support.paths import ROOT
 
 HARNESSES = ROOT / "oracle" / "hammer2_oracle" / "harnesses"
@@ -80,6 +84,7 @@ hammer2_cluster_resolve(hammer2_cluster_t *c)
     atomic_set_int(&c->flags, grant);
 }
 """
+CALL = Call((Slot(MASTER, chain=Chain(1, tid=1)),), 1)
 
 
 def edited(text: str, *changes: str) -> str:
@@ -99,3 +104,17 @@ def write_port(directory: Path, text: str = EXAMPLE, header: str = HEADER) -> Pa
 def as_check(body: str, name: str = "hammer2_cluster_check") -> str:
     """Wrap statements in a function with the signature of check, on one line."""
     return f"int {name}{SIGNATURE} {{ cluster->error = 0; cluster->focus = NULL; {' '.join(body.split())} }}\n"
+
+
+def function(top, body, **options):
+    Path("port.c").write_text(f"{top}\n" + as_check("BODY").replace("BODY", body))
+    return Function(Path("port.c"), "check", **options)
+
+
+def outcome(top, body, **options):
+    """Return the code for one call, or the undefined behaviour, or the reason for a refusal."""
+    try:
+        outputs, execution = function(top, body, **options).run(CALL)
+    except Unsupported as error:
+        return str(error)
+    return execution.hazards[0].behaviour if execution.hazards else outputs.code

@@ -11,6 +11,7 @@ PACKAGES: Final = {
     "a C compiler with json-c": "gcc libc6-dev pkg-config libjson-c-dev",
     "perl with JSON::PP": "perl",
     "a C compiler": "gcc libc6-dev",
+    "clang": "clang",
     "chromium": "chromium",
     "etcd": "etcd-server",
 }
@@ -33,7 +34,7 @@ def here(tool: str) -> bool:
             return _works("perl", "-MJSON::PP", "-e", "1")
         case "a C compiler":
             return _works("cc", "--version")
-        case "chromium" | "etcd":
+        case "clang" | "chromium" | "etcd":
             return shutil.which(tool) is not None
     raise ValueError(f"unknown tool {tool}; add it to PACKAGES and here()")
 

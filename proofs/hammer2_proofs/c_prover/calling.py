@@ -1,4 +1,12 @@
-"""Call a translated function: put the reference's inputs into HAMMER2's structures, and read the outputs back."""
+"""Call a translated function: put the reference's inputs into HAMMER2's structures, and read the outputs back.
+
+A proof is only as good as this caller, so it gives the port nothing that a real caller would not. Each input is
+converted to the type of the port's own member, as by an assignment. Unused slots and stale outputs are uninitialized,
+so a port that relies on them is refuted. Other members do not exist, so a port that touches one is refused.
+
+The same code runs symbolic and concrete calls. A value is a *word*: a mapping from each of its alternatives to the
+condition under which it has that one. A concrete word has one alternative, with the condition True.
+"""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -17,6 +25,7 @@ from hammer2_proofs.c_prover.program import (
     Integer,
     Place,
     Pointer,
+    Program,
     Struct,
     Type,
     Unsupported,
@@ -57,24 +66,86 @@ class Function:
         headers: Sequence[Path] = (),
         defines: Sequence[str] = (),
         include_dirs: Sequence[Path] = (),
+        *,
+        compiler: str = "",
+        assumed: Sequence[str] = (),
     ) -> None:
-        """Read and translate it. Raise Unsupported or OSError."""
-        self.decision, self.name = decision, name or f"hammer2_cluster_{decision}"
+        """Read and translate it.
+
+        ``decision`` is "resolve" or "check", and ``name`` defaults to HAMMER2's name for it. The other arguments are
+        the fields of ``Sources``.
+
+        Raises:
+            Unsupported: The function is missing, or outside the subset.
+            OSError: A file cannot be read.
+        """
+        self.decision = decision
+        self.name = name or f"hammer2_cluster_{decision}"
+        sources = Sources(source, headers, defines, include_dirs, compiler, assumed)
         try:
-            unit = Unit(Sources(source, headers, defines, include_dirs), prelude.CONSTANTS[decision])
-            translator = Translator(unit)
-            if unit.declares("size_t", "type"):  # it shows the target of a file that was preprocessed elsewhere
-                translator.types.named(["size_t"], Place(str(source), 1))
-            self.program = translator.program(self.name)
+            self.unit = Unit(sources, prelude.CONSTANTS[decision])
+            self._translator = Translator(self.unit)
+            self.types = self._translator.types
+            if self.unit.declares("size_t", "type"):  # this refuses headers that belong to another target
+                self.types.named(["size_t"], Place(str(source), 1))
+            self.program = self._translated()
         except RecursionError:
-            raise Unsupported(
-                str(source), "a declaration or statement is nested too deeply, or refers to itself"
-            ) from None
-        self.unit, self.types = unit, translator.types
-        kinds = [type(it) for _, it in self.program.parameters] + [type(self.program.returns)]
-        if (kinds != [Pointer, Integer, Integer, Integer]) if decision == "check" else (kinds[:-1] != [Pointer]):
-            expected = "int (cluster, key, flags)" if decision == "check" else "void (cluster)"
-            raise Unsupported(self.program.place, f"{self.name} does not have the signature of {decision}: {expected}")
+            reason = "a declaration or statement is nested too deeply, or refers to itself"
+            raise Unsupported(str(source), reason) from None
+        self._require_signature()
+        self.check_null = self._check_null() if decision == "check" else 0
+        """The flag that the port's callers pass for the end of a scan."""
+
+    def _translated(self) -> Program:
+        try:
+            return self._translator.program(self.name)
+        except Unsupported as error:
+            macros = self.unit.primitive_macros_at(error.place) if isinstance(error.place, Place) else []
+            if not macros or "--assume" in error.reason:
+                raise
+            options = " ".join(f"--assume {name}" for name in macros)
+            remedy = f"if a macro of the kernel is the cause, add {options} and --header with its header"
+            raise Unsupported(error.place, f"{error.reason}; {remedy}") from None
+
+    def _require_signature(self) -> None:
+        parameters = [type(parameter_type) for _, parameter_type in self.program.parameters]
+        if self.decision == "check":
+            expected = "int (cluster, key, flags)"
+            fits = parameters == [Pointer, Integer, Integer] and isinstance(self.program.returns, Integer)
+        else:
+            expected = "void (cluster)"
+            fits = parameters == [Pointer]
+        if not fits:
+            reason = f"{self.name} does not have the signature of {self.decision}: {expected}"
+            raise Unsupported(self.program.place, reason)
+
+    def _own_constant(self, name: str) -> int | None:
+        """Evaluate a constant of the port. Return None if no file defines it."""
+        try:
+            node = self.unit.own_constant(name, self.program.place)
+            return None if node is None else self._translator.initial_value(node)
+        except Unsupported as error:
+            raise Unsupported(error.place, f"cannot evaluate {name}, which callers use: {error.reason}") from None
+
+    def _check_null(self) -> int:
+        own = self._own_constant(prelude.CHECK_NULL)
+        if own is not None:
+            return own
+        usual = self.unit.constants[prelude.CHECK_NULL]
+        self.unit.assumptions.constants[prelude.CHECK_NULL] = usual
+        return int(usual, 0)
+
+    def require_usual_constants(self) -> None:
+        """Raise Unsupported if the port's callers would fill the cluster with other numbers than the proof does.
+
+        A function that uses such a constant is refuted. This catches one that has the usual number as a literal.
+        """
+        for name in prelude.INPUT_CONSTANTS[self.decision]:
+            own = self._own_constant(name)
+            usual = int(self.unit.constants[name].removesuffix("ULL"), 0)
+            if own is not None and own % 2**64 != usual:
+                reason = f"{name} is {own:#x}, but the proof's inputs have HAMMER2's {usual:#x}"
+                raise Unsupported(self.program.place, f"{reason}; correct it, or translate it in the c-vote harness")
 
     @property
     def is_for_one_node(self) -> bool:
@@ -91,14 +162,22 @@ class Function:
 
 
 class _Object(NamedTuple):
+    """An object of the caller. Its type is None if the port's structures lack it."""
+
     address: Address
     type: Type
 
 
-def _input(x: Lifted, field: str) -> Word:
-    if isinstance(x, Bits):
-        return {x: True}
-    return words.of_truth(x) if field == "end" else {words.bounded(x, *RANGES[field]): True}
+def _input(value: Lifted, field: str) -> Word:
+    """Make a word of a flag word, or of a number within the range of a field."""
+    if isinstance(value, Bits):
+        return {value: True}
+    return {words.bounded(value, *RANGES[field]): True}
+
+
+def _exceeds_32_bits(number: words.Scalar) -> Truth:
+    value: Word = {number: True}
+    return disjunction(words.less(value, {INT.low: True}), words.less({UINT.high: True}, value))
 
 
 def _pointer(to: _Object, null: Truth) -> Word:
@@ -109,36 +188,44 @@ class _Caller:
     """The objects of one call. Members that the port's structures lack keep their values."""
 
     def __init__(self, function: Function) -> None:
-        self._function, self._place = function, function.program.place
+        self._function = function
+        self._place = function.program.place
         self._memory: Memory = {}
         self._outputs: set[Address] = set()
         self._execution = Execution()
         self._asserted: Truth = False
         self._chains: dict[Address, int] = {}
+        """The slot of each chain, by which the focus is reported."""
         self._cluster = self._new("cluster", function.program.parameters[0][1])
 
     def _new(self, name: str, pointer: Type) -> _Object:
         return _Object(Address(Variable(name)), pointer.target if isinstance(pointer, Pointer) else None)
 
     def _part(self, whole: _Object, *steps: str | int) -> _Object:
+        """Follow the names of members and the indexes of elements."""
         address, type = whole
         for step in steps:
             if isinstance(step, int) and isinstance(type, Array):
                 if step >= type.length:
                     raise Unsupported(self._place, f"{address} has room for {type.length} slots; lower --slots")
-                address, type = address.at(Index(step, type.length)), type.element
+                address = address.at(Index(step, type.length))
+                type = type.element
             elif isinstance(step, str) and isinstance(type, Struct) and self._function.unit.member(type.tag, step):
-                address, type = address.at(step), self._function.types.member(type, step, self._place)
+                address = address.at(step)
+                type = self._function.types.member(type, step, self._place)
             else:
-                address, type = address.at(str(step)), None
+                address = address.at(str(step))
+                type = None
         return _Object(address, type)
 
     def _set(self, target: _Object, value: Word, *, output: bool = False) -> None:
+        """Give an object its value before the call. The port may write it only if it is an output."""
         if value is not BLANK and target.type is not None:
-            is_pointer = all(it is None or isinstance(it, Address) for it in value)
+            is_pointer = all(alternative is None or isinstance(alternative, Address) for alternative in value)
             if not isinstance(target.type, Pointer if is_pointer else Integer):
                 raise Unsupported(self._place, f"{target.address} is not {'a pointer' if is_pointer else 'an integer'}")
-            value = words.convert(value, target.type) if isinstance(target.type, Integer) else value
+            if isinstance(target.type, Integer):
+                value = words.convert(value, target.type)
         self._memory.setdefault(target.address.variable, {})[target.address.path] = value
         if output:
             self._outputs.add(target.address)
@@ -152,22 +239,25 @@ class _Caller:
 
     def _fill(self, slots: Sequence[Lifted], nmasters: Lifted) -> None:
         """Set the members that both functions read. Unused slots and the previous error are left uninitialized."""
-        pmp, masters = self._part(self._cluster, "pmp"), optional(nmasters)
+        pmp = self._part(self._cluster, "pmp")
+        masters = optional(nmasters)
         pfs = self._new("pmp", pmp.type)
         self._set(pmp, _pointer(pfs, masters.none))
         self._set(self._part(pfs, "pfs_nmasters"), _input(0 if masters.value is None else masters.value, "nmasters"))
         self._set(self._part(self._cluster, "nchains"), {len(slots): True})
         self._set(self._part(self._cluster, "error"), BLANK, output=True)
-        for owner, name, members in (
-            (pfs, "pfs_types", [()]),
-            (self._cluster, "array", [("chain",), ("flags",), ("error",)]),
-        ):
-            array = self._part(owner, name)
-            for i in range(len(slots), array.type.length if isinstance(array.type, Array) else 0):
-                for member in members:
-                    self._set(self._part(array, i, *member), BLANK)
+        for unused in self._elements_from(self._part(pfs, "pfs_types"), len(slots)):
+            self._set(unused, BLANK)
+        for unused in self._elements_from(self._part(self._cluster, "array"), len(slots)):
+            for member in ("chain", "flags", "error"):
+                self._set(self._part(unused, member), BLANK)
         for i, slot in enumerate(slots):
             self._set(self._part(pfs, "pfs_types", i), _input(slot.type, "type"))
+
+    def _elements_from(self, array: _Object, start: int) -> list[_Object]:
+        if not isinstance(array.type, Array):
+            return []
+        return [self._part(array, index) for index in range(start, array.type.length)]
 
     def _call(self, arguments: Sequence[Word], unroll: int, more: Mapping[Place, int]) -> None:
         program = self._function.program
@@ -182,21 +272,21 @@ class _Caller:
         found = self._execution.memory.get(address.variable, {}).get(address.path, BLANK)
         if Address(TEXT) in found:
             raise Unsupported(self._place, f"{address} is set to a string or to __LINE__")
-        wrong = {
-            it: c for it, c in found.items() if it is UNSET or (isinstance(it, Address) and it not in self._chains)
-        }
-        too_wide = [
-            conjunction(
-                c, disjunction(words.less({it: True}, {INT.low: True}), words.less({UINT.high: True}, {it: True}))
-            )
-            for it, c in found.items()
-            if isinstance(it, words.Scalar)
-        ]
+        alternatives: list[tuple[words.Alternative, Truth]] = []
+        invalid: list[Truth] = []
+        for value, condition in found.items():
+            if value is UNSET or (isinstance(value, Address) and value not in self._chains):
+                invalid.append(condition)
+                alternatives.append((cleared, condition))
+                continue
+            if isinstance(value, words.Scalar):
+                invalid.append(conjunction(condition, _exceeds_32_bits(value)))
+            alternatives.append((value, condition))
         stopped = disjunction(self._asserted, *(when for _, when in self._execution.overruns))
-        when = conjunction(negation(stopped), disjunction(*wrong.values(), *too_wide))
+        when = conjunction(negation(stopped), disjunction(*invalid))
         if when is not False:
             self._execution.hazards.append(Hazard(self._place, f"{address} is left without a valid value", when))
-        return words.word((cleared if it in wrong else it, c) for it, c in found.items())
+        return words.word(alternatives)
 
     def _number(self, address: Address) -> Lifted:
         return words.as_number(words.convert(self._after(address, 0), INT))
@@ -209,7 +299,7 @@ class _Caller:
 
     def _focus(self) -> Lifted:
         found = self._after(self._cluster.address.at("focus"), None)
-        slots = words.word((self._chains[it], c) for it, c in found.items() if isinstance(it, Address))
+        slots = words.word((self._chains[chain], when) for chain, when in found.items() if isinstance(chain, Address))
         return choose(found.get(None, False), None, words.as_number(slots)) if slots else None
 
     def resolve(self, case: Lifted, unroll: int, more: Mapping[Place, int]) -> Answer:
@@ -232,16 +322,18 @@ class _Caller:
         """Call check."""
         self._fill(case.slots, case.nmasters)
         for i, slot in enumerate(case.slots):
-            key, item = optional(slot.chain.key), self._part(self._cluster, "array", i)
+            key = optional(slot.chain.key)
+            item = self._part(self._cluster, "array", i)
             given = slot.chain._replace(key=0 if key.value is None else key.value)._asdict()
-            fields = {CHAIN_MEMBERS.get(name, name): _input(x, name) for name, x in given.items()}
+            fields = {CHAIN_MEMBERS.get(name, name): _input(value, name) for name, value in given.items()}
             self._set(self._part(item, "chain"), _pointer(self._chain(f"chain{i}", i, fields), key.none))
             self._set(self._part(item, "error"), _input(slot.error, "error"))
             self._set(self._part(item, "flags"), _input(slot.flags, "flags"), output=True)
         self._set(self._part(self._cluster, "focus"), BLANK, output=True)
         for name in ("flags", "ddflag", "focus_index"):
             self._set(self._part(self._cluster, name), _input(getattr(case, name), name), output=True)
-        self._call([_input(case.key, "key"), _input(case.end, "end")], unroll, more)
+        flags = words.word([(self._function.check_null, case.end), (0, negation(case.end))])
+        self._call([_input(case.key, "key"), flags], unroll, more)
         code = self._number(Address(self._function.program.result))
         outputs = [
             choose(self._asserted, None, code),

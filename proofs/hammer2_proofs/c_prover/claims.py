@@ -7,18 +7,19 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 from hammer2_cluster.decision.cluster_check import check
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs.c_prover.calling import Case, Lifted
+from hammer2_proofs.c_prover.hypotheses import HYPOTHESES, OF_SEVERAL_NODES
 from hammer2_proofs.decision.inputs import any_configuration
 from hammer2_proofs.decision.property_proofs import cases
-from hammer2_proofs.smt.values import Truth, disjunction, equal, negation
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
 from hammer2_proofs.vote.obligations import any_call
 from hammer2_spec.decision.configuration import Outcome, Verdict
-from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, Property
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, Property, sentence_of
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vote.calls import Call, Chain, Result, Slot
 from hammer2_spec.vote.check import FLAG_PROPERTIES, assumed, slot_order_is_irrelevant
 from hammer2_spec.vote.constants import NULL, VOTERS
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_spec.vote.repairs import UPSTREAM, Repairs
 
 DEFINED: Final = "defined_behaviour"
 EQUAL: Final = "equals_the_reference"
@@ -41,12 +42,24 @@ Goal: TypeAlias = Callable[[Evaluator, Lifted, Lifted], Truth]
 """A condition on an input and, for properties of two calls, on another input of the same size."""
 
 
+class Hypothesis(NamedTuple):
+    """The condition under which a property says anything."""
+
+    sentence: str
+    conditions: Callable[[int], Sequence[Goal]]
+    """For a number of slots. The hypothesis is reached if some input meets one of them."""
+    is_outside_the_profile: bool = False
+
+
 class Claim(NamedTuple):
     """A statement, and the goals that prove it for a number of slots."""
 
     name: str
     sentence: str
     goals: Callable[[int], Sequence[Goal]]
+    hypothesis: Hypothesis | None = None
+    goals_where_upstream_holds: Callable[[int], Sequence[Goal]] | None = None
+    """Weaker goals, which only a violation of the port's own refutes."""
 
 
 class Standard(NamedTuple):
@@ -81,14 +94,28 @@ class Standard(NamedTuple):
     def claims(self) -> list[Claim]:
         """List the claims. The first is always that of defined behaviour, which executing the port checks."""
         sentence = "No call has undefined behaviour, and every loop ends."
-        defined = Claim(DEFINED, sentence, lambda _: [lambda it, case, _: it.port(case) is not None])
+        defined = Claim(DEFINED, sentence, lambda _: [lambda evaluator, case, _: evaluator.port(case) is not None])
         if not self.properties_only:
             return [defined, Claim(EQUAL, "All outputs equal those of the reference.", lambda _: [*self._equalities()])]
         if not isinstance(self.semantics, Repairs):
-            return [defined, *(Claim(it.name, it.sentence, partial(_resolve_goals, it)) for it in PROPERTIES)]
-        properties = (it for it in VOTE_PROPERTIES["check"].values() if not (self.one_node and it in FLAG_PROPERTIES))
-        goals = partial(_check_goals, one_node=self.one_node)
-        return [defined, *(Claim(it.__name__, it.__doc__ or "", partial(goals, it)) for it in properties)]
+            return [defined, *map(_resolve_claim, PROPERTIES)]
+        excluded = FLAG_PROPERTIES if self.one_node else ()
+        properties = [holds for holds in VOTE_PROPERTIES["check"].values() if holds not in excluded]
+        return [defined, *map(self._check_claim, properties)]
+
+    def _check_claim(self, holds: Callable[..., bool]) -> Claim:
+        given = HYPOTHESES[holds]
+        return Claim(
+            holds.__name__,
+            sentence_of(holds),
+            partial(_check_goals, holds, one_node=self.one_node),
+            Hypothesis(
+                sentence_of(given),
+                partial(_check_goals, given, one_node=self.one_node),
+                is_outside_the_profile=self.one_node and given in OF_SEVERAL_NODES,
+            ),
+            partial(_goals_where_upstream_holds, holds, one_node=self.one_node),
+        )
 
     def _equalities(self) -> Iterator[Goal]:
         if self.one_node:
@@ -115,27 +142,30 @@ def as_one_node_sees(call: Call) -> Call:
     return call._replace(slots=(Slot(slot.type, NULL, slot.error, plain),))
 
 
-def _equals_check(repairs: Repairs, field: str, it: Evaluator, call: Call, _: object) -> Truth:
+def _equals_check(repairs: Repairs, field: str, evaluator: Evaluator, call: Call, _: object) -> Truth:
     """Compare one output. After a failed assertion, which has the code None, the others mean nothing."""
-    expected = it.python(check, call, repairs)
-    same = equal(getattr(it.port(call), field), getattr(expected, field))
+    expected = evaluator.python(check, call, repairs)
+    same = equal(getattr(evaluator.port(call), field), getattr(expected, field))
     return same if field == "code" else disjunction(equal(expected.code, None), same)
 
 
-def _equals_for_one_node(repairs: object, it: Evaluator, call: Call, _: object) -> Truth:
-    got, accepted = it.port(call), (it.python(check, x, repairs) for x in (call, it.python(as_one_node_sees, call)))
+def _equals_for_one_node(repairs: object, evaluator: Evaluator, call: Call, _: object) -> Truth:
+    got, accepted = (
+        evaluator.port(call),
+        (evaluator.python(check, x, repairs) for x in (call, evaluator.python(as_one_node_sees, call))),
+    )
     return disjunction(*(equal((got.code, got.error, got.focus), (x.code, x.error, x.focus)) for x in accepted))
 
 
-def _equals_resolve(semantics: Semantics, field: str, it: Evaluator, case: Case, _: object) -> Truth:
-    expected = it.python(resolve, *case, semantics)
-    same = equal(getattr(it.port(case), field), getattr(expected, field))
+def _equals_resolve(semantics: Semantics, field: str, evaluator: Evaluator, case: Case, _: object) -> Truth:
+    expected = evaluator.python(resolve, *case, semantics)
+    same = equal(getattr(evaluator.port(case), field), getattr(expected, field))
     return disjunction(negation(equal(expected.outcome, Outcome.OK)), same)
 
 
-def _asserts_like_resolve(semantics: Semantics, it: Evaluator, case: Case, _: object) -> Truth:
+def _asserts_like_resolve(semantics: Semantics, evaluator: Evaluator, case: Case, _: object) -> Truth:
     """Require an assertion where the reference has one. This comes last, because ``replay`` accepts any answer."""
-    got, expected = it.port(case), it.python(resolve, *case, semantics)
+    got, expected = evaluator.port(case), evaluator.python(resolve, *case, semantics)
     return disjunction(equal(expected.outcome, Outcome.OK), negation(equal(got.outcome, Outcome.OK)))
 
 
@@ -145,24 +175,65 @@ def _with_neighbours_swapped(call: Call, first: int) -> Call:
 
 
 def _check_goals(holds: Callable[..., bool], slots: int, *, one_node: bool) -> list[Goal]:
-    def single(it: Evaluator, call: Call, _: object) -> Truth:
-        readings = [call, it.python(as_one_node_sees, call)] if one_node else [call]
-        return disjunction(*(it.holds(holds, reading, it.port(call)) for reading in readings))
+    def single(evaluator: Evaluator, call: Call, _: object) -> Truth:
+        readings = [call, evaluator.python(as_one_node_sees, call)] if one_node else [call]
+        return disjunction(*(evaluator.holds(holds, reading, evaluator.port(call)) for reading in readings))
 
-    def swapped(first: int, it: Evaluator, call: Call, _: object) -> Truth:
-        return it.holds(holds, it.port(call), it.port(it.python(_with_neighbours_swapped, call, first)))
+    def swapped(first: int, evaluator: Evaluator, call: Call, _: object) -> Truth:
+        return evaluator.holds(
+            holds, evaluator.port(call), evaluator.port(evaluator.python(_with_neighbours_swapped, call, first))
+        )
 
     # Swaps of neighbours generate every order, and each changes little of the computation.
     return [partial(swapped, it) for it in range(slots - 1)] if holds is slot_order_is_irrelevant else [single]
 
 
-def _resolve_goals(prop: AnyProperty, slots: int) -> list[Goal]:
-    def goal(number: int, it: Evaluator, case: Case, other: Case) -> Truth:
-        arguments: list[Any] = [case, it.port(case)]
-        if not isinstance(prop, Property):
-            second = it.python(prop.second, *arguments, other, number)
-            arguments += [second, it.port(second)]
-        given = it.holds(prop.given, *arguments)
-        return given is False or disjunction(negation(given), it.holds(prop.holds, *arguments))
+class _Upstream:
+    """An evaluator that has upstream's check in place of the port."""
 
-    return [partial(goal, number) for number in cases(prop, slots)]
+    def __init__(self, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+
+    def port(self, case: Case) -> Lifted:
+        return self._evaluator.python(check, case, UPSTREAM)
+
+    def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
+        return self._evaluator.python(function, *arguments)
+
+    def holds(self, predicate: Callable[..., object], *arguments: object) -> Truth:
+        return self._evaluator.holds(predicate, *arguments)
+
+
+def _goals_where_upstream_holds(holds: Callable[..., bool], slots: int, *, one_node: bool) -> list[Goal]:
+    def goal(of_the_port: Goal, of_upstream: Goal, evaluator: Evaluator, call: Call, _: object) -> Truth:
+        readings = [call, evaluator.python(as_one_node_sees, call)] if one_node else [call]
+        fails_upstream = [negation(of_upstream(_Upstream(evaluator), reading, None)) for reading in readings]
+        return disjunction(of_the_port(evaluator, call, None), *fails_upstream)
+
+    pairs = zip(_check_goals(holds, slots, one_node=one_node), _check_goals(holds, slots, one_node=False), strict=True)
+    return [partial(goal, *pair) for pair in pairs]
+
+
+def _resolve_claim(prop: AnyProperty) -> Claim:
+    def calls_and_verdicts(number: int, evaluator: Evaluator, case: Case, other: Case) -> list[Any]:
+        arguments = [case, evaluator.port(case)]
+        if not isinstance(prop, Property):
+            second = evaluator.python(prop.second, *arguments, other, number)
+            arguments += [second, evaluator.port(second)]
+        return arguments
+
+    def holds(number: int, evaluator: Evaluator, case: Case, other: Case) -> Truth:
+        arguments = calls_and_verdicts(number, evaluator, case, other)
+        given = evaluator.holds(prop.given, *arguments)
+        return given is False or disjunction(negation(given), evaluator.holds(prop.holds, *arguments))
+
+    def is_reached(number: int, evaluator: Evaluator, case: Case, other: Case) -> Truth:
+        arguments = calls_and_verdicts(number, evaluator, case, other)
+        returns = equal(evaluator.port(case).outcome, Outcome.OK)
+        return conjunction(returns, evaluator.holds(prop.given, *arguments))
+
+    def for_each_case(goal: Callable[..., Truth], slots: int) -> list[Goal]:
+        return [partial(goal, number) for number in cases(prop, slots)]
+
+    hypothesis = Hypothesis(sentence_of(prop.given), partial(for_each_case, is_reached))
+    return Claim(prop.name, prop.sentence, partial(for_each_case, holds), hypothesis)

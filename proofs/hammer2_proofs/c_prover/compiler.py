@@ -1,11 +1,11 @@
 """Preprocess with the user's compiler. Nothing is compiled."""
 
+import codecs
 import contextlib
 import os
 import re
 import resource
 import shlex
-import shutil
 import signal
 import subprocess
 from collections.abc import Sequence
@@ -25,25 +25,9 @@ MOST_MISSING: Final = 1000
 MOST_PARENTS: Final = 8
 """The number of ``../`` that the name of a missing include may start with."""
 
-HARMLESS_OPTIONS: Final = re.compile(
-    r"(?!-f|-traditional|-X|-Wp,|-P$|-C|-d|@)"
-    r"|-f(no-)?((un)?signed-char|freestanding|builtin|pi[ce]|PI[CE]|common|wrapv|strict-|stack-|sanitize|omit-frame"
-    r"|diagnostics|color|delete-null|(function|data)-sections|visibility|lto|asynchronous-unwind)"
-)
-"""Other options could change the language, as -fshort-enums does, or the form of the output."""
+QUOTED_INCLUDE: Final = re.compile(rb'^([ \t]*#[ \t]*include[ \t]*)"([^"\n]+)"', re.MULTILINE)
+INDIRECT_INCLUDE: Final = re.compile(rb'^[ \t]*#[ \t]*include(?![ \t]*["<])|__has_include', re.MULTILINE)
 ERROR: Final = re.compile(r"^(.+?):(\d+):(?:\d+:)? (?:fatal )?error: (.*)", re.MULTILINE)
-
-
-def find_compiler() -> list[str] | None:
-    """Return the command in ``$CC``, or else ``cc``, if it is installed. Raise Unsupported."""
-    try:
-        command = shlex.split(os.environ.get("CC", "")) or ["cc"]
-    except ValueError as error:
-        raise Unsupported("$CC", str(error)) from None
-    for option in command[1:]:
-        if not HARMLESS_OPTIONS.match(option):
-            raise Unsupported("$CC", f"the option {option} may change the meaning of C, and is not supported")
-    return command if shutil.which(command[0]) else None
 
 
 def preprocess(command: Sequence[str], sources: Sources) -> Preprocessed:
@@ -63,6 +47,18 @@ def _limit_resources() -> None:
             resource.setrlimit(kind, (most, most))
 
 
+def _with_includes_beside(path: Path, text: bytes) -> bytes:
+    """Make the includes in a copy name the files beside the original. A search path would affect the headers too."""
+    if INDIRECT_INCLUDE.search(text):
+        raise Unsupported(str(path), "its includes depend on its location; save it as plain C in UTF-8")
+
+    def located(include: re.Match[bytes]) -> bytes:
+        header = path.absolute().parent / os.fsdecode(include[2])
+        return b'%s"%s"' % (include[1], bytes(header)) if header.is_file() else include[0]
+
+    return QUOTED_INCLUDE.sub(located, text)
+
+
 class _Compiler:
     """The runs for one file. Every path is passed in absolute form, so only a missing include has a relative name."""
 
@@ -76,17 +72,28 @@ class _Compiler:
             *(f"-I{it.absolute()}" for it in sources.include_dirs),
         ]
         self._arguments += ["-idirafter", str(self._stand_ins), "-x", "c"]
-        headers = [self._readable(it) for it in sources.headers]
-        source = self._readable(sources.source)
-        self._arguments += [*(word for it in headers for word in ("-include", it)), source]
+        self._converted: list[str] = []
+        for header in sources.headers:
+            self._arguments += ["-include", self._readable(header)]
+        # A macro that is defined as its own name reaches the translator unexpanded, and still counts for #ifdef.
+        unexpanded = scratch / "assumed.h"
+        if names := [name for name in sources.assumed if name.isidentifier()]:
+            groups = (f"#ifdef {name}\n#undef {name}\n#define {name} {name}\n#endif\n" for name in names)
+            unexpanded.write_text("".join(groups))
+            self._reader.own_files.add(str(unexpanded))
+            self._arguments += ["-include", str(unexpanded)]
+        self._arguments.append(self._readable(sources.source))
 
     def _readable(self, path: Path) -> str:
-        """Return the path of a file, or of a plain copy if it is a listing or has another encoding."""
-        data, given = read(path), path.absolute()
+        """Return the path of a file, or of a plain copy if no compiler could read it, as with a listing."""
+        data = read(path)
+        given = path.absolute()
         if not path.is_file() or data != path.read_bytes():
-            self._arguments += ["-iquote", str(given.parent)]
-            given = self._scratch / f"copy-{len(self._reader.names)}.c"
-            given.write_bytes(data)
+            # The directory and its parents are empty, so no include is found there by accident.
+            given = self._scratch.joinpath(f"copy-{len(self._converted)}", *["_"] * MOST_PARENTS, "copy.c")
+            given.parent.mkdir(parents=True)
+            given.write_bytes(_with_includes_beside(path, data.removeprefix(codecs.BOM_UTF8)))
+            self._converted.append(str(path))
         self._reader.names[str(given)] = str(path)
         return str(given)
 
@@ -100,6 +107,7 @@ class _Compiler:
         result = self._reader.read(output, messages)
         if "__STDC__" not in result.macros and "__STDC_VERSION__" not in result.macros:
             raise Unsupported("$CC", f"{result.preprocessor} does not answer as GCC and Clang do")
+        result.converted = self._converted
         return result
 
     def _stand_in_for_missing_includes(self) -> bool:

@@ -71,6 +71,8 @@ class OutputReader:
     def __init__(self, preprocessor: str, sources: Sources) -> None:
         self.names: dict[str, str] = {}
         """The user's name for each path that the compiler was given."""
+        self.own_files: set[str] = set()
+        """The paths of the prover's files, which the report leaves out."""
         self._sources, self._result = sources, Preprocessed(preprocessor)
         self._open = [_OpenFile(Place(str(sources.source), 1))]
         self._defined: set[str] = set()
@@ -123,7 +125,7 @@ class OutputReader:
         file = self._open[-1]
         file.place = Place(self.shown(path), line)
         starts_source = len(self._open) == 1 and line == 1 and path in self.names and path not in self._conditions
-        if not self.names or not (ENTER in flags or starts_source) or path.startswith("<"):
+        if not self.names or not (ENTER in flags or starts_source) or path.startswith("<") or path in self.own_files:
             return
         own = (self._sources.source.parent, *self._sources.include_dirs)
         if SYSTEM in flags and not any(Path(path).is_relative_to(it.absolute()) for it in own):
@@ -139,7 +141,7 @@ class OutputReader:
         if kind in ("define", "undef") and name:
             if kind == "define":
                 self._defined.add(name[0])
-                self._result.macros[name[0]] = text[name.end() :]
+                self._result.define(name[0], text[name.end() :])
             else:
                 self._defined.discard(name[0])
             if not place.file.startswith("<"):

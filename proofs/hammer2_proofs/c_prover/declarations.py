@@ -4,19 +4,22 @@ The rest of a kernel source file needs headers that are not there, so it is neve
 """
 
 import re
+from collections import deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
+from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from pycparser import c_ast, c_lexer, c_parser
 
 from hammer2_proofs.c_prover import prelude
 from hammer2_proofs.c_prover.indexing import Index, Kind, closing, declared, normalized, separated
+from hammer2_proofs.c_prover.macros import Macros
 from hammer2_proofs.c_prover.preprocessing import preprocess
 from hammer2_proofs.c_prover.program import Place, Unsupported, outside
-from hammer2_proofs.c_prover.tokens import MISSING_INCLUDE, Sources, Token, Tokens, split
-from hammer2_proofs.c_prover.unread_headers import doubt_declared_names
+from hammer2_proofs.c_prover.tokens import MISSING_INCLUDE, NAME, Sources, Token, Tokens, decoded, lines_of, read, split
+from hammer2_proofs.c_prover.unread_headers import KERNEL_SERVICES, doubt_declared_names
 
 Node: TypeAlias = Any
 """A node of pycparser's syntax tree."""
@@ -25,6 +28,7 @@ OURS: Final = Place("<prelude>", 1)
 REFUSED_WORDS: Final = re.compile(r"auto|__(auto_type|int128|label__)|_Pragma")
 FUNCTION_ATTRIBUTES: Final = re.compile(r"@(noreturn|pure|const|nonnull(\([\d,]*\))?)")
 """Promises to the compiler. The translator checks that they are kept."""
+CHECKING_CALL: Final = re.compile(r"(return |\( void \) )?__(builtin___)?(memset|f?printf)_chk \( [^;{}]* \) ; }")
 
 
 @dataclass
@@ -35,6 +39,10 @@ class Assumptions:
     types: set[str] = field(default_factory=set)
     functions: set[str] = field(default_factory=set)
     """Functions and macros."""
+    replaced: set[str] = field(default_factory=set)
+    """Those among them whose definition in the files was set aside."""
+    prototypes: set[str] = field(default_factory=set)
+    """The helpers that are called before any declaration, which a missing header is taken to have."""
 
 
 def descendants(node: Node, *, skip: type | tuple[()] = ()) -> Iterator[Node]:
@@ -80,6 +88,7 @@ class Unit:
     def __init__(self, sources: Sources, constants: Mapping[str, str]) -> None:
         """Read the files. Raise Unsupported or OSError."""
         self.source, self.constants = sources.source, constants
+        self.sources = sources
         self.text = preprocess(sources)
         self.assumptions = Assumptions()
         self._index = self._indexed()
@@ -204,14 +213,55 @@ class Unit:
             _require_certain([it for it in head if it.doubt or it.text[1:] not in (*found, "restrict")])
         return found
 
+    def is_replaced(self, name: str) -> bool:
+        """Test whether a primitive has its documented meaning, however the files declare or define it."""
+        return name in self.sources.assumed or self._is_fortified(name)
+
+    def _is_fortified(self, name: str) -> bool:
+        """Recognize the C library's wrapper: it is extern inline, and only passes the call to a checking version."""
+        definitions = self._index.tables["function"].get(name, [])
+        if name not in prelude.FORTIFIED or len(definitions) != 1:
+            return False
+        head, _, body = " ".join(token.text for token in definitions[0]).partition(" { ")
+        return head.startswith("extern inline ") and bool(CHECKING_CALL.fullmatch(body))
+
+    def primitive_macros_at(self, place: Place) -> list[str]:
+        """Name the known primitives that a line uses as macros, the outermost first. This serves only for advice."""
+        if not Path(place.file).is_file() or place.file not in self.text.files:
+            return []
+        lines = decoded(read(Path(place.file))).split("\n")
+        names = NAME.findall("".join(lines[place.line - 1 : place.line]))
+        macros = self._macros_used(names)
+        # Ports define their own KKASSERT and the like in terms of the kernel's macros, and those are the cause.
+        of_the_kernel = [name for name in macros if name in prelude.PRIMITIVES and not KERNEL_SERVICES.fullmatch(name)]
+        return [name for name in of_the_kernel if name not in self.sources.assumed]
+
+    def _macros_used(self, names: list[str]) -> list[str]:
+        """List the macros among some names, then those in their definitions, and so on."""
+        found: dict[str, None] = {}
+        ahead = deque(names)
+        while ahead:
+            name = ahead.popleft()
+            if name in self.text.macros and name not in found:
+                found[name] = None
+                ahead += NAME.findall(self.text.macros[name])
+        return list(found)
+
+    def prototypes_with_sizes(self, function: str) -> Iterator[Node]:
+        """Yield the prototypes of a function that have a parameter such as ``a[static 1]``."""
+        for item in self._index.tables["prototype"].get(function, []):
+            if re.search(r"\[[^\]]* static ", " ".join(token.text for token in item)):
+                plain = [token for token in item if not FUNCTION_ATTRIBUTES.fullmatch(token.text)]
+                yield from (node for node in self._parse(plain) if _name(node) == function)
+
     def has_prototype(self, function: str, caller: str) -> bool:
-        """Test whether the compiler knows the types of a function's parameters inside a caller."""
+        """Test whether the files that were read give the types of a function's parameters before a caller."""
         for item in self._index.tables["prototype"].get(function, []):
             if any(name == function and closing(rest, 0) == 1 for name, rest in declared(item) if rest):
                 return False
         order = self._index.order
         first = min(order["function", function], order.get(("prototype", function), len(order)))
-        return first <= order["function", caller] or bool(self.text.missing)
+        return first <= order["function", caller]
 
     def _body(self, keyword: str, body: Tokens, place: Place) -> Node:
         return self._parse([*split(f"{keyword} {{", place), *body, *split("} ;", place)])[0].type
@@ -245,14 +295,25 @@ class Unit:
     def constant(self, name: str, place: Place) -> Node:
         """Return the expression for a name that no declaration in scope defines, or None."""
         if name in self.text.macros:  # HAMMER2_MAXCLUSTER, for the prelude's arrays
-            return self.expression(self._expanded(name), place) if place == OURS else None
+            return self.expression(self._expanded(name, place), place) if place == OURS else None
         text = prelude.LIMITS.get(name) or self.constants.get(name)
         if text is None or self.declares(name, "function", "prototype", "type"):
             return None
         self.assumptions.constants[name] = text
         return self.expression(text, place)
 
-    def _expanded(self, name: str) -> str:
-        if name not in self.text.macros:
-            return name
-        return " ".join(self._expanded(it.text) for it in split(self.text.macros[name], OURS))
+    def own_constant(self, name: str, place: Place) -> Node:
+        """Return the expression that a constant has for a caller of the port, or None if no file defines it."""
+        if name in self.text.macros or name in self.enumerators or self.declares(name, "variable"):
+            return self.expression(self._expanded(name, place), place)
+        return None
+
+    def _expanded(self, name: str, place: Place) -> str:
+        """Expand a name as another file of the port would. Raise Unsupported if that is not certain."""
+        macros = Macros()
+        for used in self._macros_used([name]):
+            if used in self.text.ambiguous:
+                raise Unsupported(place, f"{used} has more than one possible definition; define it once")
+            [definition] = lines_of(used + self.text.macros[used], place.file)
+            macros.define(definition[0], definition[1:], "")
+        return " ".join(token.text for token in macros.expand(split(name, place)))

@@ -51,7 +51,7 @@ class Preprocessor:
 
     def __init__(self, sources: Sources) -> None:
         self._sources, self._macros = sources, Macros()
-        self._result = Preprocessed("built-in, because no C compiler was found", reads_system_headers=False)
+        self._result = Preprocessed("built-in, without a C compiler", reads_system_headers=False)
         self._lines: dict[Path, list[Tokens]] = {}
         self._once: set[Path] = set()
         self._guards: set[str] = set()
@@ -165,7 +165,9 @@ class Preprocessor:
 
     def _define(self, words: Tokens, doubt: str) -> None:
         self._macros.define(words[0], words[1:], doubt)
-        self._result.macros[words[0].text] = "".join(f"{' ' * it.spaced}{it.text}" for it in words[1:])
+        self._result.define(words[0].text, "".join(f"{' ' * word.spaced}{word.text}" for word in words[1:]))
+        if doubt:
+            self._result.ambiguous.add(words[0].text)
 
     def _directive(self, kind: Token, rest: Tokens, path: Path, depth: int, doubt: str) -> None:
         text, place = " ".join(it.text for it in rest), kind.place

@@ -146,14 +146,14 @@ class Expressions(ABC):
         yield self.code
         self.code, self.bodies = before
 
-    def constant(self, node: Node) -> int:
-        """Evaluate an integer constant expression."""
+    def constant(self, node: Node, prologue: Code | None = None) -> int:
+        """Evaluate an integer constant expression. It may use the const variables that a prologue initializes."""
         if any(map(self._may_have_effects, descendants(node))):
             raise outside(node.coord, "a size, label or fill that is not an integer constant")
         with self.aside() as code:
             value, result = self.value(node), Variable("a constant", self.scopes[0])
             self.assign(pointer_to(result, value.type), value, node.coord)
-        execution = Machine(code, frozenset(), 0, {}).run({})
+        execution = Machine((prologue or []) + code, frozenset(), 0, {}).run({})
         [found] = execution.memory.get(result, {}).get((), [None])
         if execution.hazards or not isinstance(found, int):
             raise outside(node.coord, "a size, label or fill that is not an integer constant")
@@ -261,6 +261,8 @@ class Expressions(ABC):
                 return self._unary(node)
             case c_ast.BinaryOp(op="&&" | "||"):
                 return self._conditional(node, lambda: ONE, lambda: ZERO)
+            case c_ast.BinaryOp(op="/", left=c_ast.UnaryOp(op="sizeof"), right=c_ast.UnaryOp(op="sizeof")):
+                return self._ratio_of_sizes(self.type_of(node.left.expr), self.type_of(node.right.expr), place)
             case c_ast.BinaryOp():
                 x, y = self.unsequenced(place, [partial(self.value, it) for it in (node.left, node.right)])
                 return operation(node.op, x, y, place)
@@ -286,6 +288,12 @@ class Expressions(ABC):
                 return self.call(node)
         name = node.__class__.__name__
         raise outside(place, CONSTRUCTS.get(name, name))
+
+    def _ratio_of_sizes(self, whole: Type, part: Type, place: Place) -> Expression:
+        """Divide two sizes. For an array and its element, as in ``nitems``, the unknown layout cancels out."""
+        if isinstance(whole, Array) and whole.element == part:
+            return Constant(ULONG, whole.length)
+        return Constant(ULONG, size_of(whole, place) // size_of(part, place))
 
     def discard(self, node: Node) -> None:
         """Translate an expression for its side effects and its undefined behaviour."""

@@ -40,7 +40,9 @@ EXTENSIONS: Final = re.compile(r"(?:__)?(asm|typeof)(?:__)?|_(Alignas|Atomic|Gen
 HARMLESS_ATTRIBUTES: Final = {
     *("unused", "maybe_unused", "used", "aligned", "always_inline", "noinline", "noclone", "flatten", "artificial"),
     *("cold", "hot", "fallthrough", "format", "warn_unused_result", "nodiscard", "deprecated", "visibility"),
-    *("nothrow", "leaf", "no_instrument_function"),
+    *("nothrow", "leaf", "no_instrument_function", "no_stack_protector", "patchable_function_entry"),
+    *("no_sanitize", "no_sanitize_address", "zero_call_used_regs"),
+    "gnu_inline",  # it changes only inline functions that are not static, and those are refused
 }
 KERNEL_ATTRIBUTES: Final = {
     **dict.fromkeys(("__unused", "__maybe_unused", "__used", "__debugvar", "__diagused", "__aligned"), "unused"),

@@ -4,6 +4,7 @@ import copy
 import re
 from abc import abstractmethod
 from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Final
 
@@ -15,8 +16,6 @@ from hammer2_proofs.c_prover.expressions import VOID, Expressions, target_of
 from hammer2_proofs.c_prover.program import (
     INT,
     LONG,
-    UINT,
-    ULONG,
     Constant,
     Expression,
     Index,
@@ -33,10 +32,10 @@ from hammer2_proofs.c_prover.program import (
     Unsupported,
     outside,
 )
-from hammer2_proofs.c_prover.typing_rules import ONE, converted, operation, size_of
+from hammer2_proofs.c_prover.typing_rules import ONE, ZERO, converted, operation, size_of
 
 CONVERSION: Final = re.compile(r"%[-+ #0']*(\*|\d{0,4})(?:\.(\*|\d{0,4}))?(?:hh|ll|[hljztq])?(.?)")
-ESCAPE: Final = re.compile(r"\\(?!033|x1[bB]\[)[0-7xuU]")
+ESCAPE: Final = re.compile(r"\\(?!001|033|x1[bB]\[)[0-7xuU]")
 """It could hide a conversion."""
 FLOATS: Final = ("float", "double", "long double")
 TOTAL_OPERATORS: Final = ("&", "|", "^", "==", "!=", "<", ">", "<=", ">=")
@@ -82,6 +81,18 @@ def _require_scalar(type: Type, place: Place) -> None:
         raise outside(place, "a structure as an argument of a message")
 
 
+@contextmanager
+def offering_to_assume(name: str) -> Iterator[None]:
+    """If the declaration or definition of a known primitive is refused, name the way out."""
+    try:
+        yield
+    except Unsupported as error:
+        if name not in prelude.PRIMITIVES or "--assume" in error.reason:
+            raise
+        remedy = f"to take {name} with its documented meaning, add --assume {name}"
+        raise Unsupported(error.place, f"{error.reason}; {remedy}") from None
+
+
 class Library(Expressions):
     """The part of the translator that stands in for the kernel and the C library."""
 
@@ -89,19 +100,31 @@ class Library(Expressions):
     def initialize(self, address: Expression, node: Node, place: Place) -> None:
         """Apply an initializer. None stands for zeros."""
 
-    def assumed_call(self, name: str, arguments: list[Node], place: Place) -> Expression:
-        """Translate a call of a name that the port does not define."""
+    def _require_no_other_meaning(self, name: str, place: Place) -> None:
+        """Refuse a name if its declarations suggest that it is not the usual primitive."""
         unit = self.unit
         if unit.declares(name, "variable"):
             raise outside(place, "a call through a pointer, or of an old-style function,")
         if name in unit.assembler_names:
             raise outside(place, f"{name}, which assembler may define,")
-        is_macro = name in prelude.MACROS or name in prelude.SUFFIXES or name in prelude.ASSERTIONS
-        promises = {it for it in unit.promises(name) if not it.startswith("nonnull")}
-        promises -= {"noreturn"} if name in prelude.PANICS else set()
+        is_macro = name in (*prelude.MACROS, *prelude.SUFFIXES, *prelude.ASSERTIONS, *prelude.WARNINGS)
+        promises = {promise for promise in unit.promises(name) if not promise.startswith("nonnull")}
+        if name in prelude.PANICS:
+            promises.discard("noreturn")
         if promises or (is_macro and unit.declares(name, "prototype")):
             raise Unsupported(place, f"{name} is declared, but its definition was not read; give it with --header")
+
+    def assumed_call(self, name: str, arguments: list[Node], place: Place) -> Expression:
+        """Translate a call of a name that the port does not define, or whose definition is replaced."""
+        unit = self.unit
+        if not unit.is_replaced(name):
+            with offering_to_assume(name):
+                self._require_no_other_meaning(name, place)
+        elif unit.declares(name, "function") or name in unit.text.macros:
+            unit.assumptions.replaced.add(name)
         unit.assumptions.functions.add(name)
+        if name in prelude.WARNINGS and arguments:
+            return self._warning(name, arguments, place)
         if name in prelude.MACROS and len(arguments) == len(parameters := prelude.MACROS[name][0].split()):
             body = unit.expression(prelude.MACROS[name][1], place)
             return self.value(_substituted(body, dict(zip(parameters, arguments, strict=True))))
@@ -120,22 +143,34 @@ class Library(Expressions):
             self.emit(place, Undefined("a call of __builtin_unreachable"))
         elif name in prelude.ASSERTIONS and arguments:
             self._assertion(name, arguments, place)
+        elif name in prelude.OPTIONAL_MESSAGES:
+            with self._without_side_effects(name, place):
+                self._message(name, prelude.MESSAGES[name], arguments, place)
         elif name in prelude.MESSAGES:
-            self._message(name, arguments, place)
+            self._message(name, prelude.MESSAGES[name], arguments, place)
         elif name in prelude.ATOMICS and len(arguments) == 2:
-            address, value = self.unsequenced(place, [partial(self.value, it) for it in arguments])
-            type, target = ULONG if name.endswith(("long", "64")) else UINT, target_of(address, place)
-            if not isinstance(target, Integer) or target.width != type.width:
-                raise outside(place, f"{name} on an object of another width")
-            value = converted(value, type, place)
-            value = operation("^", value, Constant(INT, -1), place) if "clear" in name else value
-            self.update(address, prelude.ATOMICS[name], value, place)
-        elif (name, len(arguments)) in (("bzero", 2), ("memset", 3)):
+            widths = [64] if name.endswith(("long", "64")) else [32]
+            self._atomic(name, prelude.ATOMICS[name], widths, arguments, place)
+        elif name in prelude.ATOMIC_BUILTINS and len(arguments) == 3:
+            self.constant(arguments[2])  # with one thread, the memory order has no effect
+            self._atomic(name, prelude.ATOMIC_BUILTINS[name], [32, 64], arguments[:2], place)
+        elif prelude.CLEARS.get(name) == len(arguments):
             self._clear(name, arguments, place)
         elif name.startswith(("__builtin_", "__sync_", "__atomic_")):
             raise outside(place, name)
         else:
             raise Unsupported(place, f"{name} is not defined; give its header with --header, or use --define")
+
+    def _atomic(self, name: str, operator: str, widths: list[int], arguments: list[Node], place: Place) -> None:
+        """Update an integer. The arithmetic is unsigned, because an atomic operation wraps around."""
+        address, value = self.unsequenced(place, [partial(self.value, argument) for argument in arguments])
+        target = target_of(address, place)
+        if not isinstance(target, Integer) or target.width not in widths:
+            raise outside(place, f"{name} on an object of another width")
+        value = converted(value, Integer(target.width, signed=False), place)
+        if "clear" in name:
+            value = operation("^", value, Constant(INT, -1), place)
+        self.update(address, operator, value, place)
 
     def _stop(self, message: list[Node], place: Place) -> None:
         """Fail an assertion. The message is not evaluated, so it must have no way to jump elsewhere."""
@@ -148,13 +183,30 @@ class Library(Expressions):
             raise Unsupported(place, "assert.h was not read, so the file's NDEBUG is not certain; use --define NDEBUG")
         if name == "assert" and "NDEBUG" in self.unit.text.macros:
             return
-        holds, start = Label(), len(self.code)
-        with self.scope(place):
-            self.branch(arguments[0], holds, when=True)
+        holds = Label()
+        with self._without_side_effects(name, place):
+            self.branch(arguments[0], holds, when=name not in prelude.NEGATED_ASSERTIONS)
             self._stop(arguments[1:], place)
         self.emit(place, holds)
+
+    def _warning(self, name: str, arguments: list[Node], place: Place) -> Expression:
+        """Translate WARN_ON and its relatives. Every build evaluates the condition, but not the message."""
+        condition, *message = arguments
+        is_true = self.saved(operation("!=", self.value(condition), ZERO, place), place)
+        quiet = Label()
+        self.emit(place, Jump(operation("==", is_true, ZERO, place), quiet))
+        with self._without_side_effects(f"the message of {name}", place):
+            self._message(name, prelude.WARNINGS[name], message, place)
+        self.emit(place, quiet)
+        return converted(is_true, LONG, place)  # the macros end with __builtin_expect
+
+    @contextmanager
+    def _without_side_effects(self, subject: str, place: Place) -> Iterator[None]:
+        start = len(self.code)
+        with self.scope(place):
+            yield
         if self.effects_since(start).writes:
-            raise outside(place, f"a side effect in {name}, which a build may leave out,")
+            raise outside(place, f"a side effect in {subject}, which a build may leave out,")
 
     def _clear(self, name: str, arguments: list[Node], place: Place) -> None:
         """Translate a call that zeroes one whole object."""
@@ -171,9 +223,8 @@ class Library(Expressions):
 
     # ------------------------------------------------------------ messages
 
-    def _message(self, name: str, arguments: list[Node], place: Place) -> None:
+    def _message(self, name: str, roles: tuple[str, ...], arguments: list[Node], place: Place) -> None:
         """Evaluate the arguments of a message. Refuse a format that could write, or that does not fit them."""
-        roles = prelude.MESSAGES[name]
         if len(arguments) < len(roles):
             raise Unsupported(place, f"{name} is called with too few arguments")
         texts = {i for i, role in enumerate(roles) if role == "text"}

@@ -37,7 +37,7 @@ MACROS: Final = {
     **dict.fromkeys(("__predict_true", "__predict_false", "likely", "unlikely"), ("x", "x != 0")),
     "MIN": ("a b", "a < b ? a : b"),
     "MAX": ("a b", "a > b ? a : b"),
-    "nitems": ("a", "sizeof(a) / sizeof(a[0])"),
+    **dict.fromkeys(("nitems", "NELEM", "__arraycount", "ARRAY_SIZE"), ("a", "sizeof(a) / sizeof(a[0])")),
 }
 """The parameters and the body of each. Arguments are substituted as trees, so they need no brackets."""
 SUFFIXES: Final = {"UINT32_C": "U", "UINT64_C": "UL", "INT64_C": "L"}
@@ -57,13 +57,29 @@ LIMITS: Final = {
     **dict.fromkeys(("ULONG_MAX", "ULLONG_MAX", "UINT64_MAX"), "0xffffffffffffffffUL"),
 }
 
-ASSERTIONS: Final = ("KKASSERT", "KASSERT", "KASSERTMSG", "MPASS", "assert")
+NEGATED_ASSERTIONS: Final = ("BUG_ON", "VM_BUG_ON", "BUILD_BUG_ON")
+"""They fail if their condition is true."""
+ASSERTIONS: Final = ("KKASSERT", "KASSERT", "KASSERTMSG", "MPASS", "assert", *NEGATED_ASSERTIONS)
+WARNINGS: Final[dict[str, tuple[str, ...]]] = {
+    **dict.fromkeys(("WARN_ON", "WARN_ON_ONCE"), ()),
+    **dict.fromkeys(("WARN", "WARN_ONCE"), ("format",)),
+}
+"""They log, go on, and yield the truth of their condition. Each has the roles of the arguments after that."""
 PANICS: Final = (
-    *("panic", "hpanic", "abort", "err", "errx", "exit"),
+    *("panic", "hpanic", "abort", "err", "errx", "exit", "BUG"),
     *("__assert", "__assert2", "__assert13", "__assert_fail", "__assert_rtn", "__builtin_trap", "__builtin_abort"),
 )
+_LINUX_LEVELS: Final = ("emerg", "alert", "crit", "err", "warn", "notice", "info", "cont", "debug", "devel")
+OPTIONAL_MESSAGES: Final = (
+    *(f"pr_{level}{limit}" for level in _LINUX_LEVELS for limit in ("", "_once", "_ratelimited")),
+    *("printk_once", "printk_ratelimited", "no_printk", "debug_hprintf"),
+)
+"""Whether they evaluate their arguments depends on the build, or on earlier calls."""
 MESSAGES: Final[dict[str, tuple[str, ...]]] = {
-    **dict.fromkeys(("kprintf", "printf", "hprintf", "debug_hprintf", "printk"), ("format",)),
+    **dict.fromkeys(("kprintf", "printf", "hprintf", "printk", "_printk", *OPTIONAL_MESSAGES), ("format",)),
+    "dump_stack": (),
+    "__printf_chk": ("number", "format"),
+    "__fprintf_chk": ("stream", "number", "format"),
     "fprintf": ("stream", "format"),
     "puts": ("text",),
     "fputs": ("text", "stream"),
@@ -83,6 +99,19 @@ ATOMICS: Final = {
     for name, operator in {"set": "|", "clear": "&", "add": "+", "subtract": "-"}.items()
     for size in ("int", "long", "32", "64")
 }
+ATOMIC_BUILTINS: Final = {
+    spelling: operator
+    for name, operator in {"or": "|", "and": "&", "xor": "^", "add": "+", "sub": "-"}.items()
+    for spelling in (f"__atomic_fetch_{name}", f"__atomic_{name}_fetch")
+}
+CLEARS: Final = {"bzero": 2, "memset": 3, "__builtin_bzero": 2, "__builtin_memset": 3}
+"""The number of arguments of each."""
+FORTIFIED: Final = ("printf", "fprintf", "memset", "bzero")
+"""With _FORTIFY_SOURCE, the C library wraps these in inline functions that call a checking version."""
+PRIMITIVES: Final = frozenset({*MACROS, *ASSERTIONS, *WARNINGS, *PANICS, *MESSAGES, *ATOMICS, *CLEARS})
+"""The functions and macros whose documented meaning --assume can put in place of a definition."""
+INT_ENUMS: Final = "int-enums"
+"""With --assume, this states that a .i file comes from a build without -fshort-enums."""
 DEBUG: Final = "hammer2_debug"
 """The only mutable global that may be read. Its value is taken to be 0, unless the port gives it another."""
 
@@ -124,6 +153,20 @@ CONSTANTS: Final = {
 }
 """The C text of each constant, in the revision that each function comes from."""
 
+CHECK_NULL: Final = "HAMMER2_CHECK_NULL"
+_NODE_TYPES: Final = tuple(
+    f"HAMMER2_PFSTYPE_{name}" for name in ("SLAVE", "SOFT_SLAVE", "SOFT_MASTER", "MASTER", "SUPROOT")
+)
+INPUT_CONSTANTS: Final = {
+    "resolve": _NODE_TYPES,
+    "check": (
+        *_NODE_TYPES,
+        *("HAMMER2_CITEM_NULL", "HAMMER2_CHAIN_PFSBOUNDARY", "HAMMER2_BREF_TYPE_INODE", "HAMMER2_ERROR_ENOENT"),
+        "HAMMER2_KEY_MAX",
+    ),
+}
+"""The constants that give the numbers in a cluster their meaning."""
+
 SYSTEM_MACROS: Final = {*MACROS, *SUFFIXES, *LIMITS}
-MACRO_NAMES: Final = {*SYSTEM_MACROS, *ASSERTIONS, *CONSTANTS["resolve"], *CONSTANTS["check"]} - {DEBUG}
+MACRO_NAMES: Final = {*SYSTEM_MACROS, *ASSERTIONS, *WARNINGS, *CONSTANTS["resolve"], *CONSTANTS["check"]} - {DEBUG}
 """A missing header is assumed to define these, so a condition cannot take them as undefined."""

@@ -3,6 +3,7 @@
 from typing import Final
 
 from hammer2_proofs.c_prover import compiler, prelude
+from hammer2_proofs.c_prover.compiler_command import compiler_command
 from hammer2_proofs.c_prover.compiler_output import OutputReader
 from hammer2_proofs.c_prover.directives import Preprocessor
 from hammer2_proofs.c_prover.program import Unsupported
@@ -14,20 +15,43 @@ LP64: Final = {"__SIZEOF_INT__": "4", "__SIZEOF_LONG__": "8", "__SIZEOF_POINTER_
 def preprocess(sources: Sources) -> Preprocessed:
     """Return the tokens of a file and its headers. Raise Unsupported or OSError."""
     source = str(sources.source)
-    if sources.source.suffix == ".i":
-        if any(sources[1:]):
-            raise Unsupported(source, "a .i file is preprocessed, so it takes no --header, --define or --include-dir")
+    if sources.is_preprocessed:
+        if sources.headers or sources.defines or sources.include_dirs or sources.compiler:
+            options = "--header, --define, --include-dir or --cc"
+            raise Unsupported(source, f"a .i file is preprocessed, so it takes no {options}")
         result = OutputReader("none, because the file is preprocessed", sources).read_saved()
-    elif command := compiler.find_compiler():
+        if not shows_its_target(result):
+            reason = "it does not show the sizes of its target's types, or whether char is signed"
+            raise Unsupported(source, f"{reason}; make it with -E -dD, or prove the .c file with --cc")
+    elif command := compiler_command(sources.compiler):
         result = compiler.preprocess(command, sources)
+        if not shows_its_target(result):
+            reason = f"{result.preprocessor} does not show the sizes of its target's types"
+            raise Unsupported(source, f"{reason}; use GCC or Clang, without -undef")
     else:
         result = Preprocessor(sources).preprocess()
     for name, size in LP64.items():
         if result.macros.get(name, size).strip() != size:
             raise Unsupported(source, f"only LP64 targets are supported, but {name} is {result.macros[name].strip()}")
-    for name, place in result.undefined.items() if result.missing else ():
-        if name in prelude.MACRO_NAMES and name not in result.macros:
-            raise Unsupported(
-                place, f"a condition tests {name}, whose header is missing; see --include-dir and --define"
-            )
+    for name in sources.assumed:
+        if result.macros.get(name, name).strip() != name:
+            remedy = "prove the .c file with a compiler, and give the header that provides it with --header"
+            raise Unsupported(source, f"the macro {name} is expanded before --assume can replace it; {remedy}")
+    if result.missing:
+        for name, place in result.undefined.items():
+            if name in prelude.MACRO_NAMES and name not in result.macros:
+                reason = f"a condition tests {name}, whose header is missing; see --include-dir and --define"
+                raise Unsupported(place, reason)
     return result
+
+
+def shows_its_target(text: Preprocessed) -> bool:
+    """Test for the compiler's predefined macros. Only with them does a lack of __CHAR_UNSIGNED__ mean anything."""
+    return all(name in text.macros for name in LP64)
+
+
+def describe_target(text: Preprocessed) -> str:
+    """Describe the integer types that the proof uses."""
+    sign = "unsigned" if "__CHAR_UNSIGNED__" in text.macros else "signed"
+    origin = "as the compiler says" if shows_its_target(text) else "assumed for lack of a compiler"
+    return f"LP64 with {sign} char, {origin}"

@@ -22,6 +22,8 @@ class Unsupported(Exception):
 
     def __init__(self, place: Place | str, reason: str) -> None:
         super().__init__(f"{place}: {reason}")
+        self.place = place
+        self.reason = reason
 
 
 def outside(place: Place, construct: str) -> Unsupported:

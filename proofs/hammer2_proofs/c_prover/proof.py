@@ -8,13 +8,13 @@ from random import Random
 from typing import Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
-from hammer2_proofs.c_prover.claims import Claim, Goal, Standard
+from hammer2_proofs.c_prover.claims import Claim, Goal, Hypothesis, Standard
 from hammer2_proofs.c_prover.machine import MOST_ROUNDS
 from hammer2_proofs.c_prover.program import Place
 from hammer2_proofs.c_prover.propositional import Abstraction
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
-from hammer2_proofs.smt.values import Truth, conjunction, disjunction, negation
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.vote.cases import random_call
 from hammer2_spec.vote.constants import MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
 
@@ -47,9 +47,11 @@ class Standing:
     proved: list[int] = field(default_factory=list)
     """The numbers of slots for which it is proved."""
     slots: int | None = None
-    """The number of slots for which it was refuted, or the solver gave up."""
+    """The number of slots for which it was refuted or found vacuous, or the solver gave up."""
     detail: str = ""
     counterexample: Counterexample | None = None
+    where_upstream_holds: "Standing | None" = None
+    """For a refuted property of check: its result on the inputs on which upstream has it."""
 
 
 class _Undecided(Exception):
@@ -158,6 +160,8 @@ class Proof:
         """The first claim is that of defined behaviour. The others mean nothing where it fails."""
         self.function, self.standard, self.sizes, self._shrink = function, standard, sizes, shrink
         self.standings = [Standing(it) for it in claims]
+        self.assertion: Counterexample | None = None
+        """A call of check that the properties apply to, and on which the port does not return."""
         self._samples: list[Case] = []
         self._concrete = _Concrete(function)
 
@@ -166,32 +170,44 @@ class Proof:
 
         Sizes are tried in rising order, so a counterexample from the solver has the fewest slots.
         """
-        defined = self.standings[0]
         for slots in self.sizes:
-            pending = [it for it in self.standings if it.slots is None]
             if self._settled:
                 return
-            parts = [_Symbolic(self.function, self.standard, it, timeout) for it in self.standard.inputs(slots)]
-            steps = [(it, partial(self._attempt, it, parts, slots)) for it in pending]
+            parts = [_Symbolic(self.function, self.standard, inputs, timeout) for inputs in self.standard.inputs(slots)]
             if slots == SAMPLED_FROM:
-                steps[:0] = [(it, partial(self._sample, it)) for it in pending]
-            for standing, step in steps:
-                if standing.slots is not None or self._settled:
-                    continue
-                yield slots, standing.claim.name
-                try:
-                    step()
-                except _Undecided as reason:
-                    standing.slots, standing.detail = slots, str(reason)
-                except _Undefined as undefined:
-                    defined.proved = [it for it in defined.proved if it < len(undefined.case.slots)]
-                    self._refuted(defined, defined.claim.goals(slots)[0], undefined.case, None)
+                yield from self._advance(slots, self._sample)
+            yield from self._advance(slots, partial(self._attempt, parts=parts, slots=slots))
+
+    def _advance(self, slots: int, step: Callable[[Standing], None]) -> Iterator[tuple[int, str]]:
+        """Apply a step to each open claim."""
+        defined = self.standings[0]
+        for standing in self._open(self.standings):
+            if self._settled:
+                return
+            yield slots, standing.claim.name
+            try:
+                step(standing)
+            except _Undecided as reason:
+                standing.slots = slots
+                standing.detail = str(reason)
+            except _Undefined as undefined:
+                defined.proved = [size for size in defined.proved if size < len(undefined.case.slots)]
+                self._refuted(defined, defined.claim.goals(slots)[0], undefined.case, None)
+
+    @staticmethod
+    def _open(standings: Sequence[Standing]) -> Iterator[Standing]:
+        """Yield the claims that are still open. This is lazy, because a refutation opens a weaker claim."""
+        for standing in standings:
+            if standing.slots is None:
+                yield standing
+            if standing.where_upstream_holds and standing.where_upstream_holds.slots is None:
+                yield standing.where_upstream_holds
 
     @property
     def _settled(self) -> bool:
         """Whether no claim is left that larger sizes could decide."""
         defined, *others = self.standings
-        return defined.slots is not None or (bool(others) and all(it.slots is not None for it in others))
+        return defined.slots is not None or (bool(others) and not any(self._open(others)))
 
     def _sample(self, standing: Standing) -> None:
         """Look for a counterexample among random calls of the sizes whose proof takes too long to wait for."""
@@ -211,9 +227,41 @@ class Proof:
             if read := symbolic.refute(goal(symbolic, symbolic.case, symbolic.other)):
                 self._refuted(standing, goal, read(symbolic.case), read(symbolic.other))
                 return
+        if standing is self.standings[0]:
+            self._look_for_an_assertion(parts)
+        elif slots == self.sizes[-1]:
+            self.function.require_usual_constants()
+            hypothesis = standing.claim.hypothesis
+            if hypothesis and not self._reaches(hypothesis, parts, slots):
+                standing.status = Status.VACUOUS
+                standing.slots = slots
+                standing.proved = []
+                standing.detail = f"no call returns and meets the hypothesis: {hypothesis.sentence}"
+                return
         standing.proved.append(slots)
         if slots == self.sizes[-1]:
             standing.status = Status.PROVED
+
+    def _reaches(self, hypothesis: Hypothesis, parts: Sequence[_Symbolic], slots: int) -> bool:
+        """Find and execute a call that meets a hypothesis.
+
+        It must have the largest size, or a port that panics on all clusters but the smallest would pass.
+        """
+        for condition, symbolic in product(hypothesis.conditions(slots), parts):
+            if read := symbolic.refute(negation(condition(symbolic, symbolic.case, symbolic.other))):
+                if not condition(self._concrete, read(symbolic.case), read(symbolic.other)):
+                    raise NotReproduced(f"{read(symbolic.case)} does not meet the hypothesis: {hypothesis.sentence}")
+                return True
+        return False
+
+    def _look_for_an_assertion(self, parts: Sequence[_Symbolic]) -> None:
+        """Most properties of check are true of a call that panics, so the report must say if there is one."""
+        if self.assertion or not self.standard.properties_only or self.function.decision != "check":
+            return
+        for symbolic in parts:
+            if read := symbolic.refute(negation(equal(symbolic.port(symbolic.case).code, None))):
+                call = read(symbolic.case)
+                self.assertion = Counterexample([(call, self.function.run(call))])
 
     def _refuted(self, standing: Standing, goal: Goal, case: Case, other: Case | None) -> None:
         def evaluated(candidate: Case) -> Counterexample | None:
@@ -229,4 +277,8 @@ class Proof:
         if evaluated(case) is None:
             raise NotReproduced(f"{standing.claim.name} holds for {case}")
         standing.counterexample = evaluated(self._shrink(case, lambda it: evaluated(it) is not None))
-        standing.status, standing.slots = Status.REFUTED, len(case.slots)
+        standing.status = Status.REFUTED
+        standing.slots = len(case.slots)
+        if goals := standing.claim.goals_where_upstream_holds:
+            weaker = Claim(standing.claim.name, standing.claim.sentence, goals)
+            standing.where_upstream_holds = Standing(weaker, proved=list(standing.proved))

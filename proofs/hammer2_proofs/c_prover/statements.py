@@ -12,8 +12,9 @@ from pycparser import c_ast
 from hammer2_proofs.c_prover import prelude, sequencing
 from hammer2_proofs.c_prover.declarations import Node, Unit, descendants
 from hammer2_proofs.c_prover.expressions import VOID, pointer_to, target_of
-from hammer2_proofs.c_prover.library import Library
+from hammer2_proofs.c_prover.library import Library, offering_to_assume
 from hammer2_proofs.c_prover.program import (
+    INT,
     Array,
     Code,
     Constant,
@@ -102,6 +103,10 @@ class Translator(Library):
                 raise outside(place, "an expression that depends on the order of evaluation")
         return Program(function.coord, self._prologue + self.code, parameters, result, returns)
 
+    def initial_value(self, node: Node) -> int:
+        """Evaluate an expression over the constants and const variables of the file. Raise Unsupported."""
+        return self.constant(node, self._prologue)
+
     # ------------------------------------------------------------ calls
 
     def _parameters(self, function: Node) -> list[tuple[str, Type]]:
@@ -131,6 +136,7 @@ class Translator(Library):
                 with self._declaring(node, Variable(node.name, self.scopes[-1]), type, const=const) as address:
                     self.assign(address, value, place)
             self._require_non_null(function, promises)
+            self._require_array_sizes(function)
             body = len(self.code)
             self._statement(function.body)
             self.emit(place, frame.end)
@@ -146,6 +152,19 @@ class Translator(Library):
             for number, (name, type) in enumerate(self._parameters(function), 1):
                 if isinstance(type, Pointer) and (number in numbers or not numbers):
                     self.require(Load(type, self.names[name]), f"a null pointer for the nonnull {name}", function.coord)
+
+    def _require_array_sizes(self, function: Node) -> None:
+        """A parameter ``a[static N]``, in any declaration, promises a pointer to at least N elements."""
+        for declaration in (function.decl, *self.unit.prototypes_with_sizes(function.decl.name)):
+            for node, (name, type) in zip(declaration.type.args or (), self._parameters(function), strict=False):
+                array = getattr(node, "type", None)
+                if not isinstance(array, c_ast.ArrayDecl) or "static" not in array.dim_quals:
+                    continue
+                length = self.constant(array.dim)
+                first = Load(type, self.names[name])
+                self.require(first, f"a null pointer for {name}[static {length}]", node.coord)
+                last = operation("+", first, Constant(INT, length - 1), node.coord) if length > 1 else first
+                self.saved(Part(type, last, ""), node.coord)  # this checks the address, and reads nothing
 
     def _require_promises(self, function: Node, promises: set[str], body: int) -> None:
         """Check the attributes of a function at its end. The compiler relies on them without a check."""
@@ -164,9 +183,14 @@ class Translator(Library):
         if not isinstance(node.name, c_ast.ID) or node.name.name in self.names:
             raise outside(place, "a call through a pointer")
         name = node.name.name
-        function = self.unit.declaration("function", name)
-        if function is None:
+        if self.unit.is_replaced(name) or not self.unit.declares(name, "function"):
             return self.assumed_call(name, arguments, place)
+        values = self.unsequenced(place, [partial(self.value, argument) for argument in arguments])
+        with offering_to_assume(name):
+            return self._call_helper(name, values, place)
+
+    def _call_helper(self, name: str, arguments: Sequence[Expression], place: Place) -> Expression:
+        function = self.unit.declaration("function", name)
         if any(it.name == name for it in self._frames):
             raise outside(place, f"the recursive call of {name}")
         if len(arguments) != len(self._parameters(function)):
@@ -176,8 +200,17 @@ class Translator(Library):
         ):
             raise Unsupported(function.coord, f"the compiler may call another {name} than this one; make it static")
         if arguments and self._frames and not self.unit.has_prototype(name, self._frames[-1].name):
-            raise outside(place, f"a call of {name} without a prototype")
-        return self._inline(function, self.unsequenced(place, [partial(self.value, it) for it in arguments]))
+            self._assume_prototype(function, arguments, place)
+        return self._inline(function, arguments)
+
+    def _assume_prototype(self, function: Node, arguments: Sequence[Expression], place: Place) -> None:
+        """Accept a call that a missing header may declare, if it passes the same values without that declaration."""
+        name = function.decl.name
+        passed = [promoted(value.type) if isinstance(value.type, Integer) else value.type for value in arguments]
+        if not self.unit.text.missing or passed != [type for _, type in self._parameters(function)]:
+            remedy = "declare it first, or give its header with --include-dir"
+            raise Unsupported(place, f"{name} is called without a prototype; {remedy}")
+        self.unit.assumptions.prototypes.add(name)
 
     # ------------------------------------------------------------ declarations
 

@@ -14,6 +14,7 @@ from hammer2_proofs.c_prover.program import Place, Unsupported, outside
 MOST_BYTES: Final = 4 * 2**20
 MOST_TOKENS: Final = 1_000_000
 
+NO_BREAK_SPACE: Final = b"\xc2\xa0"
 NAME: Final = re.compile(r"(?!\d)(?:[\w$]|\\[uU])+")
 QUOTED: Final = r""""(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'"""
 COMMENT: Final = r"/\*[\s\S]*?\*/|//.*"
@@ -59,6 +60,15 @@ class Sources(NamedTuple):
     headers: Sequence[Path] = ()
     defines: Sequence[str] = ()
     include_dirs: Sequence[Path] = ()
+    compiler: str = ""
+    """The compiler's command with its options. The default is ``$CC``, and then ``cc``."""
+    assumed: Sequence[str] = ()
+    """The primitives to take with their documented meaning, however the files define them."""
+
+    @property
+    def is_preprocessed(self) -> bool:
+        """Whether the source is the output of a preprocessor."""
+        return self.source.suffix == ".i"
 
 
 @dataclass
@@ -77,6 +87,16 @@ class Preprocessed:
     """The latest definition of each macro that was ever defined."""
     changed: set[str] = field(default_factory=set)
     """The macros that a file defines or undefines."""
+    converted: list[str] = field(default_factory=list)
+    """The files that no compiler can read, and that were given to it as plain copies."""
+    ambiguous: set[str] = field(default_factory=set)
+    """The macros that have had different definitions, or whose definition is in doubt."""
+
+    def define(self, name: str, definition: str) -> None:
+        """Note the text that follows the name in a ``#define``."""
+        if self.macros.get(name, definition) != definition:
+            self.ambiguous.add(name)
+        self.macros[name] = definition
 
     def add(self, tokens: Tokens) -> None:
         """Append tokens. Raise Unsupported."""
@@ -111,8 +131,12 @@ def read(path: Path) -> bytes:
         data = data.decode("utf-16", "replace").encode()
     if b"\0" in data:
         raise Unsupported(str(path), "expected C source, found a binary file")
-    # A browser saves spaces as no-break spaces. After a backslash, a plain one would continue the line.
-    data = data if re.search(rb"\\[ \t\f\v]*\xc2\xa0", data) else data.replace(b"\xc2\xa0", b" ")
+    # A browser saves spaces as no-break spaces. Compilers accept them in comments and strings. After a backslash, a
+    # plain space would continue the line.
+    if NO_BREAK_SPACE in data and not re.search(rb"\\[ \t\f\v]*" + NO_BREAK_SPACE, data):
+        code = re.sub(f"{QUOTED}|{COMMENT}".encode(), b"", data)
+        if NO_BREAK_SPACE in code:
+            data = data.replace(NO_BREAK_SPACE, b" ")
     lines = data.rstrip().splitlines()
     for start in range(min(len(lines) - 1, 5)):  # a listing from a repository browser: a heading, then numbered lines
         if all(line.split(maxsplit=1)[:1] == [b"%d" % n] for n, line in enumerate(lines[start:], 1)):

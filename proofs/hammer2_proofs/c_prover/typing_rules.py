@@ -7,6 +7,7 @@ from typing import Final
 from pycparser import c_ast
 
 from hammer2_proofs.c_prover.declarations import OURS, Node, Unit
+from hammer2_proofs.c_prover.prelude import INT_ENUMS
 from hammer2_proofs.c_prover.program import (
     BOOL,
     INT,
@@ -62,11 +63,22 @@ class Types:
             case c_ast.Struct(decls=None):
                 return Struct(node.name)
             case c_ast.Enum(values=None) if enumerators := self._unit.enumeration(node.name):
+                self._require_int_enums(node.coord)
                 return INT if any(self.enumerator(it.name) < 0 for it in enumerators) else UINT
             case c_ast.IdentifierType():
                 return self.named(node.names, node.coord)
         names = {c_ast.FuncDecl: "a function pointer or local prototype", c_ast.Union: "a union"}
         raise outside(node.coord, names.get(type(node), "a type that is not defined at file scope"))
+
+    def _require_int_enums(self, place: Place) -> None:
+        """No predefined macro shows -fshort-enums, so the user must rule it out for a .i file."""
+        sources = self._unit.sources
+        if not sources.is_preprocessed:
+            return
+        if INT_ENUMS not in sources.assumed:
+            remedy = f"if the build has no -fshort-enums, add --assume {INT_ENUMS}"
+            raise Unsupported(place, f"a .i file does not show the size of an enumeration; {remedy}")
+        self._unit.assumptions.types.add("enumerations of 32 bits")
 
     def named(self, names: list[str], place: Place) -> Type:
         """Resolve the words of a basic type, or the name of a typedef."""

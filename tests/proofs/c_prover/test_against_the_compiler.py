@@ -61,7 +61,7 @@ int main(void) {
 @pytest.fixture(autouse=True)
 def _without_system_headers(monkeypatch):
     """The built-in preprocessor is quicker, and these tests are about the translator."""
-    monkeypatch.setenv("CC", "no-such-compiler")
+    monkeypatch.setenv("CC", "built-in")
 
 
 def compiled(directory, text, names):

@@ -10,14 +10,9 @@ from hammer2_oracle.selfcheck.fuzz import port_rewrites
 from hammer2_proofs.c_prover import compiler, macros
 from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.preprocessing import preprocess
-from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.tokens import Sources
-from hammer2_spec.vote.calls import Call, Chain, Slot
-from hammer2_spec.vote.constants import MASTER
-from tests.support.c_kit import as_check
+from tests.support.c_kit import CALL, function, outcome
 from tests.support.toolchain_kit import needs
-
-CALL = Call((Slot(MASTER, chain=Chain(1, tid=1)),), 1)
 
 
 @pytest.fixture(autouse=True)
@@ -26,27 +21,12 @@ def _in_a_temporary_directory(tmp_path, monkeypatch):
     monkeypatch.delenv("CC", raising=False)
 
 
-@pytest.fixture(params=["cc", "built-in"])
+@pytest.fixture(params=["cc", "clang", "built-in"])
 def preprocessor(request, monkeypatch):
-    if request.param == "cc":
-        needs("a C compiler")
-    else:
-        monkeypatch.setenv("CC", "no-such-compiler")
+    if request.param != "built-in":
+        needs("clang" if request.param == "clang" else "a C compiler")
+    monkeypatch.setenv("CC", request.param)
     return request.param
-
-
-def function(top, body, **options):
-    Path("port.c").write_text(f"{top}\n" + as_check("BODY").replace("BODY", body))
-    return Function(Path("port.c"), "check", **options)
-
-
-def outcome(top, body, **options):
-    """Return the code for one call, or the undefined behaviour, or the reason for a refusal."""
-    try:
-        outputs, execution = function(top, body, **options).run(CALL)
-    except Unsupported as error:
-        return str(error)
-    return execution.hazards[0].behaviour if execution.hazards else outputs.code
 
 
 def choice(condition):
@@ -146,7 +126,7 @@ def test_doubtful_code_is_refused_or_undefined(top, body, reason):
 )
 def test_without_a_compiler_uncertain_code_is_refused(preprocessor, top, body):
     got = outcome(top, body)
-    assert got == 1 if preprocessor == "cc" else "needs a compiler" in got or "is not certain" in got
+    assert got == 1 if preprocessor != "built-in" else "needs a compiler" in got or "is not certain" in got
 
 
 @pytest.mark.usefixtures("preprocessor")
@@ -169,7 +149,7 @@ def test_includes_are_found_or_listed_and_so_are_the_macros_that_conditions_test
 def test_a_preprocessed_file_is_read_without_a_compiler(monkeypatch):
     needs("a C compiler")
     function("#include <stdint.h>\n#define unix 6", "/* a\n note */ return (uint8_t)262 + unix;")
-    subprocess.run(["cc", "-w", "-E", "-C", "-o", "port.i", "port.c"], check=True)  # noqa: S607 - from PATH
+    subprocess.run(["cc", "-w", "-E", "-dD", "-C", "-o", "port.i", "port.c"], check=True)  # noqa: S607 - from PATH
     monkeypatch.setenv("CC", "false")
     port = Function(Path("port.i"), "check")
     assert (port.run(CALL).outputs.code, str(port.program.place)) == (12, "port.c:3")
@@ -219,7 +199,7 @@ def test_the_built_in_preprocessor_agrees_with_the_compiler(monkeypatch):
     groups = [f"#if {it}\nyes{i}\n#else\nno{i}\n#endif\n" for i, it in enumerate(conditions) if not {*"/%"} & {*it}]
     Path("port.c").write_text(MACROS + "#define HAMMER2_TID_MAX 0xFFFFFFFFFFFFFFFFULL\n" + "".join(groups))
     expected = [it.text for it in preprocess(Sources(Path("port.c"))).tokens]
-    monkeypatch.setenv("CC", "no-such-compiler")
+    monkeypatch.setenv("CC", "built-in")
     tokens = preprocess(Sources(Path("port.c"))).tokens
     doubtful = {it.text for it in tokens if it.doubt}
     assert [it.text for it in tokens if not it.doubt] == [it for it in expected if it not in doubtful]
@@ -256,7 +236,7 @@ PASTE = "#define GLUE(a, b) a##b\n#define JOIN(a, b) GLUE(a, b)\n"
 )
 def test_code_that_an_unread_system_header_may_change_is_refused(preprocessor, top, body):
     got = outcome(top, body)
-    assert got == 1 if preprocessor == "cc" else "needs a compiler" in got
+    assert got == 1 if preprocessor != "built-in" else "needs a compiler" in got
 
 
 @pytest.mark.parametrize(
@@ -274,7 +254,7 @@ def test_code_that_an_unread_system_header_may_change_is_refused(preprocessor, t
     ],
 )
 def test_code_that_no_system_header_can_change_needs_no_compiler(monkeypatch, top, body):
-    monkeypatch.setenv("CC", "no-such-compiler")
+    monkeypatch.setenv("CC", "built-in")
     assert outcome(top, body) == 1
 
 
@@ -291,7 +271,7 @@ def test_code_that_no_system_header_can_change_needs_no_compiler(monkeypatch, to
 )
 @pytest.mark.parametrize("test", ["ifndef", "if !defined"])
 def test_an_include_guard_is_trusted_unless_the_system_may_have_it(monkeypatch, file, guard, is_private, test):
-    monkeypatch.setenv("CC", "no-such-compiler")
+    monkeypatch.setenv("CC", "built-in")
     Path(file).write_text(f"#{test} {guard}\n#define {guard}\n#define HAMMER2_ONE 1\n#endif\n")
     got = outcome(f'#include <errno.h>\n#include "{file}"\n' * 2, "return HAMMER2_ONE;")
     assert got == 1 if is_private else "needs a compiler" in got

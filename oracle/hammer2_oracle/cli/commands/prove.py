@@ -24,7 +24,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.repairs import Repairs
 
 FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
-REQUESTED: Final = ("headers", "defines", "include_dirs", "function", "slots", "directory")
+REQUESTED: Final = ("headers", "defines", "include_dirs", "function", "slots", "directory", "compiler", "assumed")
 SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
 
 
@@ -63,6 +63,20 @@ SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
     metavar="DIR",
     help="With --source: look for includes here.",
 )
+@click.option(
+    "--cc",
+    "compiler",
+    default="",
+    metavar="COMMAND",
+    help="With --source: your build's compiler and its options, or built-in.  [default: $CC, or cc]",
+)
+@click.option(
+    "--assume",
+    "assumed",
+    multiple=True,
+    metavar="NAME",
+    help="With --source: take a primitive such as atomic_set_int with its documented meaning, not its definition.",
+)
 @click.option("--function", default="", metavar="NAME", help="With --source: its name, if not HAMMER2's usual one.")
 @click.option(
     "--slots",
@@ -97,7 +111,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
 
     --source proves a port's resolve or check from its C text: either that all outputs equal those of the reference
-    under --semantics, or each property. The file is preprocessed with $CC or cc, but nothing is compiled or run.
+    under --semantics, or each property. The file is preprocessed with --cc, but nothing is compiled or run.
     """
     if sample and not teeth:
         raise click.UsageError("--sample needs --mutation")
@@ -169,7 +183,12 @@ def _prove_source(
             raise click.UsageError(f"--define is {text!r}, expected NAME or NAME=VALUE")
     from hammer2_oracle.cli.reports.prove_source import Request, run
     from hammer2_proofs.c_prover.claims import Standard
+    from hammer2_proofs.c_prover.prelude import INT_ENUMS, PRIMITIVES
 
+    for name in port["assumed"]:
+        if name not in (*PRIMITIVES, INT_ENUMS):
+            expected = "a known primitive such as atomic_set_int, BUG_ON or printk"
+            raise click.UsageError(f"--assume is {name!r}, expected {expected}; see docs/reference/prove-source.md")
     standard = Standard(semantics, one_node, port["properties_only"])
     given = {name: port[name] for name in ("source", *REQUESTED)}
     return run(Request(standard=standard, names=names, timeout=timeout, **given), as_json)

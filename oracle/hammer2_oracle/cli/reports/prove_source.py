@@ -1,15 +1,17 @@
 """Run ``hammer2-cluster prove --source``, print the results, and save the counterexamples."""
 
 import json
+import os
 import textwrap
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import click
 
-from hammer2_cluster.core.program import from_here, pasted
+from hammer2_cluster.core.program import from_here, pasted, quoted
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.conform.judging import Judgement, asserts, judge
 from hammer2_oracle.conform.output import divergence
@@ -18,6 +20,7 @@ from hammer2_oracle.conform.output.report import drawn
 from hammer2_oracle.conform.port.messages import PROTOCOL, Introduction, answer, question
 from hammer2_oracle.conform.port.messages import Answer as Reply
 from hammer2_oracle.conform.resolve.shrinking import smaller
+from hammer2_oracle.conform.vote.checker import AS_UPSTREAM, ONLY_HERE
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
@@ -27,8 +30,11 @@ from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
 from hammer2_proofs.c_prover.claims import DEFINED, EQUAL, Standard
+from hammer2_proofs.c_prover.compiler_command import SEARCH_VARIABLES, chosen_compiler
+from hammer2_proofs.c_prover.preprocessing import describe_target
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Counterexample, Proof, Standing
+from hammer2_proofs.c_prover.tokens import Sources
 from hammer2_proofs.decision.examples import told
 from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Status
 from hammer2_proofs.support.progress import progress_display
@@ -38,10 +44,12 @@ from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vote.calls import Call
 from hammer2_spec.vote.check import reorderings, slot_order_is_irrelevant
+from hammer2_spec.vote.findings import findings_of
 from hammer2_spec.vote.repairs import Repairs
 
 DEFAULT_SLOTS: Final = {"resolve": 8, "check": 4}
 STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}
+ORIGINS: Final = {Status.PROVED: AS_UPSTREAM, Status.REFUTED: ONLY_HERE}
 WIDTH: Final = 116
 
 
@@ -58,6 +66,8 @@ class Request(NamedTuple):
     timeout: float | None
     directory: Path
     include_dirs: Sequence[Path] = ()
+    compiler: str = ""
+    assumed: Sequence[str] = ()
 
     @property
     def decision(self) -> str:
@@ -72,7 +82,7 @@ class Request(NamedTuple):
 
     @property
     def command(self) -> str:
-        """The command line that repeats the run."""
+        """The command line that repeats the run, also in a shell with another $CC."""
         semantics, one_node, properties_only = self.standard
         words = ["--source", from_here(str(self.source)), "--decision", self.decision]
         words += ["--semantics", semantics_name(semantics), *(["--properties-only"] if properties_only else [])]
@@ -81,7 +91,13 @@ class Request(NamedTuple):
         words += [word for it in self.defines for word in ("--define", it)]
         words += [word for it in self.include_dirs for word in ("--include-dir", from_here(str(it)))]
         words += ["--function", self.function] if self.function else []
-        return pasted("prove", *words, *(["--timeout", f"{self.timeout:g}"] if self.timeout else []), *self.names)
+        words += [word for name in self.assumed for word in ("--assume", name)]
+        words += ["--timeout", f"{self.timeout:g}"] if self.timeout else []
+        environment = []
+        if not Sources(self.source).is_preprocessed:
+            words += ["--cc", chosen_compiler(self.compiler)]
+            environment = [f"{name}={quoted(os.environ[name])}" for name in SEARCH_VARIABLES if os.environ.get(name)]
+        return " ".join([*environment, pasted("prove", *words, *self.names)])
 
 
 def run(request: Request, as_json: bool) -> ExitStatus:
@@ -103,8 +119,8 @@ def run(request: Request, as_json: bool) -> ExitStatus:
     except NotReproduced as error:
         complain(f"undecided, because of a fault in the prover: {error}")
         return ExitStatus.UNDECIDED
-    status = worst(*(STATUS.get(it.status, ExitStatus.UNDECIDED) for it in proof.standings))
-    kept = [record for it in proof.standings for record in _records(it, proof, request.command)]
+    status = worst(*(_exit_status(standing, request) for standing in proof.standings))
+    kept = [record for standing in proof.standings for record in _records(standing, proof, request.command)]
     try:
         saved = divergence.save(kept, request.directory)
     except OSError as error:
@@ -115,7 +131,10 @@ def run(request: Request, as_json: bool) -> ExitStatus:
         click.echo(json.dumps(_as_json(proof, request, saved) | {"status": status, "cpu_seconds": round(seconds, 3)}))
         return status
     printer.print_rest()
+    printer.print_origins()
     screen = printer.screen
+    if note := _assertion_note(proof):
+        screen.line(note)
     if status and request.decision == "check" and not request.standard.one_node and proof.function.is_for_one_node:
         screen.line("The cluster has no flags, as in the ports for one node. Try --profile one-node.")
     if saved:
@@ -126,6 +145,25 @@ def run(request: Request, as_json: bool) -> ExitStatus:
     return status
 
 
+def _exit_status(standing: Standing, request: Request) -> ExitStatus:
+    """A vacuous property does not pass. One that the profile cannot reach is left out, unless the user asked for it."""
+    if _is_inapplicable(standing) and not request.names:
+        return ExitStatus.AGREE
+    return STATUS.get(standing.status, ExitStatus.UNDECIDED)
+
+
+def _is_inapplicable(standing: Standing) -> bool:
+    hypothesis = standing.claim.hypothesis
+    return standing.status is Status.VACUOUS and hypothesis is not None and hypothesis.is_outside_the_profile
+
+
+def _origin(standing: Standing) -> str | None:
+    """Say whether a refuted property of check has a violation of the port's own, in the words of conform."""
+    if standing.where_upstream_holds is None:
+        return None
+    return ORIGINS.get(standing.where_upstream_holds.status, "violated, origin undecided")
+
+
 def _proof(request: Request) -> Proof:
     defined, *claims = request.standard.claims()
     for name in request.names:
@@ -133,7 +171,14 @@ def _proof(request: Request) -> Proof:
             raise click.UsageError(f"no claim's name contains {name!r}; without a NAME, all claims are tried")
     claims = [it for it in claims if not request.names or any(name in it.name for name in request.names)]
     function = Function(
-        request.source, request.decision, request.function, request.headers, request.defines, request.include_dirs
+        request.source,
+        request.decision,
+        request.function,
+        request.headers,
+        request.defines,
+        request.include_dirs,
+        compiler=request.compiler,
+        assumed=request.assumed,
     )
     return Proof(function, request.standard, [defined, *claims], request.sizes, _shrunk)
 
@@ -170,6 +215,16 @@ class _Printer:
         """Print all claims that are left."""
         self._print(self._waiting)
 
+    def print_origins(self) -> None:
+        """Print for each refuted property whether upstream violates it too. This is known only after the last size."""
+        for standing in self._proof.standings:
+            if weaker := standing.where_upstream_holds:
+                name = standing.claim.name
+                findings = f" ({' '.join(findings_of(name))})" if weaker.status is Status.PROVED else ""
+                self.screen.line(f"{name:33}{_origin(standing)}{findings}", "bold red" if weaker.counterexample else "")
+                for line in _drawn(weaker, self._proof.standard):
+                    self.screen.line(f"    {line}")
+
     def _print(self, standings: Sequence[Standing]) -> None:
         if standings and len(self._waiting) == len(self._proof.standings):
             for line in _preamble(self._proof.function):
@@ -187,12 +242,16 @@ def _preamble(function: Function) -> Iterator[str]:
     yield f"{function.name} at {function.program.place}"
     for title, items in {
         "preprocessor": [text.preprocessor],
+        "target": [describe_target(text)],
         "files read": [*text.files, *system],
+        "files converted to plain C first": text.converted,
         "includes missing": [*text.missing],
         "constants read": function.unit.constants_read,
         "constants assumed": [f"{name}={value}" for name, value in sorted(known.constants.items())],
         "types assumed": sorted(known.types),
         "functions assumed": sorted(known.functions),
+        "definitions replaced by those assumptions": sorted(known.replaced),
+        "prototypes assumed": sorted(known.prototypes),
         "macros taken as undefined": [*text.undefined],
     }.items():
         if items:
@@ -202,7 +261,21 @@ def _preamble(function: Function) -> Iterator[str]:
             )
 
 
+def _assertion_note(proof: Proof) -> str | None:
+    if proof.assertion is None:
+        return None
+    [(call, got)] = proof.assertion.calls
+    place, _ = got.execution.assertions[0]
+    size = _slots([len(call.slots)])
+    return f"{place}: an assertion fails on a call with {size}, where upstream returns; most properties allow that"
+
+
 def _headline(standing: Standing) -> str:
+    if standing.status is Status.VACUOUS:
+        reason = (
+            "needs several nodes" if _is_inapplicable(standing) else f"not reached with {_slots([standing.slots or 0])}"
+        )
+        return f"{standing.status.value:<9} {standing.claim.name}: {reason}"
     parts = [f"holds for {_slots(standing.proved)}"] if standing.proved else []
     if standing.slots is not None:
         parts.append(f"{'fails' if standing.counterexample else 'open'} for {_slots([standing.slots])}")
@@ -215,12 +288,19 @@ def _summary(proof: Proof, status: ExitStatus) -> str:
     if not claims:
         subject = f"{name}, defined behaviour only"
     elif properties_only:
-        subject = f"{name}, {sum(it.status is Status.PROVED for it in claims)} of {len(claims)} properties proved"
+        counts = Counter(_origin(standing) or standing.status.value for standing in claims)
+        subject = f"{name}, {counts[Status.PROVED.value]} of {len(claims)} properties proved"
+        for verdict in (Status.VACUOUS.value, AS_UPSTREAM, ONLY_HERE):
+            if counts[verdict]:
+                subject += f", {counts[verdict]} {verdict}"
     else:
         subject = f"{name} against {semantics_name(semantics)}{' for one node' * one_node}"
     if status is ExitStatus.DIFFER:
         return f"{subject}: refuted with {_slots([min(it.slots or 0 for it in proof.standings if it.counterexample)])}"
-    proved = min((it.proved for it in proof.standings), key=len)
+    others = [standing for standing in proof.standings if standing.status is not Status.VACUOUS]
+    if status and all(standing.status is Status.PROVED for standing in others):
+        return f"{subject}: not proved for {_slots(proof.sizes)}"
+    proved = min((standing.proved for standing in others), key=len)
     sizes = {"proved": proved, "undecided": proof.sizes[len(proved) :]}
     return f"{subject}: {', '.join(f'{word} for {_slots(it)}' for word, it in sizes.items() if it)}"
 
@@ -295,7 +375,9 @@ def _as_replay_reorders(found: Counterexample, function: Function) -> Call:
 
 def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Stored]:
     """Yield the divergences of a refuted claim. They name no command, because the port was never run."""
-    found, name = standing.counterexample, standing.claim.name
+    name = standing.claim.name
+    own = standing.where_upstream_holds.counterexample if standing.where_upstream_holds else None
+    found = own or standing.counterexample
     if found is None:
         return
     semantics: Lifted = proof.standard.semantics
@@ -317,12 +399,13 @@ def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Store
             case = _as_replay_reorders(found, proof.function)
             got = proof.function.run(case)
         outputs: Lifted = got.outputs
+        profile = Profile(semantics, proof.standard.one_node)
         yield VoteDivergence(
             question=input_of(case),
             expected=list(map(output_of, Profile(semantics).accepted(case)[0])),
             got=None if found.hazard else [output_of(outputs)],
             violates=None if name in (DEFINED, EQUAL) else name,
-            only_here=False,
+            only_here=own is not None and name not in profile.violated_upstream(case),
             one_node=proof.standard.one_node,
             **common,
         )
@@ -341,6 +424,21 @@ def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Store
             )
 
 
+def _claim_as_json(standing: Standing, standard: Standard) -> dict[str, Any]:
+    def detail(result: Standing | None) -> str | None:
+        return ("\n".join(_drawn(result, standard)) or None) if result else None
+
+    return {
+        "name": standing.claim.name,
+        "answer": standing.status.value,
+        "proved_slots": standing.proved,
+        "failed_slots": standing.slots,
+        "detail": detail(standing),
+        "origin": _origin(standing),
+        "origin_detail": detail(standing.where_upstream_holds),
+    }
+
+
 def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str, Any]:
     text, known = proof.function.unit.text, proof.function.unit.assumptions
     return {
@@ -350,26 +448,22 @@ def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str,
         "function": proof.function.name,
         "slots": [*proof.sizes],
         "preprocessor": text.preprocessor,
+        "target": describe_target(text),
         "files": [*text.files],
+        "converted": text.converted,
         "system_headers": [*text.system_headers],
         "constants_read": proof.function.unit.constants_read,
         "assumed": {
             "constants": known.constants,
             "types": sorted(known.types),
             "functions": sorted(known.functions),
+            "replaced": sorted(known.replaced),
+            "prototypes": sorted(known.prototypes),
             "undefined": [*text.undefined],
             "missing_includes": [*text.missing],
         },
-        "claims": [
-            {
-                "name": it.claim.name,
-                "answer": it.status.value,
-                "proved_slots": it.proved,
-                "failed_slots": it.slots,
-                "detail": "\n".join(_drawn(it, proof.standard)) or None,
-            }
-            for it in proof.standings
-        ],
+        "claims": [_claim_as_json(standing, proof.standard) for standing in proof.standings],
+        "assertion": _assertion_note(proof),
         "saved": list(map(str, dict.fromkeys(saved))),
         "reproduce": request.command,
     }

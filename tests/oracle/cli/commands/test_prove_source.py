@@ -110,6 +110,7 @@ def test_a_missing_assertion_is_refuted():
     assert "replay accepts any answer" in result.stdout
 
 
+@pytest.mark.slow
 def test_the_properties_of_check_fail_as_the_findings_say():
     result = prove(EXAMPLE, "--decision", "check", "--properties-only", "--slots", "2", "--json")
     found = standings(result)
@@ -117,9 +118,11 @@ def test_the_properties_of_check_fail_as_the_findings_say():
     refuted = {name for name, it in found.items() if it["answer"] == "refuted"}
     assert result.exit_code == 1
     assert {name for name, call in known.items() if len(call.slots) <= 2} <= refuted <= set(known)
+    assert {found[name]["origin"] for name in refuted} == {"violated as upstream does"}
     assert found["success_needs_a_quorum"]["proved_slots"] == [0, 1, 2]
 
 
+@pytest.mark.slow
 def test_the_properties_of_resolve_are_judged_for_the_c():
     found = standings(prove(RESOLVE, "--properties-only", "--slots", "2", "--json"))
     assert len(found) == 36
@@ -310,6 +313,7 @@ def test_ctrl_c_reports_the_sizes_that_were_proved(monkeypatch):
         ("--slots", "9"),
         ("nothing",),
         ("--define", "1"),
+        ("--assume", "my_helper"),
     ],
 )
 def test_bad_usage(options):
@@ -377,3 +381,73 @@ def test_a_result_is_printed_before_larger_sizes_are_tried(monkeypatch):
 def test_a_syntax_error_inside_a_function_has_its_own_line():
     line = EXAMPLE[: EXAMPLE.index("holders++")].count("\n") + 1
     assert f"port.c:{line}: cannot parse" in prove(edited(EXAMPLE, "holders++", "holders +"), *CHECK).stderr
+
+
+def test_the_printed_command_repeats_the_compiler_and_its_options(monkeypatch):
+    needs("a C compiler")
+    monkeypatch.setenv("CC", "cc -funsigned-char")
+    text = edited(EXAMPLE, "if (votes + pending >= quorum)", "if ((char)(votes + pending - quorum) >= 0)")
+    first = prove(text, *CHECK, "--slots", "1", "--assume", "atomic_set_int")
+    monkeypatch.setenv("CC", "cc -fsigned-char")
+    command = first.stdout.splitlines()[-1].removeprefix("Reproduce with: ")
+    again = run(*shlex.split(command)[1:])
+    assert (first.exit_code, again.exit_code) == (1, 1)
+    assert "target: LP64 with unsigned char" in again.stdout
+    assert "--assume atomic_set_int" in command
+
+
+@pytest.mark.parametrize(("name", "usual", "status"), [("HAMMER2_CHECK_NULL", "1", 1), ("HAMMER2_CITEM_NULL", "4", 2)])
+def test_a_literal_in_place_of_a_renumbered_constant_is_not_proved(name, usual, status):
+    header = re.sub(rf"{name}\s+\w+", f"{name} 8", HEADER)
+    assert prove(edited(EXAMPLE, name, usual), *CHECK, "--slots", "1", header=header).exit_code == status
+
+
+PROPERTIES = ("--decision", "check", "--properties-only", "--slots", "2")
+HAS_A_PFS = "pmp != NULL || cluster->nchains == 0"
+
+
+@pytest.mark.parametrize("asserted", ["pmp == NULL", "cluster->nchains < 2"])
+def test_a_property_that_a_panic_keeps_out_of_reach_is_vacuous(asserted):
+    result = prove(edited(EXAMPLE, HAS_A_PFS, asserted), *PROPERTIES, "success_needs_a_quorum")
+    assert result.exit_code == 3
+    assert "vacuous   success_needs_a_quorum" in result.stdout
+    assert "an assertion fails" in result.stdout
+
+
+def test_a_property_of_success_is_vacuous_for_a_port_that_always_fails():
+    found = standings(prove(as_check("return cluster->error = 1;"), *PROPERTIES, "--json", "success_needs", "recorded"))
+    assert found["success_needs_a_quorum"]["answer"] == "vacuous"
+    assert found["a_failure_is_recorded"]["answer"] == "proved"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("decision", ["check", "resolve"])
+def test_no_property_is_proved_of_a_port_that_always_panics(decision):
+    text = as_check("abort();") + "void hammer2_cluster_resolve(hammer2_cluster_t *cluster) { abort(); }"
+    found = standings(prove(text, "--decision", decision, "--properties-only", "--slots", "2", "--json"))
+    assert [name for name, claim in found.items() if claim["answer"] == "proved"] == ["defined_behaviour"]
+
+
+@pytest.mark.slow
+def test_the_repaired_example_reaches_every_hypothesis():
+    result = prove((HARNESSES / "repaired_cluster.c").read_text(), *PROPERTIES)
+    assert result.exit_code == 0
+    assert "18 of 18 properties proved" in result.stdout
+
+
+def test_a_property_of_several_nodes_fails_a_one_node_port_only_if_it_is_named():
+    options = ("--decision", "check", "--properties-only", "--profile", "one-node")
+    result = prove(as_check(ONE_NODE), *options)
+    assert result.exit_code == 0
+    assert "9 of 13 properties proved, 4 vacuous" in result.stdout
+    assert prove(as_check(ONE_NODE), *options, "a_conflict_is_final").exit_code == 3
+
+
+@pytest.mark.slow
+def test_a_violation_of_the_ports_own_is_found_behind_a_smaller_one_of_upstream():
+    fault = "if (cluster->nchains == 2 && key == 77) return HAMMER2_ERROR_ESRCH;"
+    text = edited(EXAMPLE, f"{HAS_A_PFS});", f"{HAS_A_PFS}); {fault}")
+    claim = standings(prove(text, *PROPERTIES, "--json", "a_skipped_key"))["a_skipped_key_has_no_quorum"]
+    assert (claim["failed_slots"], claim["origin"]) == (0, "violated only here")
+    [saved] = (json.loads(path.read_text()) for path in Path("divergences").iterdir())
+    assert (saved["only_here"], saved["question"]["q"]) == (True, 77)
