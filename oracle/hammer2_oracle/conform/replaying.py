@@ -23,9 +23,7 @@ from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.vote.evaluation import decision_of
-from hammer2_spec.vote import repairs
 
 TRIES: Final = 20
 """The number of attempts for an intermittent failure."""
@@ -80,7 +78,7 @@ def _replay_vote(
     if decision_of(case) not in examination.introduction.parts:
         return ReplayOutcome.OPEN, None, f"it does not implement {decision_of(case)}"
     for _ in range(1 if divergence.stable else TRIES):
-        port = Port(examination, Profile(repairs.parse(divergence.semantics), divergence.one_node))
+        port = Port(examination, divergence.profile())
         try:
             port.ask(case)
             if divergence.got is not None and port.fails(case, divergence.violates, divergence.only_here):

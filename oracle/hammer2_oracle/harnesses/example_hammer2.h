@@ -114,6 +114,7 @@ typedef struct hammer2_xop_fifo {
 typedef struct hammer2_xop_head {
 	hammer2_cluster_t	cluster;
 	uint64_t		run_mask;	/* the caller and the nodes that have not left */
+	uint64_t		chk_mask;	/* the nodes that were started */
 	hammer2_key_t		collect_key;
 	int			past_max;	/* with REPAIRED: the largest key is decided */
 	hammer2_xop_fifo_t	collect[HAMMER2_MAXCLUSTER];

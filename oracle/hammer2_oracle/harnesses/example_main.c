@@ -9,6 +9,7 @@
  */
 #include "example_hammer2.h"
 
+#define H2P_CHK_MASK 1
 #define H2P_REFS(chain) ((chain)->refs)
 #include "hammer2_port.h"
 

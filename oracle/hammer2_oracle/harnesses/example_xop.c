@@ -1,6 +1,6 @@
 /*
  * The example port's queues: a ring for each node, which the caller merges by key. They behave as upstream's do,
- * defects included. -DREPAIRED adds three repairs, which are safe only together with repaired_cluster.c.
+ * defects included. -DREPAIRED adds three repairs, which must be used together with repaired_cluster.c.
  *
  * SPDX-License-Identifier: BSD-3-Clause
  */

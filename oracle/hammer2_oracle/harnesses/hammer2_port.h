@@ -10,6 +10,8 @@
  *
  *     H2P_ONE_NODE         There is no pfs_nmasters, cluster flags, ddflag or focus_index. Test with --profile one-node.
  *     H2P_GROWING_QUEUES   A queue's array and errors are pointers to fifo_size elements, which feed may realloc().
+ *                          conform then makes the queue of every node grow.
+ *     H2P_CHK_MASK         The operation has upstream's chk_mask. It gets the bit of each started node, as run_mask does.
  *     H2P_CHECK_ONLY       There is no feed or collect.
  *     H2P_REFS(chain)      A chain's reference count. Leaks and double releases then become divergences.
  *
@@ -167,6 +169,9 @@ static inline void h2p_start(struct h2p_operation *op, const struct h2v_run *run
     xop->cluster.pmp = &op->pfs;
     xop->cluster.nchains = run->nchains;
     xop->run_mask = HAMMER2_XOPMASK_VOP | ((1u << run->nchains) - 1);
+#ifdef H2P_CHK_MASK
+    xop->chk_mask = (1u << run->nchains) - 1;
+#endif
     H2P_FULL(xop->cluster.flags = HAMMER2_CLUSTER_LOCKED);
     H2P_FULL(op->pfs.pfs_nmasters = (uint8_t)run->pfs_nmasters);
     for (int i = 0; i < run->nchains; i++) {
@@ -205,10 +210,19 @@ static inline void h2p_advance(struct h2p_operation *op, int slot, int end) {
     }
 }
 
+/* Translate a mode of the protocol to the port's own flags, where it has macros for them. */
+static inline int h2p_mode(int mode) {
+#if defined(HAMMER2_XOP_COLLECT_NOWAIT) && defined(HAMMER2_XOP_COLLECT_WAITALL)
+    return (mode & 1 ? HAMMER2_XOP_COLLECT_NOWAIT : 0) | (mode & 2 ? HAMMER2_XOP_COLLECT_WAITALL : 0);
+#else
+    return mode;
+#endif
+}
+
 static inline void h2p_answer(struct h2p_operation *op, int now, struct h2v_answer *answer) {
     const hammer2_cluster_t *cluster = &op->xop.cluster;
 
-    answer->code = hammer2_xop_collect(&op->xop, op->run->events[now].mode);
+    answer->code = hammer2_xop_collect(&op->xop, h2p_mode(op->run->events[now].mode));
     answer->focus = h2p_slot_of(cluster->focus, op->chains, now);
     answer->key = cluster->focus ? cluster->focus->bref.key : 0;
     answer->error = cluster->error;
@@ -279,7 +293,7 @@ static inline void h2p_collect(const struct h2v_run *run, struct h2v_answer *ans
     }
     h2p_leave(op);
 #ifdef H2P_GROWING_QUEUES
-    for (int i = 0; i < run->nchains; i++) {
+    for (size_t i = 0; i < sizeof op->xop.collect / sizeof op->xop.collect[0]; i++) { /* feed may grow unused ones too */
         free(op->xop.collect[i].array);
         free(op->xop.collect[i].errors);
     }
@@ -291,7 +305,11 @@ static inline void h2p_collect(const struct h2v_run *run, struct h2v_answer *ans
 
 /* Answer requests until told to stop. semantics: "upstream", "repaired" or "+repair,...". */
 static inline int h2p_serve(const char *name, const char *version, const char *semantics) {
+#ifdef H2P_GROWING_QUEUES
+    return h2v_serve_with(name, version, semantics, h2p_check, H2P_COLLECT, H2V_GROWING_QUEUES);
+#else
     return h2v_serve(name, version, semantics, h2p_check, H2P_COLLECT);
+#endif
 }
 
 #endif

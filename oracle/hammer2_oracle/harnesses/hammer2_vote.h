@@ -29,6 +29,9 @@ FILE *(fdopen)(int, const char *); /* strict C99 hides it */
 
 enum { H2V_MAXCLUSTER = 8, H2V_MAXEVENTS = 1024, H2V_NONE = -1 };
 
+/* A port whose queues grow is also sent scans that would overfill a ring of 16. */
+enum h2v_queues { H2V_RINGS, H2V_GROWING_QUEUES };
+
 struct h2v_chain {
     int present; /* 0 for a NULL chain, whose other fields mean nothing */
     uint64_t key;
@@ -328,8 +331,8 @@ static inline void h2v_serve_collect(h2v_collect_fn *collect) {
 }
 
 /* Answer requests until told to stop. One callback may be NULL. semantics: "upstream", "repaired" or "+repair,...". */
-static inline int h2v_serve(const char *name, const char *version, const char *semantics, h2v_check_fn *check,
-                            h2v_collect_fn *collect) {
+static inline int h2v_serve_with(const char *name, const char *version, const char *semantics, h2v_check_fn *check,
+                                 h2v_collect_fn *collect, enum h2v_queues queues) {
     h2v_take_stdout();
     h2v_expect("{\"start\"");
     h2v_require(scanf("%*[^\n]") != EOF);
@@ -337,6 +340,8 @@ static inline int h2v_serve(const char *name, const char *version, const char *s
     h2v_print_text("name", name);
     h2v_print_text("version", version);
     h2v_print_text("semantics", semantics);
+    if (queues == H2V_GROWING_QUEUES)
+        fputs("\"capabilities\":[\"growing_queues\"],", H2V_OUT);
     fprintf(H2V_OUT, "\"parts\":[%s]}}\n",
             !collect ? "\"check\"" : !check ? "\"collect\"" : "\"check\",\"collect\"");
     while (fflush(H2V_OUT) == 0 && h2v_accept('{') && !strcmp(h2v_word(), "run")) {
@@ -354,6 +359,12 @@ static inline int h2v_serve(const char *name, const char *version, const char *s
         fprintf(H2V_OUT, "]}\n");
     }
     return ferror(H2V_OUT) != 0;
+}
+
+/* The same for a port with upstream's rings. */
+static inline int h2v_serve(const char *name, const char *version, const char *semantics, h2v_check_fn *check,
+                            h2v_collect_fn *collect) {
+    return h2v_serve_with(name, version, semantics, check, collect, H2V_RINGS);
 }
 
 /* ---- The tables of `hammer2-cluster vectors`. Vector N is line N of the .jsonl file. */

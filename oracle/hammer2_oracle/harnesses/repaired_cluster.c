@@ -1,5 +1,5 @@
 /*
- * The example port's vote with all repairs. They are safe only together, and with those of example_xop.c:
+ * The example port's vote with all repairs. They must be applied together, and with those of example_xop.c:
  *
  *     cc -DREPAIRED -o port example_main.c example_xop.c repaired_cluster.c
  *

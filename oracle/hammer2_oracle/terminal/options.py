@@ -121,10 +121,11 @@ def profile_option(function: F) -> F:
     """Add ``--profile``."""
     return click.option(
         "--profile",
-        type=click.Choice(["cluster", "one-node"]),
+        type=click.Choice(["cluster", "one-node", "synchronous"]),
         default="cluster",
         show_default=True,
-        help="For check and collect. one-node: a single master and no flags, as in FreeBSD, NetBSD and OpenBSD.",
+        help="For check and collect. one-node: a single master and no flags, as in FreeBSD, NetBSD and OpenBSD. "
+        "synchronous: all nodes finish before the caller collects; for check, the same as cluster.",
     )(function)
 
 

@@ -9,6 +9,7 @@ from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import record_of
 from hammer2_proofs.vote.evaluation import Answers, Case
 from hammer2_spec.vote.calls import Call, Chain, Collected, Event, Slot
+from hammer2_spec.vote.constants import EINPROGRESS
 from hammer2_spec.vote.repairs import describe
 
 RANDOM_CASES: Final = {"check": 2000, "collect": 200}
@@ -19,6 +20,8 @@ def files(decision: str, profile: Profile, full: bool, seed: int) -> dict[str, b
     vectors: dict[Case, Answers] = {}
     for case in profile.cases(decision, 2, RANDOM_CASES[decision] * (10 if full else 1), seed):
         right, *others = profile.accepted(case)
+        if profile.synchronous and decision == "collect" and any(output.code == EINPROGRESS for output in right):
+            continue  # the port's state after a wait is unspecified
         if all(profile.compared(it) == profile.compared(right) for it in others):
             vectors[case] = right
     table = [

@@ -91,11 +91,12 @@ def _reject_options_with_vectors() -> None:
 @click.option("--decision", type=click.Choice(list(KNOWN)), help="The function to test.  [default: those it offers]")
 @click.option(
     "--profile",
-    type=click.Choice(["cluster", "strict", "one-node"]),
+    type=click.Choice(["cluster", "strict", "one-node", "synchronous"]),
     default="cluster",
     show_default=True,
     help="strict: a cluster must give our protocol's guarantees, beyond linearizability. "
-    "one-node: check and collect with one master and no flags, as in FreeBSD, NetBSD and OpenBSD.",
+    "one-node: check and collect with one master and no flags, as in FreeBSD, NetBSD and OpenBSD. "
+    "synchronous: collect with several nodes, which all finish before the caller collects.",
 )
 @click.option(
     "--recovery-window",
@@ -186,10 +187,17 @@ def conform(  # noqa: PLR0913 - one for each option
             reject_options(votes[0], "programs", *OF_CLUSTERS, *["profile"] * plan.strict)
             by_properties = properties_only or baseline is not None
             options = conform_votes.VoteOptions(
-                votes, semantics, profile == "one-node", by_properties, baseline, update_baseline, _as_typed(command)
+                votes,
+                semantics,
+                profile == "one-node",
+                by_properties,
+                baseline,
+                update_baseline,
+                _as_typed(command),
+                synchronous=profile == "synchronous",
             )
             return conform_votes.run(examination, plan, options, outputs, as_json)
-        reject_options(SEED_DECISION, *OF_VOTES, *["profile"] * (profile == "one-node"))
+        reject_options(SEED_DECISION, *OF_VOTES, *["profile"] * (profile in ("one-node", "synchronous")))
         try:
             given = (
                 None if semantics in ("claimed", "auto") else parse("seed" if semantics == "upstream" else semantics)

@@ -81,9 +81,8 @@ def vectors(  # noqa: PLR0913 - one for each option
         from hammer2_oracle.vote.vectors import files
 
         reject_options(decision.name, "measured", "every", "least", "itf")
-        _write_files(
-            out, files(decision.name, Profile(semantics, profile == "one-node"), size == "full", seed), as_json
-        )
+        port = Profile(semantics, one_node=profile == "one-node", synchronous=profile == "synchronous")
+        _write_files(out, files(decision.name, port, size == "full", seed), as_json)
         return ExitStatus.AGREE
     reject_options(decision.name, "profile")
     from hammer2_oracle.vectors.manifest import FILE, manifest, text_of

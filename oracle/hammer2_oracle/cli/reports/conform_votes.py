@@ -41,16 +41,19 @@ class VoteOptions(NamedTuple):
     baseline: Path | None
     update_baseline: bool
     reproduce: str
+    synchronous: bool = False
 
 
 def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Outputs, as_json: bool) -> ExitStatus:
     """Test each function, print the results, and write the requested files."""
     claimed = options.semantics in ("claimed", "auto")
     try:
-        profile = Profile(parse(examination.introduction.semantics if claimed else options.semantics), options.one_node)
+        repairs = parse(examination.introduction.semantics if claimed else options.semantics)
         known = baseline.read(options.baseline) if options.baseline and options.baseline.exists() else {}
     except (ValueError, Unreadable) as error:
         raise click.ClickException(str(error)) from None
+    growing_queues = "growing_queues" in examination.introduction.capabilities
+    profile = Profile(repairs, options.one_node, options.synchronous, growing_queues)
     allowed = known
     if options.update_baseline or not options.baseline:
         allowed = dict.fromkeys(baseline.NAMES, ONLY_HERE if options.update_baseline else AS_UPSTREAM)
@@ -64,6 +67,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
                 kept.append(vote_report.record(it, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
             if report.counterexamples and not profile.one_node:
                 report.like_one_node = votes.is_like_one_node(Port(examination, profile), report.decision, plan.seed)
+                report.like_synchronous = votes.is_like_synchronous(examination, report)
         examination.stop()
     except (KeyboardInterrupt, GivenUp, ProtocolError) as error:
         reports[-1].stopped = str(error) or "interrupted"

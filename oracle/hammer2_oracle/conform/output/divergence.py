@@ -25,6 +25,7 @@ from hammer2_oracle.records.framing import json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.vote import references
+from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply, answers_of
 from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, decision_of
 from hammer2_spec.semantics import Semantics, parse
@@ -119,12 +120,18 @@ class VoteDivergence(Kept, tag="vote", kw_only=True):
     violates: Annotated[str | None, Meta(description="the violated property; null: compared with the reference")]
     only_here: Annotated[bool, Meta(description="upstream has the property on this input")]
     one_node: bool
+    synchronous: Annotated[bool, Meta(description="it was found with --profile synchronous")] = False
 
     def __post_init__(self) -> None:
         """Validate the semantics, the question and the property. Raise ValueError."""
         repairs.parse(self.semantics)
         if self.violates not in (None, *PROPERTIES[decision_of(self.case())], *references.PROPERTIES):
             raise ValueError("Expected the name of a property in `violates`")
+
+    def profile(self) -> Profile:
+        """Return the standard that the port was held to."""
+        growing_queues = "growing_queues" in self.introduction.capabilities
+        return Profile(repairs.parse(self.semantics), self.one_node, self.synchronous, growing_queues)
 
     def case(self) -> Case:
         """Decode the question."""

@@ -6,20 +6,18 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.output.pictures import Picture, Step, Value
 from hammer2_oracle.vote.explanation import command_line, shown, statement
-from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.timeline import timeline
 from hammer2_proofs.vote.evaluation import Answers, decision_of
 from hammer2_spec.decision.notation import type_name
 from hammer2_spec.vote.calls import Call, Run
 from hammer2_spec.vote.constants import FEMOD, INVALID
 from hammer2_spec.vote.notation import code_name, format_slot
-from hammer2_spec.vote.repairs import parse
 
 
 def picture(divergence: VoteDivergence, path: str) -> Picture:
     """Draw a scan as a timeline for each node, or a call with a column for each slot."""
     case, got = divergence.case(), divergence.answers()
-    profile = Profile(parse(divergence.semantics), divergence.one_node)
+    profile = divergence.profile()
     found = profile.differences(case, got) if got is not None and not divergence.violates else []
     values = [
         Value(field if step is None else f"event {step}: {field}", "", shown(field, right), shown(field, wrong), True)

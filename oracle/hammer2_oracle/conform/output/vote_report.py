@@ -57,8 +57,13 @@ def results(
 
 
 def _hints(reports: Sequence[VoteReport]) -> list[str]:
-    hint = "This port behaves like one that supports a single node. If it does, add --profile one-node."
-    return [hint] if any(it.like_one_node for it in reports) else []
+    if any(report.like_one_node for report in reports):
+        return ["This port behaves like one that supports a single node. If it does, add --profile one-node."]
+    if any(report.like_synchronous for report in reports):
+        return [
+            "These scans pass if all nodes finish first. If they always do in this port, add --profile synchronous."
+        ]
+    return []
 
 
 def _row(report: VoteReport, name: str | None) -> Row:
@@ -99,6 +104,7 @@ def record(found: Counterexample, report: VoteReport, examination: Examination, 
         violates=found.violates,
         only_here=found.only_here,
         one_node=report.profile.one_node,
+        synchronous=report.profile.synchronous,
     )
 
 

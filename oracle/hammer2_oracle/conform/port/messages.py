@@ -272,7 +272,7 @@ class Stop(Message):
 # ---- replies
 
 
-Capability: TypeAlias = Literal["clients", "replace", "concurrent", "partition", "pause"]
+Capability: TypeAlias = Literal["clients", "replace", "concurrent", "partition", "pause", "growing_queues"]
 
 
 class Introduction(Message):
@@ -286,7 +286,7 @@ class Introduction(Message):
     semantics: Annotated[Text, Meta(description="seed, repaired, +NAME,.. or -NAME,..: the repairs that it has")]
     capabilities: Annotated[
         list[Capability],
-        Meta(description="optional steps that a cluster supports; partition and pause need concurrent"),
+        Meta(description="optional features; partition and pause need concurrent; growing_queues is for collect"),
     ] = msgspec.field(default_factory=list)
 
 

@@ -11,6 +11,7 @@ from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolEr
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.explanation import command_line, draw, draw_differences, statement
 from hammer2_oracle.vote.profile import Profile
+from hammer2_oracle.vote.scans import as_synchronous, is_synchronous
 from hammer2_proofs.vote.evaluation import Answers, Case, assumed
 from hammer2_proofs.vote.shrinking import shrink
 from hammer2_spec.vote.calls import Run
@@ -148,6 +149,8 @@ class VoteReport:
     """The port failed, and behaves like a one-node port."""
     misbehaved: bool = False
     """The test stopped because the port crashed, hung or broke the protocol."""
+    like_synchronous: bool = False
+    """The port failed only on scans that a synchronous port cannot meet."""
 
 
 def _fetched(port: Port, cases: Sequence[Case], progress: Callable[[int], None], reorder: bool) -> Iterator[Case]:
@@ -239,6 +242,21 @@ def is_like_one_node(port: Port, decision: str, seed: int) -> bool:
     except NoAnswer:
         return False
     return sum(map(alone.fails, cases)) <= len(cases) // 2  # it may have bugs as well
+
+
+def is_like_synchronous(examination: Examination, report: VoteReport) -> bool:
+    """Test whether every counterexample passes if its nodes finish before the first collect."""
+    port = Port(examination, report.profile._replace(synchronous=True))
+    for found in report.counterexamples:
+        if not isinstance(found.case, Run) or is_synchronous(found.case):
+            return False
+        run = as_synchronous(found.case)
+        try:
+            if not port.profile.admits(run) or port.fails(run, found.violates, found.only_here):
+                return False
+        except NoAnswer:
+            return False
+    return True
 
 
 def _if_judged(profile: Profile, fails: Callable[[Case], bool], case: Case) -> bool:

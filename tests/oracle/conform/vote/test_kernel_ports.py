@@ -209,3 +209,75 @@ def test_no_case_feeds_into_a_full_ring():
     feeds = [f"0:1,key={key}" for key in range(RING + 1)]
     assert fits_the_rings(parse_run(["master", *feeds[:-1], "collect", feeds[-1]], 1), UPSTREAM)
     assert not Profile().admits(parse_run(["master", *feeds], 1))
+
+
+COLLECT_ONLY = (*QUICK, "--decision", "collect")
+SYNCHRONOUS = (*COLLECT_ONLY, "--profile", "synchronous")
+WITH_REPAIRS = ("-DREPAIRED", "example_main.c", "example_xop.c", "repaired_cluster.c")
+NEVER_WAITS = (
+    ("(flags & HAMMER2_XOP_COLLECT_WAITALL) &&", "0 &&"),
+    ("if (error == HAMMER2_ERROR_EINPROGRESS) {", "if (0) {"),
+)
+
+
+@pytest.mark.parametrize("files", [EXAMPLE, WITH_REPAIRS], ids=["upstream", "repaired"])
+def test_a_port_that_cannot_wait_passes_as_synchronous(files):
+    build(*NEVER_WAITS, files=files)
+    assert conform(*SYNCHRONOUS)["status"] == 0
+    assert conform(*SYNCHRONOUS, "--properties-only")["status"] == 0
+    assert "add --profile synchronous" in run("conform", *COLLECT_ONLY, "--", "./port").stdout
+
+
+def test_a_bug_of_a_synchronous_port_is_found_and_replayed():
+    build(*NEVER_WAITS, ROUNDING)
+    assert conform(*SYNCHRONOUS)["status"] == 1
+    assert run("replay", "divergences").exit_code == 1
+    build(ROUNDING[::-1])
+    assert run("replay", "divergences").exit_code == 0
+
+
+def test_the_started_nodes_are_in_chk_mask():
+    build(("!(xop->run_mask & (1U << i))", "(xop->chk_mask & ~xop->run_mask & (1U << i))"), files=WITH_REPAIRS)
+    assert conform(*COLLECT_ONLY)["status"] == 0
+
+
+GROW = """{
+    size_t old = xop->fifo_size;
+    xop->fifo_size *= 2;
+    for (int i = 0; i < xop->cluster.nchains; i++) {
+        hammer2_xop_fifo_t *queue = &xop->collect[i];
+        /* each queue */
+        queue->array = realloc(queue->array, 2 * old * sizeof(void *));
+        queue->errors = realloc(queue->errors, 2 * old * sizeof(int));
+        for (size_t k = 0; k < old; k++) {
+            queue->array[old + k] = queue->array[k];
+            queue->errors[old + k] = queue->errors[k];
+        }
+    }
+}"""
+
+
+@pytest.mark.parametrize(
+    ("edits", "options", "status"),
+    [
+        ([], COLLECT_ONLY, 0),
+        ([("/* each queue */", "if (i != clindex) continue;")], COLLECT_ONLY, 1),
+        ([("/* each queue */", "if (i != clindex) continue;")], (*SYNCHRONOUS, "--properties-only"), 1),
+        ([("= queue->array[k]", "= NULL")], COLLECT_ONLY, 1),
+        ([("= queue->array[k]", "= NULL")], SYNCHRONOUS, 0),
+    ],
+    ids=["right", "one grows", "one grows, synchronous", "wrapped entries stay", "nothing wraps, synchronous"],
+)
+def test_growing_queues_grow_on_every_node(edits, options, status, monkeypatch):
+    monkeypatch.setenv("ASAN_OPTIONS", "detect_leaks=0:symbolize=0")
+    build(
+        ("*array[HAMMER2_XOPFIFO]", "**array"),
+        ("errors[HAMMER2_XOPFIFO]", "*errors"),
+        ("past_max;", "past_max, fifo_size;"),
+        ("& HAMMER2_XOPFIFO_MASK", "& (xop->fifo_size - 1)"),
+        ("== HAMMER2_XOPFIFO)", "== xop->fifo_size)"),
+        ('tsleep(xop, 0, "feed", 0);', GROW),
+        *edits,
+        files=("-DH2P_GROWING_QUEUES", "-fsanitize=address", *EXAMPLE),
+    )
+    assert conform(*options)["status"] == status
