@@ -6,11 +6,16 @@ model may be spurious: then z3 supplies the law of arithmetic that it breaks, an
 
 The number of masters is the one input that ports compute with. It has few values, so each term over it is tabulated,
 and a comparison of such terms is reduced to comparisons of the input with constants.
+
+Soundness rests on one invariant: any values of the query's variables that meet the hypotheses give a model of the
+circuit, in which each input has the truth of its meaning. So every law must follow from arithmetic and the hypotheses.
+A missing law, a term that is not expanded or a poor sample only costs time, because each model is checked against the
+original query before it is returned.
 """
 
 import operator
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import pairwise, permutations, product
 from typing import Any, Final, TypeAlias
@@ -27,6 +32,7 @@ Table: TypeAlias = tuple[int, ...]
 Atom: TypeAlias = int | Table | str
 """A constant, a function of the byte, or the name of a term that is not expanded."""
 Alternatives: TypeAlias = dict[Atom, Literal]
+"""A number, as the condition under which it equals each atom. Exactly one of the conditions is true."""
 
 MOST_ALTERNATIVES: Final = 64
 MOST_ORDERED: Final = 32
@@ -56,15 +62,19 @@ class Abstraction:
         """``byte`` is a variable that the hypotheses keep between 0 and 255."""
         self._circuit = Circuit()
         self._done: dict[int, tuple[z3.ExprRef, Any]] = {}
+        """The translation of each term, by its id. The term is kept so that z3 does not reuse the id."""
         self._terms: dict[Atom, z3.ArithRef] = {}
+        """The term that each table or name stands for."""
         self._compared_tables: dict[tuple[Atom, Atom], Literal | None] = {}
         if byte is not None:
             self._terms[BYTE] = self._terms[BYTE_VALUES] = byte
             self._done[byte.get_id()] = byte, {BYTE_VALUES: TRUE}
         self._below: dict[tuple[Atom, Atom], Literal] = {}
+        """The input for each comparison of two atoms with ``<``."""
         self._meanings: dict[Literal, z3.BoolRef] = {}
         """The condition that each input of the circuit stands for."""
         self._ordered: list[set[Atom]] = []
+        """The groups that already have the laws of an order."""
         self._arithmetic = z3.SimpleSolver()
         self._arithmetic.set("ctrl_c", False)
         self._arithmetic.set("core.minimize", True)
@@ -72,8 +82,12 @@ class Abstraction:
         self._circuit.assume(self._literal(conjunction(*hypotheses)))
 
     def ask(self, conditions: Sequence[Truth], timeout: float) -> Found:
-        """Decide whether the conditions are satisfiable. A model is one of the original conditions."""
-        circuit, query = self._circuit, self._literal(conjunction(*conditions))
+        """Decide within ``timeout`` seconds whether the conditions can all be true.
+
+        Return None if they cannot, a function that evaluates terms in a model if they can, or the reason for giving up.
+        """
+        circuit = self._circuit
+        query = self._literal(conjunction(*conditions))
         circuit.deadline = time.monotonic() + timeout
         self._add_laws()
         patterns = self._patterns()
@@ -81,23 +95,37 @@ class Abstraction:
             for _ in range(MOST_LEMMAS):
                 model = circuit.model(query, patterns)
                 if model is None:
-                    circuit.assume(-query)
+                    circuit.assume(-query)  # a lemma for later queries
                     return None
-                guess = {
-                    it if it in model else -it: x if it in model else z3.Not(x) for it, x in self._meanings.items()
-                }
+                guess = self._meaning_of(model)
                 self._arithmetic.set("timeout", int(self._left() * 1000))
                 answer = self._arithmetic.check(*guess.values())
-                if answer != z3.unsat:
-                    evaluate = answer == z3.sat and partial(self._arithmetic.model().eval, model_completion=True)
-                    if evaluate and concrete_truth(conjunction(*conditions), evaluate):
+                if answer == z3.unsat:
+                    self._rule_out(guess)
+                    continue
+                if answer == z3.sat:
+                    evaluate = partial(self._arithmetic.model().eval, model_completion=True)
+                    if concrete_truth(conjunction(*conditions), evaluate):
                         return evaluate
-                    break
-                core = {it.get_id() for it in self._arithmetic.unsat_core()}
-                circuit.law(FALSE, *(-it for it, x in guess.items() if x.get_id() in core))
+                break
             return ASK["z3"](conditions, self._left())
         except OutOfTime:
             return f"no answer within {timeout:g} s"
+
+    def _meaning_of(self, model: set[Literal]) -> dict[Literal, z3.BoolRef]:
+        """Translate the inputs of a model of the circuit back to conditions of arithmetic."""
+        guess = {}
+        for literal, condition in self._meanings.items():
+            if literal in model:
+                guess[literal] = condition
+            else:
+                guess[-literal] = z3.Not(condition)
+        return guess
+
+    def _rule_out(self, guess: dict[Literal, z3.BoolRef]) -> None:
+        """Add the law that the conditions which z3 has just found contradictory are not all true."""
+        core = {condition.get_id() for condition in self._arithmetic.unsat_core()}
+        self._circuit.law(FALSE, *(-literal for literal, condition in guess.items() if condition.get_id() in core))
 
     def _left(self) -> float:
         left = self._circuit.deadline - time.monotonic()
@@ -108,6 +136,7 @@ class Abstraction:
     # ------------------------------------------------------------ translation
 
     def _literal(self, condition: Truth) -> Literal:
+        """Translate a condition, operands first. Terms are nested too deeply for recursion."""
         if isinstance(condition, bool):
             return TRUE if condition else FALSE
         ahead: list[tuple[z3.ExprRef, list[z3.ExprRef] | None]] = [(condition, None)]
@@ -115,11 +144,11 @@ class Abstraction:
             term, children = ahead.pop()
             if children is not None:
                 translate = self._number if isinstance(term, z3.ArithRef) else self._truth
-                parts = [self._done[it.get_id()][1] for it in children]
+                parts = [self._done[child.get_id()][1] for child in children]
                 self._done[term.get_id()] = term, translate(term, term.decl().kind(), parts)
             elif term.get_id() not in self._done:
                 children = term.children()
-                ahead += [(term, children), *((it, None) for it in children)]
+                ahead += [(term, children), *((child, None) for child in children)]
         return int(self._done[condition.get_id()][1])
 
     def _input(self, meaning: z3.BoolRef) -> Literal:
@@ -128,126 +157,176 @@ class Abstraction:
         return literal
 
     def _truth(self, term: z3.BoolRef, kind: int, parts: list[Any]) -> Literal:
+        """Translate a condition whose operands are translated. An unknown operator becomes an input."""
         circuit = self._circuit
         match kind, parts:
             case z3.Z3_OP_TRUE | z3.Z3_OP_AND, _:
                 return circuit.all(*parts)
             case z3.Z3_OP_FALSE | z3.Z3_OP_OR, _:
                 return circuit.any(*parts)
-            case z3.Z3_OP_NOT, [int(x)]:
-                return -x
+            case z3.Z3_OP_NOT, [int(operand)]:
+                return -operand
             case z3.Z3_OP_ITE, _:
                 return circuit.choose(*parts)
-            case z3.Z3_OP_EQ | z3.Z3_OP_DISTINCT, [x, y]:
-                same = circuit.choose(x, y, -y) if isinstance(x, int) else self._compared(x, y, equal=True)
-                return same if kind == z3.Z3_OP_EQ else -same
-            case z3.Z3_OP_LT | z3.Z3_OP_GT | z3.Z3_OP_GE | z3.Z3_OP_LE, [x, y]:
-                below = self._compared(*((x, y) if kind in (z3.Z3_OP_LT, z3.Z3_OP_GE) else (y, x)), equal=False)
-                return below if kind in (z3.Z3_OP_LT, z3.Z3_OP_GT) else -below
+            case z3.Z3_OP_EQ, [left, right]:
+                return self._same(left, right)
+            case z3.Z3_OP_DISTINCT, [left, right]:
+                return -self._same(left, right)
+            case z3.Z3_OP_LT, [left, right]:
+                return self._compared(left, right, self._less)
+            case z3.Z3_OP_GT, [left, right]:
+                return self._compared(right, left, self._less)
+            case z3.Z3_OP_GE, [left, right]:
+                return -self._compared(left, right, self._less)
+            case z3.Z3_OP_LE, [left, right]:
+                return -self._compared(right, left, self._less)
         return self._input(term)
 
+    def _same(self, left: Any, right: Any) -> Literal:  # noqa: ANN401 - two conditions, or two numbers
+        if isinstance(left, int):
+            return self._circuit.choose(left, right, -right)
+        return self._compared(left, right, self._equal)
+
     def _number(self, term: z3.ArithRef, kind: int, parts: list[Any]) -> Alternatives:
+        """Expand a number whose operands are translated. If that fails, the term becomes an atom with a new name."""
         found: Alternatives = {}
         if kind == z3.Z3_OP_ANUM:
             found = {term.as_long(): TRUE}
         elif kind == z3.Z3_OP_ITE:
-            test, x, y = parts
-            found = {it: self._circuit.choose(test, x.get(it, FALSE), y.get(it, FALSE)) for it in x | y}
-        elif (kind in NUMERALS or _divides(term, kind)) and not any(isinstance(it, str) for x in parts for it in x):
-            found = parts[0]
-            for part in parts[1:]:
-                ways: dict[Atom, list[Literal]] = {}
-                for (a, c), (b, d) in product(found.items(), part.items()):
-                    ways.setdefault(self._computed(kind, a, b), []).append(self._circuit.all(c, d))
-                found = {it: self._circuit.any(*way) for it, way in ways.items() if len(ways) <= MOST_ALTERNATIVES}
-        found = {it: c for it, c in found.items() if c != FALSE}
-        if 0 < len(found) <= MOST_ALTERNATIVES:
-            return found
-        self._terms[name := f"t{len(self._terms)}"] = term
+            test, if_true, if_false = parts
+            for atom in if_true | if_false:
+                found[atom] = self._circuit.choose(test, if_true.get(atom, FALSE), if_false.get(atom, FALSE))
+        elif kind in NUMERALS or _divides(term, kind):
+            found = self._combined(kind, parts)
+        possible = {atom: condition for atom, condition in found.items() if condition != FALSE}
+        if 0 < len(possible) <= MOST_ALTERNATIVES:
+            return possible
+        name = f"t{len(self._terms)}"
+        self._terms[name] = term
         return {name: TRUE}
 
-    def _computed(self, kind: int, a: Any, b: Any) -> Atom:  # noqa: ANN401 - constants or tables
+    def _combined(self, kind: int, operands: list[Alternatives]) -> Alternatives:
+        """Apply an operator to every choice of alternatives. Return none if one is a name, or there are too many."""
+        if any(isinstance(atom, str) for operand in operands for atom in operand):
+            return {}
+        result = operands[0]
+        for operand in operands[1:]:
+            ways: dict[Atom, list[Literal]] = {}
+            for (left, if_left), (right, if_right) in product(result.items(), operand.items()):
+                ways.setdefault(self._computed(kind, left, right), []).append(self._circuit.all(if_left, if_right))
+            if len(ways) > MOST_ALTERNATIVES:
+                return {}
+            result = {atom: self._circuit.any(*conditions) for atom, conditions in ways.items()}
+        return result
+
+    def _computed(self, kind: int, left: Any, right: Any) -> Atom:  # noqa: ANN401 - constants or tables
         apply = NUMERALS.get(kind, operator.floordiv)
-        if isinstance(a, int) and isinstance(b, int):
-            return int(apply(a, b))
-        table = tuple(map(apply, _table(a), _table(b)))
+        if isinstance(left, int) and isinstance(right, int):
+            return int(apply(left, right))
+        table = tuple(map(apply, _table(left), _table(right)))
         if min(table) == max(table):
             return int(table[0])
-        if table not in self._terms:  # z3 divides integers with /
-            self._terms[table] = NUMERALS.get(kind, operator.truediv)(self._terms.get(a, a), self._terms.get(b, b))
+        if table not in self._terms:
+            apply_in_z3 = NUMERALS.get(kind, operator.truediv)  # z3 divides integers with /
+            self._terms[table] = apply_in_z3(self._terms.get(left, left), self._terms.get(right, right))
         return table
 
-    def _by_thresholds(self, a: int | Table, b: int | Table) -> Literal | None:
-        """Express ``a < b`` by comparisons of the byte with constants, if a few are enough."""
-        truths = list(map(operator.lt, _table(a), _table(b)))
-        changes = [k for k in BYTE_VALUES[1:] if truths[k] != truths[k - 1]]
-        if len(changes) > MOST_THRESHOLDS:
+    def _by_thresholds(self, left: int | Table, right: int | Table) -> Literal | None:
+        """Express ``left < right`` by comparisons of the byte with constants, if a few are enough."""
+        truths = [TRUE if is_less else FALSE for is_less in map(operator.lt, _table(left), _table(right))]
+        thresholds = [value for value in BYTE_VALUES[1:] if truths[value] != truths[value - 1]]
+        if len(thresholds) > MOST_THRESHOLDS:
             return None
-        literal = TRUE if truths[-1] else FALSE
-        for k in reversed(changes):
-            literal = self._circuit.choose(self._less(BYTE, k), TRUE if truths[k - 1] else FALSE, literal)
+        literal = truths[-1]
+        for threshold in reversed(thresholds):
+            literal = self._circuit.choose(self._less(BYTE, threshold), truths[threshold - 1], literal)
         return literal
 
-    def _compared(self, x: Alternatives, y: Alternatives, *, equal: bool) -> Literal:
+    def _compared(self, left: Alternatives, right: Alternatives, test: Callable[[Atom, Atom], Literal]) -> Literal:
+        """Return the condition that the atoms which two numbers equal pass a test."""
         circuit = self._circuit
+        ways = []
+        for atom, if_atom in left.items():
+            passes = circuit.any(*(circuit.all(if_other, test(atom, other)) for other, if_other in right.items()))
+            ways.append(circuit.all(if_atom, passes))
+        return circuit.any(*ways)
 
-        def test(a: Atom, b: Atom) -> Literal:
-            return circuit.all(-self._less(a, b), -self._less(b, a)) if equal else self._less(a, b)
+    def _equal(self, left: Atom, right: Atom) -> Literal:
+        return self._circuit.all(-self._less(left, right), -self._less(right, left))
 
-        rows = (circuit.any(*(circuit.all(d, test(a, b)) for b, d in y.items())) for a in x)
-        return circuit.any(*map(circuit.all, x.values(), rows))
-
-    def _less(self, a: Atom, b: Atom) -> Literal:
-        if isinstance(a, int) and isinstance(b, int):
-            return TRUE if a < b else FALSE
-        if not isinstance(a, str) and not isinstance(b, str):
-            if (a, b) not in self._compared_tables:
-                self._compared_tables[a, b] = self._by_thresholds(a, b)
-            if (literal := self._compared_tables[a, b]) is not None:
+    def _less(self, left: Atom, right: Atom) -> Literal:
+        """Compare two atoms: at once, by the thresholds of the byte, or else with an input of their own."""
+        if left == right:
+            return FALSE
+        if isinstance(left, int) and isinstance(right, int):
+            return TRUE if left < right else FALSE
+        if not isinstance(left, str) and not isinstance(right, str):
+            if (left, right) not in self._compared_tables:
+                self._compared_tables[left, right] = self._by_thresholds(left, right)
+            if (literal := self._compared_tables[left, right]) is not None:
                 return literal
-        if a != b and (a, b) not in self._below:
-            self._below[a, b] = self._input(self._terms.get(a, a) < self._terms.get(b, b))
-        return self._below.get((a, b), FALSE)
+        if (left, right) not in self._below:
+            self._below[left, right] = self._input(self._terms.get(left, left) < self._terms.get(right, right))
+        return self._below[left, right]
 
     # ------------------------------------------------------------ the order
 
     def _groups(self) -> list[set[Atom]]:
-        """Group the terms that are compared with each other, each group with its constants."""
+        """Group the terms that are compared with each other. A constant joins no groups, and may be in several."""
         groups: list[set[Atom]] = []
         for pair in self._below:
-            touched = [it for it in groups if any(not isinstance(x, int) and x in it for x in pair)]
-            groups = [it for it in groups if it not in touched] + [set(pair).union(*touched)]
+            terms = [atom for atom in pair if not isinstance(atom, int)]
+            touched = [group for group in groups if not group.isdisjoint(terms)]
+            groups = [group for group in groups if group not in touched]
+            groups.append(set(pair).union(*touched))
         return groups
 
     def _add_laws(self) -> None:
-        """State that the comparisons belong to a total order, with no integer between k and k + 1."""
-        less, law = self._less, self._circuit.law
+        """State that the comparisons belong to a total order of integers. Each law is a disjunction."""
+        less = self._less
+        law = self._circuit.law
         for group in self._groups():
-            if group not in self._ordered and len(group) <= MOST_ORDERED:
-                self._ordered.append(group)
-                atoms = sorted(group, key=str)
-                for a, b in permutations(atoms, 2):
-                    law(-less(a, b), -less(b, a))
-                    if isinstance(a, int) and a + 1 in group:
-                        law(-less(a, b), -less(b, a + 1))
-                for a, b, c in permutations(atoms, 3):
-                    law(-less(a, c), less(a, b), less(b, c))
+            if group in self._ordered or len(group) > MOST_ORDERED:
+                continue
+            self._ordered.append(group)
+            atoms = sorted(group, key=str)
+            for a, b in permutations(atoms, 2):
+                law(-less(a, b), -less(b, a))  # a < b excludes b < a
+                if isinstance(a, int) and a + 1 in group:
+                    law(-less(a, b), -less(b, a + 1))  # no b lies between a and a + 1
+            for a, b, c in permutations(atoms, 3):
+                law(-less(a, c), less(a, b), less(b, c))  # if a < c, any b is above a or below c
 
     def _patterns(self) -> dict[Literal, int]:
-        """Draw sample inputs. Each sample has favourite values, so that many slots agree in some of them."""
+        """Draw sample inputs, one in each bit, from which the circuit guesses which gates are equivalent.
+
+        With independent values, a quorum would hardly ever agree. So each sample has a favourite value for each group,
+        and a bias towards it.
+        """
         random = np.random.default_rng(0)
         bias = random.random(PATTERNS) ** 0.3
         samples = {
-            it: random.random(PATTERNS) < bias ** random.choice([0.5, 8], PATTERNS, p=[0.8, 0.2])
-            for it in self._meanings
+            literal: random.random(PATTERNS) < bias ** random.choice([0.5, 8], PATTERNS, p=[0.8, 0.2])
+            for literal in self._meanings
         }
-        ranks: dict[Atom, Any] = {}
         for group in self._groups():
-            constants = sorted(it for it in group if isinstance(it, int)) or [0]
-            line = [it for a, b in pairwise([*constants, constants[-1] + 1]) for it in range(a, min(a + 4, b))]
-            favourite = np.random.default_rng(len(line)).integers(len(line), size=PATTERNS)
-            for it in sorted(group, key=str):
-                drawn = np.where(random.random(PATTERNS) < bias, favourite, random.integers(len(line), size=PATTERNS))
-                ranks[it] = np.full(PATTERNS, line.index(it)) if isinstance(it, int) else drawn
-            samples |= {it: ranks[a] < ranks[b] for (a, b), it in self._below.items() if a in group and b in group}
-        return {it: int.from_bytes(np.packbits(bits).tobytes()) for it, bits in samples.items()}
+            values = _sample_values(group)
+            favourite = np.random.default_rng(len(values)).integers(len(values), size=PATTERNS)
+            ranks = {}
+            for atom in sorted(group, key=str):
+                takes_favourite = random.random(PATTERNS) < bias
+                drawn = np.where(takes_favourite, favourite, random.integers(len(values), size=PATTERNS))
+                ranks[atom] = np.full(PATTERNS, values.index(atom)) if isinstance(atom, int) else drawn
+            for (left, right), literal in self._below.items():
+                if left in group and right in group:
+                    samples[literal] = ranks[left] < ranks[right]
+        return {literal: int.from_bytes(np.packbits(bits).tobytes()) for literal, bits in samples.items()}
+
+
+def _sample_values(group: set[Atom]) -> list[int]:
+    """List a group's constants in order, with up to three numbers from each gap between them."""
+    constants = sorted(atom for atom in group if isinstance(atom, int)) or [0]
+    values: list[int] = []
+    for constant, following in pairwise(constants):
+        values += range(constant, min(constant + 4, following))
+    return [*values, constants[-1]]
