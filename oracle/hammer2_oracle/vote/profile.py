@@ -189,7 +189,7 @@ def _one_node_cases(decision: str, slots: int, count: int, seed: int) -> Iterato
 
 
 def _one_node_fields(output: Result | Collected) -> Result | Collected:
-    return output._make(value if name in ONE_NODE_FIELDS else None for name, value in output._asdict().items())
+    return type(output)._make(value if name in ONE_NODE_FIELDS else None for name, value in output._asdict().items())
 
 
 def _as_one_node_sees(case: Case) -> Case:
