@@ -24,7 +24,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: apt-get update
-      - run: apt-get install --yes --no-install-recommends perl gcc clang libc6-dev pkg-config libjson-c-dev chromium etcd-server
+      - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server
       - run: make test ARGS='-m ""'
   verify:
     runs-on: ubuntu-latest
