@@ -66,7 +66,7 @@ def heading(port: Introduction) -> str:
 
 def comparison(port: Introduction, semantics: str, matches: bool | None) -> str:
     """Say what a port was compared with. ``matches`` is the result of inference, if there was one."""
-    known = {"seed": "the unrepaired 2015 code", "upstream": "today's unrepaired HAMMER2"}
+    known = {"seed": "the unrepaired 2015 code", "upstream": "upstream's unrepaired HAMMER2"}
     inferred = {None: "", True: ", which its answers fit", False: ", the closest semantics; it matches none"}[matches]
     claim = "" if port.semantics == semantics else f" The port claims {port.semantics}."
     return f"Compared with {known.get(semantics, 'the reference')} ({semantics}){inferred}.{claim}"
