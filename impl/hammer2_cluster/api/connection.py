@@ -207,7 +207,7 @@ class Connection:
             raise KeyboardInterrupt("nothing was changed" if made_as is None else in_doubt) from None
 
     def _has_taken_effect(self, tid: int, cause: str) -> bool:
-        """Settle a commit that too few masters have confirmed, with all nodes that can write. Raises UnknownOutcomeError.
+        """Settle a commit without a majority, with all nodes that can write. Raises UnknownOutcomeError.
 
         A node that the commit went on without may take the place of one that has failed in it. The new session commits
         a version in a later epoch, so a write that this version lacks can never appear.

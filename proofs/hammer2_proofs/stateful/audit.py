@@ -261,13 +261,15 @@ class Version:
     def has_room_for(self, source: "Version", new_bytes: int | None = None) -> bool:
         """Return whether it can surely take the blocks of another version, and perhaps a new file beside them.
 
-        The store keeps a part of its space from new files, so that deletions still work.
+        The store keeps a part of its space from new files, so that deletions still work. Fragmentation is no reason to
+        refuse what takes at most half of the rest.
         """
         needed = sum(size for check, size in source.data_blocks.items() if check not in self.data_blocks)
         needed += new_bytes or 0
         free = self.free_bytes - _BYTES_FOR_TABLES
         usable = free if new_bytes is None else free - free // 16 - max(self.image.size // 32, 2 * CHUNK_BYTES)
-        return needed <= usable and math.ceil(needed / CHUNK_BYTES) + bool(needed) <= self._free_chunks
+        has_whole_chunks = math.ceil(needed / CHUNK_BYTES) + bool(needed) <= self._free_chunks
+        return needed <= (usable if has_whole_chunks else usable // 2)
 
 
 def newest_on(disks: Iterable["Disk"]) -> Version:

@@ -126,11 +126,11 @@ class Clients:
                 runner.take(self._pick(runner.events()))
         runner.settle(self._pick)
         self._check()
-        state, _, tids = engine.control.now
-        for n, node in enumerate(state.nodes):
+        nodes = engine.control.now.nodes()
+        for n, node in enumerate(nodes):
             if node.eligible and (volume := engine.failures.root(n).volume).failed is None:
-                require(volume.header.mirror_tid == tids[node.durable_tid], f"the control state misjudges node {n}")
-        roots = [engine.failures.root(n) for n, node in enumerate(state.nodes) if node.eligible]
+                require(volume.header.mirror_tid == node.durable_tid, f"the control state misjudges node {n}")
+        roots = [engine.failures.root(n) for n, node in enumerate(nodes) if node.eligible]
         held = [*unaccounted([root.volume for root in roots], roots, [client.root for client in engine.clients])]
         require(not held, f"idle clients hold {held}")
 

@@ -1,6 +1,6 @@
 """The files that a run stores, and the form in which the checkers compare them."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import lru_cache
 from itertools import count
@@ -15,7 +15,7 @@ from hammer2_cluster.filesystem.replicas import UNNAMED
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.local import Store
 from hammer2_proofs.stateful.images import CHUNK_BYTES, Image
-from hammer2_proofs.stateful.model import Contents
+from hammer2_proofs.stateful.model import Contents, shown_content, shown_file
 from hammer2_spec.vocabulary import PfsType
 
 SIZE: Final = 1 << 20
@@ -57,6 +57,31 @@ def first_images(masters: int, slaves: int, crowded: bool, sizes: tuple[int, ...
     return tuple(images)
 
 
+_ROUNDS_OF_AGING: Final = 15
+_SCRATCH_FILES: Final = 7
+_AGING_FILE_BYTES: Final = 5000
+"""Such a file takes a block of 8 KiB, so each round writes as much as one of the largest blocks holds."""
+
+
+def records() -> Contents:
+    """Return the files that aging leaves behind."""
+    return {("", f"record{n}"): data_of(9000 + n, _AGING_FILE_BYTES) for n in range(_ROUNDS_OF_AGING)}
+
+
+@lru_cache(maxsize=16)
+def aged_images(masters: int, slaves: int) -> tuple[Image, ...]:
+    """Return the first images after small files have gone through all their space. Most of it is free again."""
+    images = [image.copy() for image in first_images(masters, slaves, False)]
+    scratch = {f"scratch{n}": bytes([1]) * _AGING_FILE_BYTES for n in range(_SCRATCH_FILES)}
+    with Cluster(Connection(Devices(images))) as cluster:
+        for (_, name), data in records().items():
+            cluster.put_many({name: data} | scratch)
+        for name in scratch:
+            cluster.remove(name)
+        cluster.resync()
+    return tuple(images)
+
+
 class Seen(NamedTuple):
     """Everything that one version holds, as it was read."""
 
@@ -67,17 +92,31 @@ class Seen(NamedTuple):
 
     def matches(self, may_be_damaged: Callable[[tuple[str, str], bytes], bool], contents: Contents) -> bool:
         """Return whether these contents were read. ``may_be_damaged`` excuses a file, given its key and content."""
+        return not any(self.differences(may_be_damaged, contents))
+
+    def differences(
+        self, may_be_damaged: Callable[[tuple[str, str], bytes], bool], contents: Contents
+    ) -> Iterator[str]:
+        """Describe each file that keeps these contents from matching."""
 
         def is_reported(key: tuple[str, str]) -> bool:
             label, name = key
             is_label_lost = label and ANY_LABEL in self.incomplete and (label, "") not in self.files
             return bool(key in self.files or (name and label in self.incomplete) or is_label_lost)
 
-        return self.files.keys() <= contents.keys() and all(
-            self.files.get(key) == data
-            or (self.files.get(key) is None and is_reported(key) and may_be_damaged(key, data))
-            for key, data in contents.items()
-        )
+        for key in sorted(self.files.keys() - contents.keys()):
+            yield f"{shown_file(key)} exists, and should not"
+        for key, data in sorted(contents.items()):
+            found = self.files.get(key)
+            if found == data:
+                continue
+            expected = f"should have {shown_content(data)}" if key[1] else "should exist"
+            if found is not None:
+                yield f"{shown_file(key)} has {shown_content(found)}, and {expected}"
+            elif not is_reported(key):
+                yield f"{shown_file(key)} is missing, and {expected}"
+            elif not may_be_damaged(key, data):
+                yield f"{shown_file(key)} is unreadable, and {expected}"
 
     def __str__(self) -> str:
         files = {"/".join(key): data and data[:MARKER_BYTES] for key, data in self.files.items()}

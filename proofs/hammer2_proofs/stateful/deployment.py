@@ -28,6 +28,7 @@ from hammer2_proofs.stateful.events import Events, Exchange
 from hammer2_proofs.stateful.images import Image
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.network import Network, Server
+from hammer2_proofs.stateful.points import REQUESTS
 from hammer2_proofs.stateful.primitives import Queue
 from hammer2_proofs.stateful.process import Process
 from hammer2_proofs.stateful.scheduler import Scheduler
@@ -215,6 +216,8 @@ class Deployment:
             while True:
                 frame, reply = cast("tuple[bytes, Callable[[bytes], None]]", inbox.get())
                 exchange = Exchange(n, process.newest_drive, frame, process.monotonic())
+                if point := REQUESTS.get(type(exchange.request.question)):
+                    self.drives.on_point(exchange.drive, point)
                 exchange.reply = _as_version_1(node, frame) if is_old else node.handle(frame)
                 exchange.ended = process.monotonic()
                 self.events.exchanged(exchange)

@@ -14,6 +14,7 @@ from hammer2_cluster.store.layout import NODE_OFFSET
 from hammer2_proofs.stateful.audit import Disk
 from hammer2_proofs.stateful.events import Events
 from hammer2_proofs.stateful.images import Image
+from hammer2_proofs.stateful.points import Point
 
 _ERRORS: Final = {Kind.READ_ERROR: errno.EIO, Kind.WRITE_ERROR: errno.EIO, Kind.FULL: errno.ENOSPC}
 
@@ -155,6 +156,8 @@ class Drives:
         self.short_write_rate = 0.0
         """The probability that a write takes only some of its sectors, and says so."""
         self.fuse: Fuse | None = None
+        self.on_point: Callable[[Drive, Point], None] = lambda _drive, _point: None
+        """Called in the thread that is about to use a drive, or to answer a request for it."""
         self.on_directory_sync: Callable[[os.stat_result], None] = lambda _: None
 
     def at(self, path: Path) -> Drive:

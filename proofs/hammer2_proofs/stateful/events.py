@@ -11,6 +11,7 @@ import msgspec
 from hammer2_cluster.device.crash import Write
 from hammer2_cluster.device.faults import Fault
 from hammer2_cluster.network import messages
+from hammer2_cluster.replication.control import Control
 from hammer2_proofs.stateful.audit import Disk, Version
 from hammer2_proofs.stateful.model import Change
 from hammer2_proofs.stateful.scheduler import Scheduler
@@ -37,6 +38,8 @@ class Rare(Enum):
     TIMEOUT_IN_GROUP = "a put with a timeout shares a commit"
     SPLIT_GROUP = "only some of the puts that began at once have room"
     ROLLBACK = "a prepared version is rolled back"
+    UNDONE_FLUSH = "a mount undoes a confirmed flush"
+    ROT_WHILE_LAGGING = "a block rots while a node lags"
     TORN_HEADER = "a torn volume header"
     FAULT_WHILE_PREPARED = "a disk fails between the two copies of a header"
     UNEQUAL_MAJORITY = "a cold mount of masters that differ"
@@ -115,6 +118,8 @@ class Events:
         """A node has got a new image."""
         self.restarted: Final = Event[[]](scheduler)
         """All machines have lost their power, and are about to start again."""
+        self.acted: Final = Event[[Control, str, tuple[int, ...]]](scheduler)
+        """A client has taken an action of the protocol, with these indices."""
         self.exchanged: Final = Event[[Exchange]](scheduler)
         self.answered: Final = Event[[Change]](scheduler)
         """A change was acknowledged, or a read has returned. The model knows of it already."""

@@ -2,17 +2,20 @@
 
 import math
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from itertools import count
 from typing import Concatenate, Final, ParamSpec, TypeVar
 
 from hammer2_cluster.api.cluster import Cluster
+from hammer2_cluster.core import timing
 from hammer2_cluster.device.faults import Fault, Kind
+from hammer2_proofs.stateful.aiming import Aim
 from hammer2_proofs.stateful.checks.answers import is_refused
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.operations import Operations
+from hammer2_proofs.stateful.points import READS, Point
 from hammer2_proofs.stateful.process import Resource
 from hammer2_proofs.stateful.run import Run
 from hammer2_proofs.stateful.world import Call
@@ -21,8 +24,10 @@ Arguments = ParamSpec("Arguments")
 Rules = TypeVar("Rules", bound=Run)
 
 _FAULTS: Final = {"write": Kind.WRITE_ERROR, "full": Kind.FULL, "read": Kind.READ_ERROR, "flip": Kind.CORRUPTION}
+STRIKES: Final = ("error", "errors", "power", "kill", "stall", "hang", "slow", "crash", "cut")
+"""The faults that can be aimed. The last two need a served node."""
 _HARMLESS_SECONDS: Final = 0.05
-"""A disk that is so little slower, or hangs so shortly, has no fault."""
+"""A disk that is so little slower, or hangs so shortly, does not even fall behind."""
 _SLOW_SPELL_SECONDS: Final = 200
 """A disk stays slow for this long. Clients that waited for it much longer would exceed the bounds on a step."""
 
@@ -41,7 +46,53 @@ def fault(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Conca
 class Faults(Operations):
     """Each rule records its fault in the history. Faults of disk calls are recorded when they strike."""
 
+    @fault
+    def aim(self, node: int, activity: str, point: str, strike: str, client: int = 0, skips: int = 0) -> None:
+        """Let one of the STRIKES happen when a node reaches a point of an activity, after ``skips`` passes."""
+        if strike not in STRIKES:
+            raise ValueError(f"a strike is one of {', '.join(STRIKES)}, not {strike!r}")
+        perform = partial(self._strike, strike, self._node(node), client, Point(point))
+        self.aims.waiting.append(Aim(self._node(node), activity, Point(point), skips, perform))
+
+    def _strike(self, strike: str, node: int, client: int, point: Point) -> None:
+        """Runs between two turns of threads, and so must not wait."""
+        call = "read" if point in READS else "write"
+        is_running = self._client(client) in self.site.clients
+        match strike:
+            case "error":
+                self.glitch(node, call)
+            case "errors":
+                self.fail(node, call)
+            case "power":
+                self.world.cycle_power()
+            case "kill" if is_running:
+                self.reopen(client, kill=True)
+            case "stall" if is_running:
+                self.pause(client, is_node=False, seconds=4)
+            case "hang":
+                self.slow_disk(node, 12, hangs=True)
+            case "slow":
+                self.slow_disk(node, 3, hangs=True)
+            case "crash" if node in self.site.served:
+                self.site.stop_node(node, loses_power=True)
+                self.site.spawn_nodes()
+            case "cut":
+                self.link(client, 1 << node, "replies")
+
     # ---- disks
+
+    @fault
+    def only_without(self, node: int | None) -> None:
+        """Let the clients close the store, and restart with all nodes but this one."""
+        for client in range(self.site.client_count):
+            self._close_client(client)
+        self.site.cut_power()
+        for n in sorted(self.site.gone):
+            self._bring_back(n)
+        if node is not None and len(self.world.nodes) > 1:
+            self.fail(node, "gone")
+        else:
+            self.restart()
 
     @fault
     def fail(self, node: int, how: str, after: int = 0) -> None:
@@ -70,7 +121,9 @@ class Faults(Operations):
             drive.sync_seconds = seconds
             drive.slow_until = self.world.now + _SLOW_SPELL_SECONDS
         if seconds > _HARMLESS_SECONDS:
-            self.history.begin(Trouble.DISK_DELAY, node=n, seconds=seconds if hangs else _SLOW_SPELL_SECONDS)
+            limit = timing.ANSWER_SECONDS if hangs else timing.SYNC_SECONDS
+            trouble = Trouble.SLOW_DISK if seconds < limit else Trouble.DISK_DELAY
+            self.history.begin(trouble, node=n, seconds=seconds if hangs else _SLOW_SPELL_SECONDS)
 
     @fault
     def cut_power(self, after: int, kills: bool = False, at_header: bool = False) -> None:
@@ -199,10 +252,10 @@ class Faults(Operations):
             route.drops_replies = how == "replies"
             route.fault_rate = 0.1 if how == "lossy" else 0
             route.bytes_per_second = 1e5 if how == "slow" else math.inf
-            if how == "fine":
-                self.history.end(Trouble.LINK, node=n, client=c)
-            else:
-                self.history.begin(Trouble.LINK, node=n, client=c)
+            for trouble in (Trouble.LINK, Trouble.SLOW_LINK):
+                self.history.end(trouble, node=n, client=c)
+            if how != "fine":
+                self.history.begin(Trouble.SLOW_LINK if how == "slow" else Trouble.LINK, node=n, client=c)
 
     @fault
     def partition(self, nodes: int) -> None:
@@ -248,6 +301,7 @@ class Faults(Operations):
         site.network.routes.clear()
         site.network.on_send = lambda _: None
         self._interrupts.clear()
+        self.aims.waiting.clear()
         for drive in site.drives.all():
             drive.faults.clear()
             drive.sync_seconds = drive.hangs_until = 0
@@ -256,6 +310,7 @@ class Faults(Operations):
             process.set_rate(1)
             process.lacks_until.clear()
         self.history.end_all(Trouble.WRITES, Trouble.READS, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK)
+        self.history.end_all(Trouble.SLOW_DISK, Trouble.SLOW_LINK)
         for n in sorted(site.gone):
             self._bring_back(n)
         site.await_nodes()  # a node may be about to give up its start

@@ -1,16 +1,18 @@
 """The faults of one run. A fault excuses only the failures that it can cause, and only for as long as it lasts."""
 
 import math
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.device.faults import Fault, Kind
+from hammer2_cluster.network import messages
 from hammer2_proofs.stateful.audit import Version
 from hammer2_proofs.stateful.contents import markers_of
 from hammer2_proofs.stateful.drives import Drive
+from hammer2_proofs.stateful.events import Exchange
 from hammer2_proofs.stateful.world import Call, World
 
 
@@ -26,7 +28,10 @@ class Trouble(Enum):
     DELETION = auto()
     """An image was deleted while in use."""
     DISK_DELAY = auto()
-    """A disk is slow, or hangs."""
+    """A disk hangs for longer than a node may."""
+    SLOW_DISK = auto()
+    SLOW_LINK = auto()
+    """These two stay within the documented limits. They may delay a call or leave a node behind, but fail no call."""
     PAUSE = auto()
     """A process is stopped, or its clock runs at another rate."""
     LINK = auto()
@@ -46,6 +51,8 @@ class Trouble(Enum):
 AFTERMATH_SECONDS: Final = dict.fromkeys(Trouble, 0.2) | {
     Trouble.ABSENCE: 0,
     Trouble.DISK_DELAY: 1,
+    Trouble.SLOW_DISK: 1,
+    Trouble.SLOW_LINK: 5,
     Trouble.PAUSE: 1,
     Trouble.LINK: 5,
     Trouble.DEATH: 3,
@@ -73,10 +80,14 @@ class FaultHistory:
         self._episodes: list[Episode] = []
         self._restarted_at = -math.inf
         self._has_restarted_without_a_node = False
+        self._view_tokens: Final[set[bytes]] = set()
+        self._view_refused_at = -math.inf
         self.rotted: Final[set[bytes]] = set()
         """The markers of file blocks that have a damaged copy."""
         self.lost: Final[set[bytes]] = set()
         """Those whose last good copy a rule has destroyed."""
+        self.decayed: Final[set[int]] = set()
+        """The nodes on which a rule has damaged blocks, since all disks were last clean."""
         self.worn: Final[set[int]] = set()
         """The node, if any, with rot in arbitrary blocks."""
         self.restored: Final[set[int]] = set()
@@ -89,6 +100,7 @@ class FaultHistory:
         """The nodes whose replacement was asked for."""
         self.has_copied_files = False
         """Whether damage, a read error, a rename or a rollback may have made a node store a file twice."""
+        world.events.exchanged.listeners.append(self._exchanged)
         world.events.struck.listeners.append(self._struck)
         world.events.node_stopped.listeners.append(lambda n: self.begin(Trouble.ABSENCE, node=n))
         world.events.node_started.listeners.append(lambda n: self.end(Trouble.ABSENCE, node=n))
@@ -130,6 +142,13 @@ class FaultHistory:
                 self.leaky.add(n)
                 self.has_copied_files = True
 
+    def _exchanged(self, exchange: Exchange) -> None:
+        match exchange.request.question, exchange.answer:
+            case messages.Freeze(), messages.State(token=token):
+                self._view_tokens.add(token)
+            case messages.Read(token=token), messages.Refusal(reason="fenced") if token in self._view_tokens:
+                self._view_refused_at = self._world.now
+
     def _prepared(self, n: int, version: Version) -> None:
         if version.missing_snapshots or version.damaged:  # a placeholder is damage too
             self.suspects.add(n)
@@ -138,7 +157,7 @@ class FaultHistory:
             self.has_copied_files = True  # the node takes back a change that no majority has accepted
 
     def _replaced(self, n: int) -> None:
-        for trouble in (Trouble.WRITES, Trouble.READS, Trouble.DELETION, Trouble.DISK_DELAY):
+        for trouble in (Trouble.WRITES, Trouble.READS, Trouble.DELETION, Trouble.DISK_DELAY, Trouble.SLOW_DISK):
             self.end(trouble, node=n)
         if n not in self._world.site.served:
             self.end(Trouble.ABSENCE, node=n)
@@ -159,10 +178,11 @@ class FaultHistory:
         self.end_all(Trouble.PAUSE)
         self._episodes = [episode for episode in self._episodes if episode.ended > self._world.now]
 
-    def note_rot(self, markers: Iterable[bytes], nodes: Iterable[int]) -> None:
+    def note_rot(self, markers: Iterable[bytes], nodes: Collection[int]) -> None:
         """Record that these blocks may be damaged on these nodes."""
         self.rotted.update(markers)
         self.suspects.update(nodes)
+        self.decayed.update(nodes)
         self.leaky.update(self._world.nodes)  # a placeholder can take the damage to any node
         self.has_copied_files = True
         self.note_losses()
@@ -181,6 +201,7 @@ class FaultHistory:
         if not any((disk.prepared or disk.version).damaged or disk.version.damaged for disk in disks):
             self.rotted.clear()
             self.lost.clear()
+            self.decayed.intersection_update(self.worn)
         if not (self.has_damage or self.has_had(self._world.now, Trouble.READS)):
             self.leaky.intersection_update(n for n, disk in enumerate(disks) if disk.version.leak)
 
@@ -190,8 +211,23 @@ class FaultHistory:
         """Return the faults that may have had an effect since then."""
         return [episode for episode in self._episodes if episode.ended + AFTERMATH_SECONDS[episode.trouble] > began]
 
-    def impaired_nodes(self, client: int, began: float) -> set[int]:
+    def faulty_nodes(self, client: int, began: float) -> set[int]:
         """Return the nodes that may have failed a client."""
+        episodes = (episode for episode in self.since(began) if episode.client in (None, client))
+        faults = (episode for episode in episodes if episode.trouble not in (Trouble.SLOW_DISK, Trouble.SLOW_LINK))
+        return {episode.node for episode in faults if episode.node is not None} | self.worn
+
+    def was_interrupted(self, call: Call) -> bool:
+        """Return whether a call got Ctrl-C, or one with which it may have shared a commit."""
+        interrupts = (episode for episode in self._episodes if episode.trouble is Trouble.INTERRUPT)
+        return any(episode.client == call.client and episode.ended >= call.began for episode in interrupts)
+
+    def has_dropped_views(self, began: float) -> bool:
+        """Return whether a node has refused to read a view that it had granted."""
+        return self._view_refused_at >= began
+
+    def impaired_nodes(self, client: int, began: float) -> set[int]:
+        """Return the faulty nodes and the slow ones."""
         episodes = (episode for episode in self.since(began) if episode.client in (None, client))
         return {episode.node for episode in episodes if episode.node is not None} | self.worn
 

@@ -71,7 +71,7 @@ class Inspection(Tampering):
         struck = self.history.impaired_nodes(self._client(client), self.world.now)
         faults = [(n, fault) for n in self.world.nodes for fault in self.site.drive(n).faults]
         is_lasting = all(n in struck and fault.times > 1 and not fault.after for n, fault in faults)
-        return is_lasting and not self.site.drives.fuse
+        return is_lasting and not (self.site.drives.fuse or self.aims.waiting)
 
     def command(self, client: int, name: str, file: str = "aa", node: int = 0) -> None:
         """Run "fsck", "get" of a file, or "rescue" of a node as a further process."""

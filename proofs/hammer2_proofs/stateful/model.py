@@ -19,6 +19,37 @@ def require(condition: object, message: str) -> None:
         raise Violation(message)
 
 
+class Promise(NamedTuple):
+    """A guarantee of the store, which a checker names in its failures."""
+
+    text: str
+
+    def broken(self, message: str) -> Violation:
+        """Return the failure for an observation. The message names the file or node, and what was expected."""
+        return Violation(f"{message}\nBroken promise: {self.text}.")
+
+    def require(self, condition: object, message: str) -> None:
+        """Raise Violation unless the condition holds."""
+        if not condition:
+            raise self.broken(message)
+
+
+LINEARIZABLE: Final = Promise("every answer fits one order of the changes, in which no refused change happens")
+
+
+def shown_file(key: tuple[str, str]) -> str:
+    """Name a file or a snapshot in a message."""
+    label, name = key
+    if not name:
+        return f"the snapshot {label!r}"
+    return f"{name!r} in the snapshot {label!r}" if label else f"the file {name!r}"
+
+
+def shown_content(data: bytes) -> str:
+    """Describe a file's content by its size and its first marker, which tells the change that wrote it."""
+    return f"{len(data)} bytes that start with {data[:8]!r}" if data else "0 bytes"
+
+
 Frozen = frozenset[tuple[tuple[str, str], bytes]]
 Outcome = bool | Frozen
 """Whether a change succeeded, or the contents that a read has met."""
@@ -70,6 +101,10 @@ class Change(NamedTuple):
         return None
 
 
+def _listed(contents: Contents) -> str:
+    return str({"/".join(key): data[:8] for key, data in sorted(contents.items())})
+
+
 class _State(NamedTuple):
     contents: Frozen
     done: frozenset[tuple[Change, Outcome]]
@@ -117,7 +152,7 @@ class Model:
 
     def _keep(self, allowed: Callable[[_State], bool], message: str) -> None:
         self._states = {*filter(allowed, self._states)}
-        require(self._states, message)
+        LINEARIZABLE.require(self._states, message)
         self._expand()
 
     def _close(self, *changes: Change) -> None:
@@ -131,16 +166,18 @@ class Model:
 
     def answered(self, change: Change, *, succeeded: bool) -> None:
         """Record an acknowledgement, or the answer "not found" or "exists"."""
-        wrong = (
-            f"{change.kind} {change.name} {'succeeded' if succeeded else 'failed'}, which no order of changes allows"
-        )
+        refusal = "the answer that the name is missing or taken"
+        found, expected = ("success", refusal) if succeeded else (refusal, "success")
+        wrong = f"the {change.kind} of {change.name!r} ended with {found}; every order of the changes gives {expected}"
         self._keep(lambda state: (change, succeeded) in state.done, wrong)
         self._close(change, *(self._open[change] if succeeded else ()))
 
     def refused(self, change: Change) -> None:
         """Record that a change must never take effect."""
         del self._open[change]
-        self._keep(lambda state: (change, True) not in state.done, f"the refused {change.kind} took effect")
+        self._keep(
+            lambda state: (change, True) not in state.done, f"the refused {change.kind} of {change.name!r} took effect"
+        )
         self._close(change)
 
     def unknown(self, change: Change) -> None:
@@ -150,17 +187,29 @@ class Model:
         elif change in self._open:
             self._unknown.add(change)
 
-    def returned(self, read: Change, matches: Callable[[Contents], bool], seen: object) -> None:
-        """Record the result of a read that took time: it must match the contents at some moment since it began."""
+    def returned(
+        self,
+        read: Change,
+        matches: Callable[[Contents], bool],
+        seen: object,
+        expected: Callable[[Contents], str] = _listed,
+    ) -> None:
+        """Record the result of a read that took time: it must match the contents at some moment since it began.
+
+        expected: describes the right result for some contents.
+        """
 
         def is_possible(state: _State) -> bool:
             return any(
                 request == read and not isinstance(met, bool) and matches(dict(met)) for request, met in state.done
             )
 
-        self._keep(is_possible, f"read {seen}, which the acknowledged changes rule out")
+        self._keep(is_possible, f"a read gave {seen}; expected {self._alternatives(expected)}")
         self._close(read)
 
     def observed(self, matches: Callable[[Contents], bool], seen: object) -> None:
         """Record a look at the store that took no time."""
-        self._keep(lambda state: matches(dict(state.contents)), f"read {seen}, which the acknowledged changes rule out")
+        self._keep(lambda state: matches(dict(state.contents)), f"found {seen}; expected {self._alternatives(_listed)}")
+
+    def _alternatives(self, describe: Callable[[Contents], str]) -> str:
+        return ", or ".join(sorted({*map(describe, self.possible())}))

@@ -134,6 +134,7 @@ class Operations(Run):
 
         def perform(call: Call, cluster: Cluster) -> None:
             call.is_slow |= source == "slow"
+            call.has_failing_stream = source == "failing" and change.kind == "put"
             error = self._attempt(call, cluster, partial(make, cluster))
             outcomes.append(error)
             if error is None:
@@ -201,8 +202,8 @@ class Operations(Run):
             return answer
         present = {*world.masters} - self.history.absent_nodes(call.began)
         require(len(present) >= world.majority, "a read has succeeded without a majority of the masters")
-        may_be_damaged = partial(self.checks.answers.may_be_unreadable, call)
-        world.model.returned(request, partial(read.fits, answer, may_be_damaged), read.describe(answer))
+        may_be_damaged = partial(self.checks.availability.may_be_unreadable, call)
+        world.model.returned(request, partial(read.fits, answer, may_be_damaged), read.describe(answer), read.expected)
         world.events.answered(request)
         return answer
 

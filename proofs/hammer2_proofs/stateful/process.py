@@ -11,7 +11,7 @@ from typing import Any, Final, cast
 from hammer2_cluster.core.host import Host, Link
 from hammer2_cluster.device.crash import SECTOR_BYTES
 from hammer2_cluster.store.layout import NODE_OFFSET
-from hammer2_proofs.stateful import network, primitives
+from hammer2_proofs.stateful import network, points, primitives
 from hammer2_proofs.stateful.drives import Drive, Drives
 from hammer2_proofs.stateful.events import Events, Rare
 from hammer2_proofs.stateful.scheduler import Killed, Thread
@@ -174,11 +174,13 @@ class Process(Host):
         if self._files.pop(file, None) is not None:
             os.close(file)
 
-    def _drive(self, file: int, *, syncs: bool = False) -> Drive:
+    def _drive(self, file: int, point: points.Point, *, syncs: bool = False) -> Drive:
         """Return a file's drive, once it is ready for a call. The end of a fault also ends the delay that it causes."""
         if self.is_dead:
             raise Killed
-        drive, scheduler = self._files[file], self.scheduler
+        drive = self._files[file]
+        scheduler = self.scheduler
+        self._drives.on_point(drive, point)
         longest = self._drives.access_seconds + (self._drives.sync_seconds if syncs else 0)
         end = scheduler.now + (longest * scheduler.rng.random() if longest else 0)
         scheduler.preempt()
@@ -196,11 +198,12 @@ class Process(Host):
 
     def read(self, file: int, length: int, offset: int) -> bytes:
         """See ``Host``."""
-        return self._drive(file).read(length, offset)
+        return self._drive(file, points.of_read(offset)).read(length, offset)
 
     def write(self, file: int, data: memoryview, offset: int) -> int:
         """See ``Host``."""
-        drive, rng = self._drive(file), self.scheduler.rng
+        drive = self._drive(file, points.of_write(offset))
+        rng = self.scheduler.rng
         os.pwrite(file, b"", offset)  # raises if the file is open for reading only
         self._draw_power(concerns_header=offset < NODE_OFFSET)
         if len(data) > SECTOR_BYTES and rng.random() < self._drives.short_write_rate:
@@ -212,7 +215,7 @@ class Process(Host):
     def sync(self, file: int, *, data_only: bool) -> None:  # noqa: ARG002 - the size of an image never changes
         """See ``Host``. The small files beside the images are durable at once."""
         if file in self._files:
-            drive = self._drive(file, syncs=True)
+            drive = self._drive(file, points.of_sync(self._files[file].unsynced), syncs=True)
             self._draw_power(concerns_header=drive.has_unsynced_header)
             drive.sync()
         elif not self.is_dead:

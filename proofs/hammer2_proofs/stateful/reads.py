@@ -6,8 +6,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.api.errors import DamagedError, NotFoundError
 from hammer2_cluster.api.reader import Reader
 from hammer2_cluster.core import host
-from hammer2_proofs.stateful.contents import MARKER_BYTES
-from hammer2_proofs.stateful.model import Contents, require
+from hammer2_proofs.stateful.model import Contents, require, shown_content
 from hammer2_proofs.stateful.streams import Consumer
 
 METHODS: Final = ("get", "download", "size", "listing", "names", "snapshots")
@@ -90,7 +89,16 @@ class Read(NamedTuple):
 
     def describe(self, answer: object) -> str:
         """Return the call and its answer, for a message."""
-        shown = (
-            f"{len(answer)} bytes that start with {answer[:MARKER_BYTES]!r}" if isinstance(answer, bytes) else answer
-        )
-        return f"{self.method}({self.label}/{self.name}) = {shown!r}"
+        shown = shown_content(answer) if isinstance(answer, bytes) else repr(answer)
+        return f"{self.method}({self.label}/{self.name}) = {shown}"
+
+    def expected(self, contents: Contents) -> str:
+        """Describe the answer that these contents give."""
+        if self.method == "snapshots":
+            return str(sorted(label for label, name in contents if not name))
+        if self.label and (self.label, "") not in contents:
+            return "no such snapshot"
+        files = {name: data for (label, name), data in sorted(contents.items()) if label == self.label and name}
+        if self.method in ("listing", "names"):
+            return str({name: len(data) for name, data in files.items()})
+        return shown_content(files[self.name]) if self.name in files else "no such file"

@@ -5,10 +5,10 @@ from itertools import count
 from typing import Final, TypeVar
 
 from hammer2_cluster.api.cluster import Cluster
-from hammer2_cluster.api.errors import ClusterError, DamagedError, ExistsError, NotFoundError
+from hammer2_cluster.api.errors import ClusterError, ExistsError, NotFoundError
+from hammer2_proofs.stateful.aiming import Aims
 from hammer2_proofs.stateful.checks import Checks
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
-from hammer2_proofs.stateful.model import READ
 from hammer2_proofs.stateful.streams import StreamError
 from hammer2_proofs.stateful.world import Call, Interrupted, SourceFailed, World
 
@@ -32,8 +32,9 @@ class Run:
         self.site: Final = self.world.site
         self.history: Final = FaultHistory(self.world)
         self.checks: Final = Checks(self.world, self.history)
+        self.aims: Final = Aims(self.world)
         self._numbers: Final = count(2)
-        """Of the requests. The first contents have 0 and 1."""
+        """Request numbers. They start at 2, because the initial contents use 0 and 1."""
         self._interrupts: Final[dict[int, int]] = {}
         """For each client whose next call gets Ctrl-C: the waits that the call completes first."""
 
@@ -69,8 +70,7 @@ class Run:
         if will_be_interrupted:
             interrupts.pop(thread, None)
             self.history.end(Trouble.INTERRUPT, client=call.client)
-        is_read = call.request is not None and call.request.kind == READ
-        is_answer = isinstance(outcome, NotFoundError | ExistsError) or (is_read and isinstance(outcome, DamagedError))
+        is_answer = isinstance(outcome, NotFoundError | ExistsError)
         failure = outcome if isinstance(outcome, ClusterError) and not is_answer else None
         self.checks.answers.judge(call, failure, self.world.now - called_at)
         call.left_out |= frozenset(cluster.warnings)

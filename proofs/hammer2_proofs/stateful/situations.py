@@ -6,7 +6,10 @@ Every choice goes through one function, so that Hypothesis can draw and shrink i
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeVar
 
+from hammer2_proofs.stateful.aiming import ACTIVITIES
 from hammer2_proofs.stateful.contents import TWIN_OF_AA
+from hammer2_proofs.stateful.faults import STRIKES
+from hammer2_proofs.stateful.points import FLUSH, REQUESTS, Point
 from hammer2_proofs.stateful.reads import METHODS
 from hammer2_proofs.stateful.streams import SOURCES
 from hammer2_proofs.stateful.tampering import ZONES
@@ -31,6 +34,11 @@ class Setup(NamedTuple):
 
 SHAPES: Final = (*[(3, 0)] * 6, *[(3, 1)] * 4, (4, 0), (4, 0), (5, 0), (5, 0), (3, 2), (2, 0), (2, 1), (1, 1), (1, 0))
 """Masters and slaves."""
+_SHAPES_OF_DISKS: Final = {
+    "unequal": ((3, 1), (3, 1), (3, 0), (4, 1)),
+    "one small": ((3, 0),),
+    "aged": ((3, 0), (1, 0)),
+}
 _FOREVER: Final = 1e9
 _BLOCK: Final = 1 << 16
 _EITHER: Final = (False, True)
@@ -94,6 +102,15 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "lock": {"shared": _EITHER, "events": range(40)},
     "unlock": {"cancel": _EITHER},
     "drop": {"node": _NODES, "stall": _EITHER, "events": range(80)},
+    "aim": {
+        "node": _NODES,
+        "activity": (*ACTIVITIES,),
+        "point": (*map(str, Point),),
+        "strike": STRIKES,
+        "client": _CLIENTS,
+        "skips": (0, 0, 1, 2, 5),
+    },
+    "only_without": {"node": _NODES},
     "fail": {"node": _NODES, "how": ("gone", "write", "full", "read"), "after": (0, 0, 0, *range(0, 30, 2))},
     "glitch": {"node": _NODES, "how": ("write", "write", "full", "read", "flip"), "after": range(30)},
     "slow_disk": {"node": _NODES, "seconds": (0.04, 0.7, 12, 100), "hangs": _EITHER},
@@ -142,10 +159,10 @@ _WORK: Final = ("change", "change", "change", "start", "start", "burst", "put_ma
 _UPKEEP: Final = ("status", "status", "status_between_puts", "command", "resync", "replace")
 _LOCAL_FAULTS: Final = (
     "fail",
-    "fail",
+    "aim",
+    "aim",
     "glitch",
     "slow_disk",
-    "cut_power",
     "restart",
     "reopen",
     "pause",
@@ -160,8 +177,8 @@ _KEPT: Final = (False, *[True] * 31)
 def choose_setup(choose: Choose) -> Setup:
     """Return the store of a program."""
     layout = choose(("local", "local", "network", "network", "network", "mixed"))
-    disks = choose(("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow"))
-    masters, slaves = choose(((3, 1), (3, 1), (3, 0), (4, 1)) if disks == "unequal" else SHAPES)
+    disks = choose(("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow", "one small", "aged"))
+    masters, slaves = choose(_SHAPES_OF_DISKS.get(disks, SHAPES))
     return Setup(masters, slaves, choose(range(256)) * 256 + choose(range(256)), layout, disks)
 
 
@@ -191,6 +208,8 @@ class Scene:
         rule = self.pick(rules)
         usual = {"client": self.client, "node": self.node, "other": self.other_node, "file": self.name}
         fixed = usual | ({} if rule == "command" else {"name": self.name}) | given
+        if rule == "aim":
+            fixed = self._target(str(fixed.get("activity") or self.pick(("commit", *ACTIVITIES)))) | fixed
         arguments = {name: fixed[name] if name in fixed else self.pick(values) for name, values in RULES[rule].items()}
         if arguments.get("kind") in ("snapshot", "delete_snapshot") and arguments["name"] == TWIN_OF_AA:
             arguments["name"] = "aa"  # the store refuses a label that has the hash of another
@@ -200,7 +219,20 @@ class Scene:
     def add_anywhere(self, *rules: str) -> None:
         """Add one of these rules, on any file, client and node."""
         rule = self.pick(rules)
-        self.add(rule, **{name: self.pick(values) for name, values in RULES[rule].items()})
+        places = ("client", "node", "other", "file", "name")
+        self.add(rule, **{name: self.pick(values) for name, values in RULES[rule].items() if name in places})
+
+    def _target(self, activity: str) -> dict[str, object]:
+        """Return a point of an activity, and a fault, that this store can have."""
+        is_local = self.setup.layout == "local"
+        point = self.pick([point for point in ACTIVITIES[activity] if not (is_local and point in REQUESTS.values())])
+        recurs = point in (Point.BLOCK, Point.BLOCK_READ, Point.HEADER_READ, Point.READ_REQUEST)
+        return {
+            "activity": activity,
+            "point": str(point),
+            "strike": self.pick(("error", "power", *(STRIKES[:-2] if is_local else STRIKES))),
+            "skips": self.pick(RULES["aim"]["skips"]) if recurs else 0,
+        }
 
     def put(self, sizes: Sequence[int] = _SIZES, **given: object) -> None:
         """Add a put."""
@@ -221,7 +253,7 @@ class Scene:
         self.add("recover", "recover", "recover", "heal")
 
 
-def everyday(scene: Scene) -> None:
+def fault_free_use(scene: Scene) -> None:
     """Clients use every method on a few files, without a fault."""
     for _ in range(5):
         scene.add_anywhere("change", "change", "change", "change", "start", "burst", "put_many")
@@ -229,7 +261,7 @@ def everyday(scene: Scene) -> None:
     scene.add("idle", "idle", "idle", "resync", "replace", "churn")
 
 
-def swarm(scene: Scene) -> None:
+def random_faults(scene: Scene) -> None:
     """Two kinds of fault and one of upkeep come at any moment."""
     rules = scene.pick(scene.faults), scene.pick(scene.faults), scene.pick(_UPKEEP)
     for _ in range(4):
@@ -238,7 +270,7 @@ def swarm(scene: Scene) -> None:
     scene.end_faults()
 
 
-def episode(scene: Scene) -> None:
+def fault_between_clients(scene: Scene) -> None:
     """A fault strikes between the work of two clients on one file."""
     scene.add("read", "change", "download", "start")
     if is_early := scene.pick(_EITHER):
@@ -251,23 +283,25 @@ def episode(scene: Scene) -> None:
     scene.end_faults()
 
 
-def crowd(scene: Scene) -> None:
+def concurrent_puts(scene: Scene) -> None:
     """Threads put at once and time out, while a fault strikes."""
     scene.add("burst", "change")
     for _ in range(2):
         if scene.pick(_EITHER):
-            scene.add("glitch", "slow_disk", "cut_power", *scene.faults)
+            scene.add("aim", "aim", "slow_disk", *scene.faults, activity="commit")
             scene.add("burst", "burst", "put_many")
         else:
-            after = scene.pick(range(30))
+            point = str(scene.pick(FLUSH))
             for node in (scene.node, scene.other_node):
-                scene.add("fail", "fail", "glitch", node=node, how="write", after=after)
+                scene.add(
+                    "aim", node=node, activity="commit", point=point, strike=scene.pick(("errors", "error")), skips=0
+                )
             scene.add("burst", size=700)
     scene.add("read")
     scene.end_faults()
 
 
-def absence(scene: Scene) -> None:
+def lagging_node(scene: Scene) -> None:
     """A node misses changes, and its resync meets writes or a fault."""
     scene.put(_LARGE_SIZES)
     if misses_snapshot := scene.pick((False, False, True)):
@@ -285,13 +319,13 @@ def absence(scene: Scene) -> None:
         scene.add("status", "status_between_puts")
     elif scene.pick(_EITHER):
         scene.add("away")
-        scene.add("cut_power", "glitch", "idle")
+        scene.add("aim", "aim", "cut_power", "idle", activity="copy")
         scene.add("resync", "replace", "idle")
         scene.add(*_WORK, client=scene.other_client)
     scene.end_faults()
 
 
-def shortage(scene: Scene) -> None:
+def client_without_resources(scene: Scene) -> None:
     """A client lacks threads or descriptors, or gets Ctrl-C, while a node needs work."""
     scene.take_node_away(scene.node)
     scene.add("change")
@@ -303,7 +337,7 @@ def shortage(scene: Scene) -> None:
     scene.add("reopen", kill=False)
 
 
-def outage(scene: Scene) -> None:
+def two_failing_disks(scene: Scene) -> None:
     """Disks fail in the same way on top of another fault, and an operator attends to both nodes."""
     scene.add("rot", "slow_disk", *("swap", "swap", "echo") * (scene.setup.layout != "local"), nodes=~(1 << scene.node))
     scene.add("read", "change")
@@ -315,7 +349,7 @@ def outage(scene: Scene) -> None:
     scene.end_faults()
 
 
-def damage(scene: Scene) -> None:
+def rotting_blocks(scene: Scene) -> None:
     """Blocks rot, and are read, copied or repaired."""
     rules = scene.pick((("rot", "rot", "rot_block"),) * 3 + (("rot_table", "rot_table", "rot"),))
     scene.put((700, _INDIRECT_SIZE, _INDIRECT_SIZE) if "rot_table" in rules else (8, 700, *_LARGE_SIZES))
@@ -328,7 +362,7 @@ def damage(scene: Scene) -> None:
     scene.end_faults()
 
 
-def backup(scene: Scene) -> None:
+def restored_backup(scene: Scene) -> None:
     """A disk is restored from a backup."""
     scene.add("back_up")
     scene.add("fail", "fail", "fail", "idle", node=scene.other_node, how="gone")
@@ -339,7 +373,7 @@ def backup(scene: Scene) -> None:
     scene.add("change", "resync")
 
 
-def lost_image(scene: Scene) -> None:
+def deleted_image(scene: Scene) -> None:
     """An image is deleted under a client that has it open, just after a call, whose writes may still be queued."""
     scene.add("read", "change", "start", client=scene.other_client)
     scene.add("delete_image")
@@ -347,9 +381,11 @@ def lost_image(scene: Scene) -> None:
     scene.end_faults()
 
 
-def long_read(scene: Scene) -> None:
+def slow_downloads(scene: Scene) -> None:
     """Slow downloads last while their file is changed many times, or the nodes restart or are repaired."""
     scene.put((140_000, 140_000, 140_000, 70_000, 200_000), source="bytes")
+    if scene.pick((False, False, True)):
+        scene.add("aim", activity="read")
     for _ in range(scene.pick((1, 1, 3))):
         scene.add("download", pause=3, wait=0.3)
     puts = scene.pick((1, 3, 4))
@@ -364,22 +400,77 @@ def long_read(scene: Scene) -> None:
     scene.add("idle", seconds=13)
 
 
-def broken_write(scene: Scene) -> None:
-    """A put is cut short, ever later, and the store is read at once."""
-    fault, first = scene.pick(("cut_power", "glitch", "start")), scene.pick(range(16))
+def faults_in_commits(scene: Scene) -> None:
+    """Puts are cut short by their timeout or by a fault in one of their phases, and the store is read at once."""
+    times_out = scene.pick((False, False, True))
     if scene.pick(_EITHER):
         scene.add("slow_disk", "fail", node=scene.other_node, seconds=0.7, hangs=False, how="gone")
     for attempt in range(4):
-        if fault == "start":
-            scene.add("start", kind="put", wait=30, timeout=0.001 * (1 + first) * 3**attempt)
+        if times_out:
+            scene.add("start", kind="put", wait=30, timeout=0.001 * scene.pick(range(1, 17)) * 3**attempt)
         else:
-            scene.add(fault, after=first + attempt * (1 if fault == "glitch" else 7), how="write")
+            scene.add("aim", activity=scene.pick(("commit", "commit", "recovery")))
             scene.put(source="bytes")
-        scene.add("look", method="get", label="")
+        scene.add("look", method="get", label="", client=scene.pick((scene.client, scene.other_client)))
     scene.end_faults()
 
 
-def half_confirmed(scene: Scene) -> None:
+def faults_in_repairs(scene: Scene) -> None:
+    """A node lags, and faults strike the phases of the recoveries and copies that bring it up to date."""
+    scene.add("only_without")
+    scene.put(_LARGE_SIZES, source="bytes")
+    scene.add("change")
+    scene.add("only_without", node=None)
+    for activity in ("copy", scene.pick(("copy", "recovery", "mount"))):
+        scene.add("aim", activity=activity, node=scene.pick((scene.node, scene.node, scene.other_node)))
+        scene.add("resync", "resync", "replace", "idle", wait=_FOREVER, seconds=5)
+    scene.add("aim", activity="recovery", point=str(scene.pick(FLUSH[-2:])), strike="error", skips=0)
+    scene.add("resync", wait=_FOREVER)
+    scene.end_faults()
+
+
+def rotating_absences(scene: Scene) -> None:
+    """The nodes are away in turn while files change, and a block rots on one of them in between."""
+    is_tight = scene.setup.disks == "one small"  # node 2 cannot hold two large files
+    sizes = (6 * _BLOCK,) if is_tight else (700, 70_000)
+    first = scene.node % 2 if is_tight else scene.node
+    second = 2 if is_tight else scene.other_node
+    third = scene.pick([node for node in scene.nodes if node not in (first, second)] or scene.nodes)
+    rots_early = scene.pick((is_tight, is_tight, is_tight, not is_tight))
+    scene.add("only_without", node=first)
+    scene.add("put_many", files=7, size=scene.pick(sizes), wait=30, timeout=None)
+    if rots_early:
+        scene.add("change", kind="snapshot", name="aa")
+        scene.add("rot", name="bb", nodes=1 << third)
+        scene.add("change", kind="remove", name="bb")
+    scene.add("only_without", node=second)
+    scene.put(sizes, source="bytes")
+    if not rots_early:
+        scene.add("rot_block", node=first, zone=scene.pick(("directory", "directory", "directory", *ZONES)))
+    scene.add("only_without", node=None if rots_early else third)
+    scene.put((700,), name="cc", source="bytes")
+    scene.end_faults()
+
+
+def slow_nodes(scene: Scene) -> None:
+    """Some or all disks or links are slow, within the documented limits."""
+    seconds = scene.pick((0.7, 3, 12))
+    rule = scene.pick(("slow_disk",) if scene.setup.layout == "local" else ("slow_disk", "slow_disk", "link"))
+    for node in scene.pick((scene.nodes, (scene.node, scene.other_node))):
+        scene.add(rule, node=node, seconds=seconds, hangs=False, nodes=1 << node, how="slow")
+    scene.add("change", "change", "start", "burst")
+    scene.add("change", "look", "download", client=scene.other_client)
+    scene.end_faults()
+
+
+def large_files(scene: Scene) -> None:
+    """Files of whole blocks come and go."""
+    for name in ("cc", scene.name):
+        scene.put((4 * _BLOCK, 3 * _BLOCK, 2 * _BLOCK), name=name, source="bytes")
+        scene.add("change", "status", kind="remove", name=name)
+
+
+def power_loss_between_headers(scene: Scene) -> None:
     """On a bare majority, the power fails between the header copies of the slowest disk. It is then full in a read."""
     masters = scene.setup.masters
     slowest = scene.node % masters
@@ -388,9 +479,9 @@ def half_confirmed(scene: Scene) -> None:
         scene.add("fail", node=node, how="gone")
     scene.put((700,), source="bytes")
     scene.add("slow_disk", node=slowest, seconds=0.04, hangs=False)
-    quick_calls = 4 * (len(scene.nodes) - len(absent) - 1)  # each node writes and syncs two copies of a header
-    kills = scene.pick((False, False, False, True))
-    scene.add("cut_power", after=quick_calls + scene.pick((2, 2, 2, 1, 3)), kills=kills, at_header=True)
+    point = scene.pick((Point.SECOND_HEADER, Point.SECOND_HEADER, *FLUSH[-3:]))
+    strike = scene.pick(("power", "power", "power", "kill"))
+    scene.add("aim", node=slowest, activity="commit", point=str(point), strike=strike, skips=0)
     scene.put((700,), source="bytes")
     scene.add("fail", node=slowest, how="full", after=0)
     scene.add("command", name="get")
@@ -398,7 +489,7 @@ def half_confirmed(scene: Scene) -> None:
     scene.end_faults()
 
 
-def engine_users(scene: Scene) -> None:
+def users_of_one_engine(scene: Scene) -> None:
     """Users of one engine take locks and change files, and are paused or cancelled between any two steps."""
     for _ in range(4):
         scene.add_anywhere("begin", "begin", "lock", "drop", "unlock", "glitch")
@@ -406,7 +497,7 @@ def engine_users(scene: Scene) -> None:
     scene.end_faults()
 
 
-def traffic(scene: Scene) -> None:
+def raw_blocks(scene: Scene) -> None:
     """The queues and node locks work without the tree, under two kinds of fault."""
     faults = [
         scene.pick(("glitch", "glitch", "slow_disk", "pause", *_NETWORK_FAULTS, "restart_nodes")) for _ in range(2)
@@ -418,7 +509,7 @@ def traffic(scene: Scene) -> None:
     scene.end_faults()
 
 
-def race(scene: Scene) -> None:
+def race_for_one_file(scene: Scene) -> None:
     """One client stalls in the middle of a change, while another changes the same file."""
     for _ in range(3):
         kind = scene.pick(("remove", "remove", "remove", *_KINDS))  # its answer shows which client came first
@@ -431,7 +522,7 @@ def race(scene: Scene) -> None:
     scene.add("read", client=scene.other_client)
 
 
-def partitions(scene: Scene) -> None:
+def partitioned_clients(scene: Scene) -> None:
     """Two clients with warm caches lose different nodes, and both go on."""
     scene.add("change")
     scene.add("read")
@@ -443,7 +534,7 @@ def partitions(scene: Scene) -> None:
     scene.end_faults()
 
 
-def filling(scene: Scene) -> None:
+def filling_disks(scene: Scene) -> None:
     """A snapshot keeps a large file, while further files fill the smaller disks in turn."""
     scene.put([blocks * _BLOCK for blocks in (9, 8, 9, 6)], name="cc", source="bytes")
     scene.add("resync", wait=_FOREVER)
@@ -460,7 +551,7 @@ def filling(scene: Scene) -> None:
     scene.end_faults()
 
 
-def backlog(scene: Scene) -> None:
+def timeout_on_slow_disks(scene: Scene) -> None:
     """A large commit times out while it fills the queues of slow disks, and is read before they have taken it."""
     scene.put((700,), source="bytes")
     scene.add("put_many", files=70, size=700, wait=30, timeout=scene.pick((0.3, 0.3, 0.2, 0.5)))
@@ -469,25 +560,33 @@ def backlog(scene: Scene) -> None:
 
 Situation = Callable[[Scene], None]
 ANYWHERE: Final = (
-    everyday,
-    swarm,
-    episode,
-    crowd,
-    absence,
-    shortage,
-    outage,
-    damage,
-    backup,
-    lost_image,
-    long_read,
-    broken_write,
-    half_confirmed,
-    engine_users,
-    traffic,
+    fault_free_use,
+    random_faults,
+    fault_between_clients,
+    concurrent_puts,
+    lagging_node,
+    client_without_resources,
+    two_failing_disks,
+    rotting_blocks,
+    restored_backup,
+    deleted_image,
+    slow_downloads,
+    faults_in_commits,
+    power_loss_between_headers,
+    faults_in_repairs,
+    rotating_absences,
+    slow_nodes,
+    users_of_one_engine,
+    raw_blocks,
 )
-ON_A_NETWORK: Final = (race, partitions)
+ON_A_NETWORK: Final = (race_for_one_file, partitioned_clients)
 """These need several clients."""
-_OPENINGS: Final = {"unequal": filling, "slow": backlog}
+_OPENINGS: Final = {
+    "unequal": filling_disks,
+    "slow": timeout_on_slow_disks,
+    "one small": rotating_absences,
+    "aged": large_files,
+}
 """The situations that need such disks."""
 
 

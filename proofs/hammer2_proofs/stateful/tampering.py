@@ -16,10 +16,12 @@ from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.stateful.audit import Disk
 from hammer2_proofs.stateful.checks.majorities import mount_cold
 from hammer2_proofs.stateful.contents import MARKER_BYTES, markers_of
+from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.faults import Faults
 from hammer2_proofs.stateful.model import require
+from hammer2_spec.vocabulary import BrefType
 
-ZONES: Final = ("header", "reserved", "tree")
+ZONES: Final = ("header", "reserved", "tree", "directory")
 """The reserved part holds the freemap, the promise and the receipt."""
 
 
@@ -34,6 +36,10 @@ def _blocks_in(disk: Disk, zone: str) -> list[int]:
         return [*range(0, NODE_OFFSET, HEADER_BYTES)]
     if zone == "reserved":
         return [PROMISE_OFFSET, RECEIPT_OFFSET, *(block.entry.offset for block in disk.version.freemap_blocks)]
+    if zone == "directory" and (root := disk.version.live):
+        return [block.entry.offset for block in root.below if block.entry.type == BrefType.INDIRECT] or [
+            root.entry.offset
+        ]
     return [block.entry.offset for block in disk.version.blocks.values()]
 
 
@@ -74,19 +80,20 @@ class Tampering(Faults):
         self.site.drive(n).load(image)
 
     def rot_block(self, node: int, zone: str, which: int) -> None:
-        """Flip a bit in any block of one of the ZONES, on one of three or more masters whose disks are all sound."""
+        """Flip a bit in any block of one of the ZONES, on one of three or more masters. The others must be sound."""
         self.site.cut_power()
-        history, disks = self.history, self.world.disks()
+        history = self.history
+        disks = self.world.disks()
         n = min(history.worn, default=self._node(node))
-        are_equal = len({disk.tid for disk in disks}) == 1 and not any(
-            disk.prepared or disk.version.missing_snapshots for disk in disks
-        )
-        if len(self.world.masters) >= 3 and are_equal and not (history.restored or history.rotted):
+        are_others_sound = history.decayed <= {n} and not history.restored and all(disk.tid for disk in disks)
+        if len(self.world.masters) >= 3 and are_others_sound:
+            if len({disk.tid for disk in disks}) > 1:
+                self.world.events.met(Rare.ROT_WHILE_LAGGING)
             blocks = _blocks_in(disks[n], zone)
             self._flip(n, blocks[which % len(blocks)] + which % 16)
             self._backups.clear()
             history.worn.add(n)
-            history.note_rot((), [n])
+            history.note_rot(disks[n].version.markers - self.world.disk(n).version.markers, [n])
         self.restart()
 
     def back_up(self, node: int) -> None:

@@ -1,18 +1,20 @@
 """The simulated world of one run: the deployed store, its model, the passing of time, and the calls in progress."""
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from random import Random
 from typing import Final, TypeVar, cast
+from unittest.mock import patch
 
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
+from hammer2_cluster.replication.control import Control
 from hammer2_proofs.stateful.audit import Disk, Version, newest_on
-from hammer2_proofs.stateful.contents import SIZE, first_contents, first_images
+from hammer2_proofs.stateful.contents import SIZE, aged_images, first_contents, first_images, records
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS, Deployment
 from hammer2_proofs.stateful.drives import Fuse
 from hammer2_proofs.stateful.model import Change, Model, require
@@ -26,6 +28,8 @@ DISKS: Final = {
     "unequal": (2 * SIZE, SIZE, 3 * SIZE // 4),
     "zoned": (18 * SIZE,),
     "slow": (4 * SIZE,),
+    "one small": (2 * SIZE, 2 * SIZE, 3 * SIZE // 4),
+    "aged": (SIZE,),
 }
 """The sizes of the nodes' disks in turn. Zoned disks allocate from the end of their first zone on."""
 _LAST_UNITS_OF_A_ZONE: Final = 16 * 1024 - 16
@@ -57,6 +61,14 @@ class Call:
     """The node, if it is a call of ``replace``."""
     left_out: frozenset[int] = frozenset()
     """The nodes that its client has warned of, before it or after it."""
+    has_failing_stream: bool = False
+
+    def __str__(self) -> str:
+        if self.request is not None:
+            work = f"{self.request.kind} of {self.request.name!r}" if self.request.name else self.request.kind
+        else:
+            work = "resync" if self.replaces is None else f"replacement of node {self.replaces}"
+        return f"the {work} by client {self.client}"
 
     @property
     def is_alone(self) -> bool:
@@ -79,10 +91,16 @@ class World:
         if disks == "zoned":
             self.thresholds["store.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
         is_crowded = rng.random() < 0.25
-        self.model: Final = Model(first_contents(is_crowded))
+        if disks == "aged":
+            contents = first_contents(crowded=False) | records()
+            images = aged_images(masters, slaves)
+        else:
+            contents = first_contents(is_crowded)
+            images = first_images(masters, slaves, is_crowded, DISKS[disks])
+        self.model: Final = Model(contents)
         self.calls: Final[list[Call]] = []
         self.site: Final = Deployment(
-            first_images(masters, slaves, is_crowded, DISKS[disks]),
+            images,
             layout,
             Random(f"{seed}, {schedule}"),  # noqa: S311 - as above
             auto_resync=rng.random() < 0.75,
@@ -90,13 +108,27 @@ class World:
         )
         self.scheduler: Final = self.site.scheduler
         self.events: Final = self.site.events
-        self.scheduler.surroundings = partial(applied, self.thresholds)
+        self.scheduler.surroundings = self._surroundings
         self.site.drives.sync_seconds = rng.choice((0.001, 0.03))
         self.site.drives.access_seconds = 0.02 if disks == "slow" else 0
         self.site.drives.short_write_rate = rng.choice((0, 0, 0.1))
         self.site.on_death = self._abandon_calls
         self.first_disks: Final = self.disks()
         self._is_closed = False
+
+    @contextmanager
+    def _surroundings(self) -> Iterator[None]:
+        """While simulated threads run: apply the thresholds, and report the protocol's actions."""
+        attempt = Control.attempt
+
+        def reporting(control: Control, action: str, *indices: int, when: Callable[[], bool] = lambda: True) -> bool:
+            is_taken = attempt(control, action, *indices, when=when)
+            if is_taken and isinstance(host.current(), Process):
+                self.events.acted(control, action, indices)
+            return is_taken
+
+        with applied(self.thresholds), patch.object(Control, "attempt", reporting):
+            yield
 
     def close(self) -> None:
         """Release everything."""
@@ -135,10 +167,11 @@ class World:
 
     def restart(self) -> None:
         """Cut the power of all machines, and start them again."""
-        self._cycle_power()
+        self.cycle_power()
         self.site.await_nodes()
 
-    def _cycle_power(self) -> None:
+    def cycle_power(self) -> None:
+        """The same, without waiting for the nodes."""
         self.site.cut_power()
         self.events.restarted()
         self.site.spawn_nodes()
@@ -153,7 +186,7 @@ class World:
                 self.site.kill_client(clients[0])
                 self.site.start_clients()
             else:
-                self._cycle_power()
+                self.cycle_power()
 
         self.site.drives.fuse = Fuse(after, counts_only_headers=counts_only_headers, blow=blow)
 

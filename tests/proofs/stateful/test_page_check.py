@@ -16,7 +16,7 @@ BUGS = {
     "a promise is not written": (
         (promises, "write_promise", (("await device.write(", "("),)),
         (PUT,),
-        "does not allow win(",
+        "fits the promises of 0 of 3 masters",
     ),
     "a session does not wait for the disks": (
         (Barrier, "reached", (("if not any(self._queues):", "if True:"),)),
@@ -26,7 +26,7 @@ BUGS = {
     "a new disk is not recorded": (
         (replacements, "record", (("in media.items():", "in ():"),)),
         (("replace", (2,)),),
-        "does not allow refill(n = 2)",
+        "the new disk of master 2 got version",
     ),
 }
 
@@ -48,7 +48,7 @@ def test_read_of_an_unsettled_generation_is_refused():
         for writes in (6, 7)
     )
     with edited(making, "open_volume", (("header = _unsettled_header(found, header)", "pass"),)):
-        refused = next(program for program in programs if "does not allow commit()" in str(program.failure()))
+        refused = next(program for program in programs if "the read was served on 1 of 3" in str(program.failure()))
     assert refused.failure() is None
 
 
@@ -66,7 +66,9 @@ def recovered_on(*nodes):
 
 def test_flush_may_be_undone_only_if_a_majority_remains():
     assert recovered_on(0, 1, 2).without_flush(2, Tid(2, 0)).state.masters[2].disk.tid == Tid(1, 1)
-    with pytest.raises(Violation, match=r"master 1 gives up version 2\.0, and without it .* not allow commit"):
+    with pytest.raises(
+        Violation, match=r"master 1 gives up version 2\.0, and without it .* recovery was completed on 1 of 3"
+    ):
         recovered_on(0, 1).without_flush(1, Tid(2, 0))
 
 
@@ -74,5 +76,12 @@ def test_session_that_recovers_an_older_content_is_refused():
     run = recovered_on(0, 1)
     for observation in (Flushed(0, Tid(2, 1), Tid(2, 1), frozenset()), Promised(0, 3), Promised(1, 3)):
         run.follow(observation)
-    with pytest.raises(Violation, match="does not allow win"):
+    with pytest.raises(Violation, match="fits the promises of 1 of 3"):
         run.follow(Flushed(1, Tid(3, 0), Tid(1, 1), frozenset()))
+
+
+def test_acknowledgement_on_a_minority_is_named():
+    run = recovered_on(0, 1)
+    run.follow(Flushed(0, Tid(2, 1), Tid(2, 1), frozenset()))
+    with pytest.raises(Violation, match=r"the write was acknowledged on 1 of 3 masters \[0\]; expected at least 2"):
+        run.follow(Committed(Tid(2, 1)))

@@ -3,9 +3,11 @@
 from typing import Final
 
 from hammer2_proofs.stateful.checks.answers import Answers
+from hammer2_proofs.stateful.checks.availability import Availability
 from hammer2_proofs.stateful.checks.freemap import Freemaps
 from hammer2_proofs.stateful.checks.headers import Headers
 from hammer2_proofs.stateful.checks.healing import Healing
+from hammer2_proofs.stateful.checks.last_copies import LastCopies
 from hammer2_proofs.stateful.checks.locks import NodeLocks
 from hammer2_proofs.stateful.checks.majorities import Majorities
 from hammer2_proofs.stateful.checks.page import Page
@@ -22,10 +24,11 @@ class Checks:
 
     def __init__(self, world: World, history: FaultHistory) -> None:
         """Let the checkers follow a world."""
-        for follower in (Headers, Freemaps, Versions, NodeLocks, Views, Page):
+        for follower in (Headers, Freemaps, Versions, NodeLocks, Views, Page, LastCopies):
             follower(world, history)
         self.queues: Final = Queues(world)
         self.majorities: Final = Majorities(world, history)
-        self.answers: Final = Answers(world, history)
+        self.availability: Final = Availability(world, history)
+        self.answers: Final = Answers(world, history, self.availability)
         self.reports: Final = Reports(world, history)
         self.healing: Final = Healing(world, history)

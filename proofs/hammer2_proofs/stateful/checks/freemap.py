@@ -8,8 +8,10 @@ from hammer2_proofs.stateful.audit import Version
 from hammer2_proofs.stateful.drives import Drive
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.world import World
+
+PROMISE: Final = Promise("the freemap counts exactly the references, and no block in use is overwritten")
 
 
 class Freemaps:
@@ -29,10 +31,12 @@ class Freemaps:
         for version in filter(None, (drive.disk.version, drive.disk.prepared)):
             if any(start < extent.stop and extent.start < end for extent in version.good_extents):
                 n = self._world.site.node_of(drive)
-                require(n in self._history.worn, f"block {start:#x} of node {n} is overwritten while it is in use")
+                PROMISE.require(
+                    n in self._history.worn, f"block {start:#x} of node {n} is overwritten while it is in use"
+                )
 
     def _prepared(self, n: int, version: Version) -> None:
         if max(version.blocks, default=0) >= ZONE_BYTES:
             self._world.events.met(Rare.SECOND_ZONE)
         problem = version.undercount or ("" if n in self._history.leaky else version.leak)
-        require(not problem, f"node {n} gets a wrong freemap: {problem}")
+        PROMISE.require(not problem, f"node {n} gets a wrong freemap: {problem}")

@@ -4,11 +4,14 @@ That each of them is durable when it returns, and fails only for its own reasons
 """
 
 from collections.abc import Sequence
+from typing import Final
 
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.model import Change, require
+from hammer2_proofs.stateful.model import Change, Promise
 from hammer2_proofs.stateful.world import World
+
+PROMISE: Final = Promise("small puts that wait together share a commit")
 
 
 def have_room_for_group(world: World, puts: Sequence[Change]) -> bool:
@@ -25,4 +28,4 @@ def check_group(world: World, puts: Sequence[Change], *, has_timeout: bool, is_c
     if len({inode.entry.mirror_tid for inode in inodes}) < len(names):
         world.events.met(Rare.TIMEOUT_IN_GROUP if has_timeout else Rare.SHARED_COMMIT)
     elif is_calm and not has_timeout:
-        require(len(names) < len(puts), f"no two of {len(puts)} small puts that began at once share a commit")
+        PROMISE.require(len(names) < len(puts), f"no two of {len(puts)} small puts that began at once share a commit")

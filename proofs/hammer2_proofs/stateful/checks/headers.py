@@ -10,8 +10,10 @@ from hammer2_proofs.stateful.audit import Disk, Version
 from hammer2_proofs.stateful.drives import Drive
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.world import World
+
+PROMISE: Final = Promise("a header follows its whole tree and the header before it, and a promise never goes back")
 
 
 class Headers:
@@ -42,21 +44,25 @@ class Headers:
         n, before = self._world.site.node_of(drive), drive.disk.promise or 0
         if before and n not in self._history.suspects:  # a promise whose write has failed binds no node
             least = before if self._history.has_had_faults else before + 1
-            require(epoch >= least, f"node {n} has promised epoch {before}, and promises {epoch}")
+            PROMISE.require(epoch >= least, f"node {n} has promised epoch {before}, and promises {epoch}")
 
     def _check_copies(self, n: int, drive: Drive, place: int) -> None:
         other = header_offset(place ^ 1)
         is_other_safe = drive.cache.get(other, HEADER_BYTES) == drive.disk.image.get(other, HEADER_BYTES)
-        require(is_other_safe, f"a power loss could tear both copies of a header of node {n}")
+        PROMISE.require(is_other_safe, f"a power loss could tear both copies of a header of node {n}")
 
     def _check_new_header(self, n: int, drive: Drive, header: VolumeHeader) -> None:
         last = drive.disk.headers.newest.generation if drive.disk.headers else 0
-        require(header.generation == last + 1, f"node {n} gets generation {header.generation} after {last}")
+        PROMISE.require(header.generation == last + 1, f"node {n} gets generation {header.generation} after {last}")
         version = Version(drive.disk.image, header)
-        require(drive.has_durable_name or not version.tid, f"node {n} is filled before its file name is durable")
+        PROMISE.require(
+            drive.has_durable_name or not version.tid, f"node {n} is filled before its file name is durable"
+        )
         for block in version.damaged:
             is_excused = self._history.has_damage and block.data == drive.cache.get(block.entry.offset, len(block.data))
-            require(is_excused, f"node {n} gets a header before block {block.entry.offset:#x} of its tree is synced")
+            PROMISE.require(
+                is_excused, f"node {n} gets a header before block {block.entry.offset:#x} of its tree is synced"
+            )
         self._world.events.prepared(n, version)
 
     def _synced(self, drive: Drive, before: Disk) -> None:

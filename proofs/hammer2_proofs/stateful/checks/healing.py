@@ -6,9 +6,10 @@ from typing import Final
 from hammer2_proofs.stateful.contents import markers_of
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.world import World
 
+PROMISE: Final = Promise("once the faults have ended, every node catches up, and known damage is repaired")
 HEALING_SECONDS: Final = 120
 """Each stage of healing takes at most this virtual time."""
 
@@ -54,7 +55,7 @@ class Healing:
         """Let time pass until a function finds no problem."""
         end, pause = self._world.now + HEALING_SECONDS, 0.05
         while found := problem():
-            require(self._world.now < end, f"not healed {HEALING_SECONDS} s after the last fault: {found}")
+            PROMISE.require(self._world.now < end, f"not healed {HEALING_SECONDS} s after the last fault: {found}")
             self._world.wait(pause)
             pause = min(2 * pause, 4)
         if situation and pause > 1:

@@ -8,8 +8,10 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.network import messages as m
 from hammer2_proofs.stateful.events import Exchange, Rare
 from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.world import World
+
+PROMISE: Final = Promise("a node serves only the holder of its lock, and its stamp changes with its disk")
 
 
 @dataclass(slots=True)
@@ -52,15 +54,17 @@ class NodeLocks:
         refusal = answer.reason if isinstance(answer, m.Refusal) else None
         has_changed = exchange.has_written and not isinstance(question, m.Hello)  # Hello may rewrite a block as it is
         if refusal == "invalid":
-            require(not has_changed, f"node {n} has written for a request that it calls invalid")
+            PROMISE.require(not has_changed, f"node {n} has written for a request that it calls invalid")
             return
         is_refused = refusal == "fenced" and not has_changed
-        require(request.node in (None, n) or is_refused, f"node {n} answers a request for node {request.node}")
+        PROMISE.require(request.node in (None, n) or is_refused, f"node {n} answers a request for node {request.node}")
         last = lock.last_requests.get(request.client, -1)
         if request.number <= last:
             self._world.events.met(Rare.REPEATED_REQUEST)
-            require(not has_changed, f"node {n} performs a request twice")
-            require(request.number == last or refusal, f"node {n} performs a request that a later one has overtaken")
+            PROMISE.require(not has_changed, f"node {n} performs a request twice")
+            PROMISE.require(
+                request.number == last or refusal, f"node {n} performs a request that a later one has overtaken"
+            )
             return
         lock.last_requests[request.client] = request.number
         if has_changed or refusal is None:
@@ -71,7 +75,7 @@ class NodeLocks:
         self._follow(exchange, lock)
         if isinstance(answer, m.State):
             changes = self._changes_at_stamp.setdefault((n, answer.stamp), self._changes[n])
-            require(changes == self._changes[n], f"node {n} shows an old stamp after a write or a restart")
+            PROMISE.require(changes == self._changes[n], f"node {n} shows an old stamp after a write or a restart")
 
     def _check_token(self, exchange: Exchange, lock: _Lock) -> None:
         match question := exchange.request.question:
@@ -83,7 +87,7 @@ class NodeLocks:
                 is_admitted = self._world.site.is_deleted(exchange.node) or question.token == lock.token != b""
             case _:
                 is_admitted = True
-        require(is_admitted, f"node {exchange.node} performs a {type(question).__name__} without its lock")
+        PROMISE.require(is_admitted, f"node {exchange.node} performs a {type(question).__name__} without its lock")
 
     def _follow(self, exchange: Exchange, lock: _Lock) -> None:
         client, question, answer = exchange.request.client, exchange.request.question, exchange.answer
@@ -108,20 +112,26 @@ class NodeLocks:
         n = exchange.node
         if exchange.found_unsynced_header:
             self._world.events.met(Rare.LOCK_OVER_UNSYNCED_HEADER)
-        require(not exchange.drive.has_unsynced_header, f"node {n} grants its lock over a header that is not synced")
+        PROMISE.require(
+            not exchange.drive.has_unsynced_header, f"node {n} grants its lock over a header that is not synced"
+        )
         if lock.holder:
             self._world.events.met(Rare.EXPIRED_LEASE)
             silent = exchange.ended - lock.heard
-            require(
+            PROMISE.require(
                 silent >= timing.LEASE_SECONDS - 1e-6, f"node {n} passes its lock on after {silent:.3f} s of a lease"
             )
-            require(self._history.has_had_faults, f"a client without faults has neither renewed nor released node {n}")
+            PROMISE.require(
+                self._history.has_had_faults, f"a client without faults has neither renewed nor released node {n}"
+            )
 
     def _check_commit(self, exchange: Exchange, commit: m.Commit, lock: _Lock) -> None:
         n, drive = exchange.node, exchange.drive
-        require(commit.epoch >= lock.promised, f"node {n} accepts a commit from an epoch that has ended")
+        PROMISE.require(commit.epoch >= lock.promised, f"node {n} accepts a commit from an epoch that has ended")
         if commit.steps and isinstance(commit.steps[-1], m.Barrier | m.Promise):
-            require(not drive.unsynced, f"node {n} answers a commit before it has synced")
+            PROMISE.require(not drive.unsynced, f"node {n} answers a commit before it has synced")
         for step in commit.steps:
             if isinstance(step, m.Promise):
-                require((drive.disk.promise or 0) >= step.epoch, f"node {n} answers a promise that its disk lacks")
+                PROMISE.require(
+                    (drive.disk.promise or 0) >= step.epoch, f"node {n} answers a promise that its disk lacks"
+                )

@@ -17,8 +17,10 @@ from hammer2_proofs.stateful.contents import Seen, read_all
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.images import Image
-from hammer2_proofs.stateful.model import READ, Change, Violation, require
+from hammer2_proofs.stateful.model import READ, Change, Promise
 from hammer2_proofs.stateful.world import World
+
+PROMISE: Final = Promise("every majority of the masters holds all that was acknowledged or read")
 
 
 def mount_cold(images: list[Image | None]) -> Seen:
@@ -87,7 +89,9 @@ class Majorities:
                 seen = self._yield_of(majority, kinds)
                 may_be_damaged = partial(self._may_be_damaged, [*majority.values()])
                 if not any(seen.matches(may_be_damaged, contents) for contents in possible):
-                    raise Violation(f"the disks of masters {masters} yield {seen}, which the answers rule out")
+                    differences = ([*seen.differences(may_be_damaged, contents)] for contents in possible)
+                    nearest = min(sorted(differences), key=len)
+                    raise PROMISE.broken(f"on the disks of masters {masters} alone, {'; '.join(nearest[:3])}")
 
     def _yield_of(self, majority: dict[int, Disk], kinds: frozenset[Hashable]) -> Seen:
         """Return the files that a mount of these disks reads. If it has no space to recover, rescue them."""
@@ -103,7 +107,7 @@ class Majorities:
             except ClusterError as error:
                 versions = sorted((disk.prepared or disk.version for disk in majority.values()), key=attrgetter("tid"))
                 is_full = not all(version.has_room_for(versions[-1]) for version in versions)
-                require(is_full, f"the disks of masters {tuple(majority)} cannot be mounted: {error}")
+                PROMISE.require(is_full, f"the disks of masters {tuple(majority)} cannot be mounted: {error}")
                 self._yields[kinds] = _rescued(versions)
         return self._yields[kinds]
 
@@ -118,4 +122,6 @@ class Majorities:
         if len(disks) == len(self._world.masters):
             epoch = sorted(disk.tid for disk in disks)[-self._world.majority] >> EPOCH_BITS
             promises = sum((disk.promise or 0) >= epoch for disk in disks)
-            require(promises >= self._world.majority, f"acknowledged, and no majority has promised epoch {epoch}")
+            PROMISE.require(
+                promises >= self._world.majority, f"acknowledged, and no majority has promised epoch {epoch}"
+            )

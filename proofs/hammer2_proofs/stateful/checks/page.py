@@ -4,26 +4,26 @@ Promises and headers are taken from the masters' disks, and the steps of the cli
 the page, several versions may be on their way to one master, so each version keeps a client of its own.
 """
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Collection
 from typing import Any, Final, NamedTuple
-from unittest.mock import patch
 
-from hammer2_cluster.core import host
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.actions import Action
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.lineage import last_write
 from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_proofs.stateful.audit import Disk
 from hammer2_proofs.stateful.drives import Drive
+from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.model import Violation
-from hammer2_proofs.stateful.process import Process
+from hammer2_proofs.stateful.model import Promise, Violation
 from hammer2_proofs.stateful.world import World
-from hammer2_proofs.survival.small import differences, shown
+from hammer2_proofs.survival.small import shown
 from hammer2_spec import survival as page
-from hammer2_spec.protocol.reading import quorum_answers
 from hammer2_spec.survival import Epoch, Tid, Write
+
+PROMISE: Final = Promise("the disks, acknowledgements and reads are a run of the proved protocol")
 
 
 class Promised(NamedTuple):
@@ -64,6 +64,11 @@ class Read(NamedTuple):
 
 
 Observation = Promised | Flushed | Replaced | Committed | Read
+_DECISIONS: Final = {
+    page.Phase.WRITE: "the write was acknowledged",
+    page.Phase.RECOVER: "the recovery was completed",
+    page.Phase.READ: "the read was served",
+}
 
 
 def _tid(on_media: int) -> Tid:
@@ -126,13 +131,36 @@ class PageRun:
 
     def _take(self, action: Callable[..., page.State | None], *arguments: Any) -> None:  # noqa: ANN401 - the page's
         if (after := action(self.state, *arguments)) is None:
-            named = dict(zip(action.__code__.co_varnames[1:], arguments, strict=False))
-            clients = (self.state.clients[named.pop("c")],) if "c" in named else ()
-            default = page.State((page.Master(),) * len(self.state.masters), (page.Client(),) * len(clients))
-            lines = differences(default, default._replace(masters=self.state.masters, clients=clients))
-            step = f"{action.__name__}({', '.join(f'{name} = {shown(x)}' for name, x in named.items())})"
-            raise Violation("\n".join([f"the page does not allow {step} in this state", *lines]))
+            raise PROMISE.broken(self._refusal(action, *arguments))
         self.state = after
+
+    def _refusal(self, action: Callable[..., object], *arguments: Any) -> str:  # noqa: ANN401 - the protocol's
+        """Say why the protocol refuses a step."""
+        named = dict(zip(action.__code__.co_varnames[1:], arguments, strict=False))
+        masters = len(self.state.masters)
+        client = self.state.clients[named["c"]] if "c" in named else page.Client()
+        master = self.state.masters[named.get("n", 0)]
+        node = f"master {named.get('n')}"
+
+        def too_few(votes: Collection[int]) -> str:
+            return f"{len(votes)} of {masters} masters {sorted(votes)}; expected at least {masters // 2 + 1}"
+
+        match action:
+            case page.commit:
+                return f"version {shown(client.version.tid)}: {_DECISIONS[client.phase]} on {too_few(client.votes)}"
+            case page.win:
+                promises = too_few(page.voters(self.state, client))
+                return f"epoch {client.epoch} began with a version that fits the promises of {promises}"
+            case page.promise if master.blank:
+                return f"{node} promised epoch {client.epoch} on a new disk; expected no promise until it is filled"
+            case page.promise:
+                return f"{node} promised epoch {client.epoch}; expected one above its last, {master.promised}"
+            case page.accept:
+                least = f"epoch {master.promised}, which it has promised, or its version {shown(master.disk.tid)}"
+                return f"{node} stored version {shown(master.incoming.tid)}; expected none below {least}"
+            case page.refill:
+                return f"the new disk of {node} got version {shown(master.incoming.tid)}; expected one that records it"
+        return f"the step {action.__name__} is refused for {named}, with {client} and {master}"
 
     def _write(self, name: Tid | bytes) -> Write:
         """Return the page's number for a write or a record."""
@@ -144,7 +172,7 @@ class PageRun:
 
     def _client_of(self, clients: dict[Tid, int], tid: Tid) -> int:
         if tid not in clients:
-            raise Violation(f"version {shown(tid)} counts as committed, and has reached no master's disk")
+            raise PROMISE.broken(f"version {shown(tid)} counts as committed, and has reached no master's disk")
         return clients[tid]
 
     def _commit(self, c: int) -> None:
@@ -207,8 +235,7 @@ class Page:
         self._drives: Final = [world.site.drive(n) for n in world.masters]
         first = world.disk(0)
         self._run: PageRun | None = PageRun(len(world.masters), _flushed(0, first), Epoch(first.promise or 0))
-        self._surroundings: Final = world.scheduler.surroundings
-        world.scheduler.surroundings = self._reporting_decisions
+        world.events.acted.listeners.append(self._acted)
         world.events.synced.listeners.append(self._synced)
         world.events.restarted.listeners.append(self._restarted)
 
@@ -228,6 +255,7 @@ class Page:
             return
         self._notice_new_disks()
         if disk.tid < before.tid:
+            self._world.events.met(Rare.UNDONE_FLUSH)
             self._run = self._run.without_flush(n, _tid(before.tid))
         promise = Promised(n, Epoch(disk.promise or 0)) if disk.promise != before.promise else None
         if promise and promise.epoch <= _tid(disk.tid).epoch:
@@ -243,26 +271,9 @@ class Page:
                 self._drives[n] = drive
                 self._observe(Replaced(n, drive.disk.version.header.volume_id))
 
-    @contextmanager
-    def _reporting_decisions(self) -> Iterator[None]:
+    def _acted(self, control: Control, action: str, indices: tuple[int, ...]) -> None:
         """Observe the actions with which the simulated clients acknowledge and read."""
-        attempt = Control.attempt
-
-        def reporting(control: Control, action: str, *indices: int, when: Callable[[], bool] = lambda: True) -> bool:
-            is_taken = attempt(control, action, *indices, when=when)
-            if is_taken and isinstance(host.current(), Process) and (decision := _decision(control, action, indices)):
-                self._world.scheduler.check(self._observe, decision)
-            return is_taken
-
-        with self._surroundings(), patch.object(Control, "attempt", reporting):
-            yield
-
-
-def _decision(control: Control, action: str, indices: tuple[int, ...]) -> Committed | Read | None:
-    state, _, tids = control.now
-    if action in ("Ready", "Acknowledge"):
-        return Committed(_tid(tids[state.clients[indices[0]].tid]))
-    if action in ("Read", "ReadAgain"):
-        agreed = next(node for n, node in enumerate(state.nodes) if quorum_answers(control.setup, state, n))
-        return Read(_tid(tids[agreed.durable_tid]))
-    return None
+        if action in (Action.READY, Action.ACKNOWLEDGE):
+            self._observe(Committed(_tid(control.now.client(indices[0]).tid)))
+        elif action in (Action.READ, Action.READ_AGAIN):
+            self._observe(Read(_tid(deref(control.now.agreed_tid(control.setup)))))

@@ -10,9 +10,10 @@ from typing import Final, NamedTuple
 from hammer2_cluster.device.crash import Write
 from hammer2_cluster.store.layout import PROMISE_OFFSET, UNIT_BYTES
 from hammer2_proofs.stateful.drives import Drive
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.world import World
 
+PROMISE: Final = Promise("writes arrive in order and without gaps, and no cache hides another client's write")
 SPARE_OFFSET: Final = PROMISE_OFFSET + 2 * UNIT_BYTES
 """The media format leaves this block unused."""
 _FIELDS: Final = struct.Struct("<3Q")
@@ -58,7 +59,9 @@ class Queues:
     def _written(self, drive: Drive, write: Write) -> None:
         if write.offset == SPARE_OFFSET and (entry := Entry.unpack(write.data)):
             arrived = self._arrived.get((drive, entry.turn), 0)
-            require(entry.place <= arrived, f"write {entry.place} of a queue reaches its disk without write {arrived}")
+            PROMISE.require(
+                entry.place <= arrived, f"write {entry.place} of a queue reaches its disk without write {arrived}"
+            )
             self._arrived[drive, entry.turn] = max(arrived, entry.place + 1)
 
     def next_counter(self, entries: Mapping[int, Entry], at_least: int) -> int | None:
@@ -67,5 +70,7 @@ class Queues:
         if len(counters) < self._world.majority:
             return None
         least = min(at_least, self.acknowledged)
-        require(max(counters) >= least, f"a client reads {counters} on a majority, after {least} was synced on one")
+        PROMISE.require(
+            max(counters) >= least, f"a client reads {counters} on a majority, after {least} was synced on one"
+        )
         return max(counters) + 1

@@ -7,10 +7,11 @@ from hammer2_cluster.api.health import Status
 from hammer2_cluster.api.repair import NodeReport
 from hammer2_proofs.stateful.audit import Disk, newest_on
 from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.thresholds import QUEUE_BYTES
 from hammer2_proofs.stateful.world import Call, World
 
+PROMISE: Final = Promise("status, warnings, fsck and resync report every fault of the disks, and no other")
 _ROOMY_BYTES: Final = 5 << 16
 
 
@@ -24,7 +25,7 @@ class Reports:
         world.events.replaced.listeners.append(self._replaced)
 
     def _replaced(self, n: int) -> None:
-        require(n in self._history.to_replace, f"node {n} was emptied, and never meant")
+        PROMISE.require(n in self._history.to_replace, f"node {n} was emptied, and never meant")
 
     def still_disks(self, call: Call) -> dict[int, Disk]:
         """Return the disks that a call could read without faults, or none if any disk has changed meanwhile."""
@@ -42,32 +43,38 @@ class Reports:
         world, history = self._world, self._history
         absent, disks = history.absent_nodes(call.began), self.still_disks(call)
         for row in status.nodes:
-            require(row.problem or row.node not in absent, f"status misses that node {row.node} is absent: {status}")
+            PROMISE.require(
+                row.problem or row.node not in absent, f"status misses that node {row.node} is absent: {status}"
+            )
         if len({*world.masters} - absent) < world.majority:
-            require(not (status.writable or status.readable), f"status finds a quorum without a majority: {status}")
+            PROMISE.require(
+                not (status.writable or status.readable), f"status finds a quorum without a majority: {status}"
+            )
         newest = newest_on(call.disks[: len(world.masters)])
         reached = max((disk.tid for n, disk in disks.items() if n in world.masters), default=0)
         for n, disk in disks.items():
             row, version = status.nodes[n], disk.version
-            require((row.tid or 0) == disk.tid, f"node {n} has tid {disk.tid}, and status says {row}")
+            PROMISE.require((row.tid or 0) == disk.tid, f"node {n} has tid {disk.tid}, and status says {row}")
             if not disk.problem:
-                require(row.free == version.free_bytes, f"node {n} has {version.free_bytes} free bytes, not {row}")
+                PROMISE.require(
+                    row.free == version.free_bytes, f"node {n} has {version.free_bytes} free bytes, not {row}"
+                )
             if disk.tid < reached or (disk.tid == newest.tid and version.missing_snapshots):
-                require(row.problem, f"status misses that node {n} is behind: {status}")
+                PROMISE.require(row.problem, f"status misses that node {n} is behind: {status}")
             elif disk.tid == newest.tid == reached and n not in history.suspects and version.has_room_for(newest, 0):
-                require(not row.problem, f"status blames the sound node {n}: {status}")
+                PROMISE.require(not row.problem, f"status blames the sound node {n}: {status}")
         writers = [n for n in disks.keys() & world.masters if n not in history.suspects and disks[n].tid]
         if sum(disks[n].version.has_room_for(newest, 0) for n in writers) >= world.majority and not history.restored:
-            require(status.writable and status.readable, f"status misses a sound majority: {status}")
+            PROMISE.require(status.writable and status.readable, f"status misses a sound majority: {status}")
 
     def check_warnings(self, call: Call, warnings: Mapping[int, str]) -> None:
         """After an acknowledged change, the warnings name the absent nodes, and no node of a store without faults."""
         history = self._history
         if call.is_alone:
             for n in history.nodes_absent_since_restart():
-                require(n in warnings, f"a change has not warned of the absent node {n}, only of {warnings}")
+                PROMISE.require(n in warnings, f"a change has not warned of the absent node {n}, only of {warnings}")
             if self._is_untroubled(call) and len({disk.tid for disk in call.disks}) == 1:
-                require(not warnings, f"a change warns of sound nodes: {warnings}")
+                PROMISE.require(not warnings, f"a change warns of sound nodes: {warnings}")
 
     def check_closed(self, call: Call, warnings: Mapping[int, str]) -> None:
         """A cluster that closes lets the nodes finish their writes, or warns of them."""
@@ -75,7 +82,7 @@ class Reports:
             for n in {*self._world.nodes} - warnings.keys():
                 drive = self._world.site.drive(n)
                 is_finished = not drive.has_unsynced_header and (not drive.disk.prepared or drive.disk is call.disks[n])
-                require(is_finished, f"a closed cluster has left node {n} in the middle of a commit")
+                PROMISE.require(is_finished, f"a closed cluster has left node {n} in the middle of a commit")
 
     def _is_untroubled(self, call: Call) -> bool:
         """Return whether nothing can have made a client leave a node out."""
@@ -90,7 +97,9 @@ class Reports:
         for n, disk in self.still_disks(call).items():
             if n in problems:
                 found = [*map(str, problems[n])]
-                require(bool(found) == bool(disk.problem), f"fsck of node {n} finds {found}, not {disk.problem!r}")
+                PROMISE.require(
+                    bool(found) == bool(disk.problem), f"fsck of node {n} finds {found}, not {disk.problem!r}"
+                )
 
     def check_resync(self, call: Call, reports: list[NodeReport], *, had_to_succeed: bool) -> None:
         """Require that exactly the sound nodes with the last version and all snapshots are called in sync."""
@@ -103,11 +112,11 @@ class Reports:
             n, disk = report.node, world.disk(report.node)
             if report.in_step:
                 version = disk.version
-                require(not disk.problem, f"node {n} is called in sync, and {disk.problem}")
-                require(not version.missing_snapshots, f"node {n} is called in sync, and lacks a snapshot")
-                require(not version.checkpoint, f"node {n} is called in sync, and keeps a checkpoint")
-                require(not version.stray_roots, f"node {n} is called in sync, and keeps a deleted snapshot")
+                PROMISE.require(not disk.problem, f"node {n} is called in sync, and {disk.problem}")
+                PROMISE.require(not version.missing_snapshots, f"node {n} is called in sync, and lacks a snapshot")
+                PROMISE.require(not version.checkpoint, f"node {n} is called in sync, and keeps a checkpoint")
+                PROMISE.require(not version.stray_roots, f"node {n} is called in sync, and keeps a deleted snapshot")
                 world.model.observed(version.seen.files.__eq__, f"{version.seen} on node {n}, which is called in sync")
-                require(history.has_copied_files or version.shares_files, f"node {n} holds a file twice")
+                PROMISE.require(history.has_copied_files or version.shares_files, f"node {n} holds a file twice")
             elif had_to_succeed and not (impaired or history.lost):
-                require(not history.has_room(n, newest), f"resync has left node {n} behind: {report.why}")
+                PROMISE.require(not history.has_room(n, newest), f"resync has left node {n} behind: {report.why}")

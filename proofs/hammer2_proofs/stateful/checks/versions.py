@@ -9,9 +9,11 @@ from hammer2_cluster.store.inode_data import InodeData
 from hammer2_proofs.stateful.audit import Block, Version
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.world import World
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
+
+PROMISE: Final = Promise("a tid means the same content on every disk")
 
 
 class Versions:
@@ -32,7 +34,9 @@ class Versions:
     def _prepared(self, n: int, version: Version) -> None:
         if version.live is not None and version.tid:
             self._check_directory(n, version.live)
-            require(self._agrees(version.tid, {*version.snapshots}), f"node {n} gets other snapshots for a known tid")
+            PROMISE.require(
+                self._agrees(version.tid, {*version.snapshots}), f"node {n} gets other snapshots for a known tid"
+            )
         for root in filter(None, version.snapshots.values()):
             self._check_directory(n, root)
         if version.checkpoint is not None:
@@ -42,7 +46,9 @@ class Versions:
         files = {key: inode for key, inode in root.inodes().items() if key & DIRHASH_VISIBLE}
         tids, name = {key: inode.entry.mirror_tid for key, inode in files.items()}, InodeData.read(root.data).name
         is_same = self._history.worn or self._agrees((name, root.entry.mirror_tid), tids)
-        require(is_same, f"node {n} gets other files for {name!r} at tid {root.entry.mirror_tid} than another disk has")
+        PROMISE.require(
+            is_same, f"node {n} gets other files for {name!r} at tid {root.entry.mirror_tid} than another disk has"
+        )
         for inode in files.values():
             self._check_file(n, inode)
 
@@ -50,7 +56,7 @@ class Versions:
         if (content := inode.content()) is not None:
             name, tid = InodeData.read(inode.data).name, inode.entry.mirror_tid
             is_same = self._agrees((inode.entry.key, tid), (name, content))
-            require(is_same, f"node {n} gets another content for {name!r} at tid {tid} than another disk has")
+            PROMISE.require(is_same, f"node {n} gets another content for {name!r} at tid {tid} than another disk has")
             if len(content) > file_data.RUN_BLOCKS * file_data.BLOCK_BYTES:
                 self._world.events.met(Rare.SEVERAL_RUNS)
 

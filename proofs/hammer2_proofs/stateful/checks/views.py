@@ -6,8 +6,10 @@ from hammer2_cluster.network import messages as m
 from hammer2_proofs.stateful.events import Exchange, Rare
 from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.images import Image
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Promise
 from hammer2_proofs.stateful.world import World
+
+PROMISE: Final = Promise("a node's reads show its disk, and a frozen view shows the disk as it was")
 
 
 class Views:
@@ -32,4 +34,6 @@ class Views:
                 self._world.events.met(Rare.OVERWRITTEN_VIEW)
             is_right = answer.data == expected or exchange.node in self._history.leaky  # a read may have flipped a bit
             source = "view" if question.token in self._frozen else "disk"
-            require(is_right, f"node {exchange.node} returns other data for {question.offset:#x} than its {source} has")
+            PROMISE.require(
+                is_right, f"node {exchange.node} returns other data for {question.offset:#x} than its {source} has"
+            )
