@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.diagnosis import Diagnosis, agreed_version
-from hammer2_cluster.api.errors import ClusterError, NoQuorumError, TimedOutError, UnknownOutcomeError
+from hammer2_cluster.api.errors import ClusterError, NoQuorumError, NoSpaceError, TimedOutError, UnknownOutcomeError
 from hammer2_cluster.api.media import Media
 from hammer2_cluster.api.node_health import Problem
 from hammer2_cluster.api.nodes import Mode, NodeSet
@@ -178,8 +178,23 @@ class Connection:
 
     def write(self, change: Change) -> None:
         """Commit a change. It may be run several times, and takes effect once. Raises ClusterError."""
-        self._with_quorum(lambda: self._write(change))
+        try:
+            self._with_quorum(lambda: self._write(change))
+        except NoSpaceError:
+            # A master that the write went on without may have the space, and a finished copy pins no old version.
+            engine = self.nodes.engine
+            if engine is None or all(map(engine.is_in_sync, range(len(engine.devices)))):
+                raise
+            self.in_mode(Mode.PATIENT, lambda: self._write_with_all_nodes(change))
         self.media.note(notes.CAUSES, self.diagnosis.left_out())
+
+    def _write_with_all_nodes(self, change: Change) -> None:
+        self.diagnosis.take_notes()
+        self.nodes.readmit_all()
+        self.nodes.unmount()
+        self.open_session()
+        self.engine.runner.catch_up()
+        self._with_quorum(lambda: self._write(change))
 
     def _write(self, change: Change) -> None:
         engine = self.engine

@@ -457,3 +457,16 @@ def test_the_copy_of_a_snapshot_holds_up_no_put(store):
     times = keep_writing(store, 0, 3)
     store.wait(12)
     assert max(times) < 1.5
+
+
+@pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
+def test_a_repair_that_cannot_succeed_waits_for_a_change(store, caplog):
+    caplog.set_level("INFO")
+    for node in range(3):
+        store.site.drive(node).tamper(lambda content: content.replace(b"<000000>", b"#000000>"))
+    assert isinstance(store.call(0, lambda cluster: cluster.get("aa")), h2.DamagedError)
+    store.wait(70)
+    assert caplog.text.count("checking every block") == 2
+    store.call(0, lambda cluster: cluster.remove("aa"))
+    store.wait(5)
+    assert store.status().healthy

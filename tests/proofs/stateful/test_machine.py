@@ -180,6 +180,26 @@ def test_edits_of_an_injected_bug_apply(bug):
 
 
 REGRESSIONS = {
+    "a small master refuses a snapshot while a larger one is left out": Program(
+        setup=Setup(masters=3, slaves=1, seed=34040, layout="network", disks="unequal", schedule=0),
+        steps=(
+            ("change", ("put", "cc", 524288, 1, "bytes")),
+            ("resync", (1, 1000000000.0, None)),
+            ("change", ("snapshot", "aa", 513, 1, "bytes")),
+        ),
+    ),
+    "a small master refuses a put while a larger one is left out": Program(
+        setup=Setup(masters=3, slaves=0, seed=48020, layout="network", disks="unequal", schedule=0),
+        steps=(
+            ("change", ("put", "cc", 524288, 1, "bytes")),
+            ("resync", (1, 1000000000.0, None)),
+            ("change", ("snapshot", "aa", 70000, 1, "bytes")),
+            ("change", ("remove", "cc", 0, 1, "failing")),
+            ("change", ("put", "aa", 262144, 1, "bytes")),
+            ("resync", (1, 1000000000.0, 0.02)),
+            ("burst", (1, 65536, 30, None, "aa")),
+        ),
+    ),
     "the power fails while the nodes start": Program(
         (3, 0, 0, "network"), (("cut_power", (0, False)), ("restart_nodes", (False,)), ("read", ()))
     ),
