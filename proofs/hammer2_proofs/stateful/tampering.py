@@ -23,6 +23,8 @@ from hammer2_spec.vocabulary import BrefType
 
 ZONES: Final = ("header", "reserved", "tree", "directory")
 """The reserved part holds the freemap, the promise and the receipt."""
+_FIRST_MEDIA_OFFSET: Final = 33
+"""A byte of the place of a table's first block. It differs between nodes, so no other node's table can supply it."""
 
 
 class _Backup(NamedTuple):
@@ -90,7 +92,8 @@ class Tampering(Faults):
             if len({disk.tid for disk in disks}) > 1:
                 self.world.events.met(Rare.ROT_WHILE_LAGGING)
             blocks = _blocks_in(disks[n], zone)
-            self._flip(n, blocks[which % len(blocks)] + which % 16)
+            place = _FIRST_MEDIA_OFFSET if zone == "directory" else which % 16
+            self._flip(n, blocks[which % len(blocks)] + place)
             self._backups.clear()
             history.worn.add(n)
             history.note_rot(disks[n].version.markers - self.world.disk(n).version.markers, [n])
