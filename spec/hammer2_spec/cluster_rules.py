@@ -127,12 +127,12 @@ def without_an_error_there_is_a_focus_without_error(cluster: ClusterView) -> boo
 
 
 def can_be_read(cluster: ClusterView) -> bool:
-    """hammer2_cluster_rdok() (C41)."""
+    """The cluster can be read, as hammer2_cluster_rdok() tests (C41)."""
     return cluster.flags & CLUSTER_RDOK != 0
 
 
 def can_be_written(cluster: ClusterView) -> bool:
-    """hammer2_cluster_wrok() (C41)."""
+    """The cluster can be written, as hammer2_cluster_wrok() tests (C41)."""
     return cluster.flags & CLUSTER_WROK != 0
 
 

@@ -183,11 +183,20 @@ def parse(text: str) -> Semantics:
     """Parse a named set, optionally followed by switches: ``seed,+majority_tid``, ``repaired-2,-fresh_focus``.
 
     Without a set, ``+name`` adds to ``seed`` and ``-name`` removes from ``repaired``, and all signs must be equal.
-    Raises ValueError, which names the offending word.
+    ``original`` is another name of ``seed``. Raises ValueError, which names the offending word.
     """
     bases = {name: frozenset(switch for switch, on in base._asdict().items() if on) for name, base in BASES.items()}
-    on = chosen(text, Semantics._fields, bases)
+    on = chosen(text, Semantics._fields, {**bases, "original": bases["seed"]})
     return Semantics(*(name in on for name in Semantics._fields))
+
+
+def semantics_of(value: object) -> Semantics:
+    """Accept a Semantics, or a text for ``parse``. Raises TypeError or ValueError."""
+    if isinstance(value, Semantics):
+        return value
+    if isinstance(value, str):
+        return parse(value)
+    raise TypeError(f"semantics must be a Semantics or a name such as 'original', not {value!r}")
 
 
 def describe(semantics: Semantics) -> str:

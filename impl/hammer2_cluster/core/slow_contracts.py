@@ -6,6 +6,7 @@ matching is done once here, and icontract runs only to report a violation. The c
 always on, use ``compiled`` for the same reason.
 """
 
+import copy
 import functools
 import inspect
 import sys
@@ -18,52 +19,72 @@ import icontract
 Function = TypeVar("Function", bound=Callable[..., Any])
 
 
-def _violated(contract: Any, values: dict[str, object]) -> NoReturn:  # noqa: ANN401 - icontract does not export its class
-    """Let icontract evaluate a condition that has failed, and raise its error."""
+def _violated(headline: str, contract: Any, values: dict[str, object]) -> NoReturn:  # noqa: ANN401 - icontract does not export its class
+    """Raise the error of a failed condition: the headline, then icontract's account of the values."""
     arguments = {name: values[name] for name in inspect.signature(contract.condition).parameters if name in values}
-    raise icontract._checkers._create_violation_error(contract, arguments)  # noqa: SLF001 - it has no public form
+    retitled = copy.copy(contract)
+    retitled.location = f"{headline}: {contract.description}" if contract.description else headline
+    retitled.description = None
+    raise icontract._checkers._create_violation_error(retitled, arguments)  # noqa: SLF001 - it has no public form
 
 
 def _compiled(decorated: Function) -> Function:
-    """Return a function that checks the same contracts as one that icontract has decorated."""
+    """Return a function that checks the same contracts as one that icontract has decorated.
+
+    Its source is generated, as that of a dataclass is: one line for each condition, around the call of the function.
+    """
     function = inspect.unwrap(decorated)
-    declared = cast("Any", icontract._checkers.find_checker(decorated))  # noqa: SLF001 - icontract documents it for tools
-    if declared is None:  # python -O switches contracts off
+    checker = cast("Any", icontract._checkers.find_checker(decorated))  # noqa: SLF001 - icontract documents it for tools
+    if checker is None:  # python -O switches contracts off
         return decorated
     signature = inspect.signature(function)
-    known = {*signature.parameters, "result", "OLD"}
-    now = declared.__preconditions__, declared.__postconditions__
-    scope: dict[str, object] = {"_function": function, "_violated": _violated, "_Old": SimpleNamespace}
-    scope |= {"_checker": declared, "_now": now, "_then": ([[*group] for group in now[0]], [*now[1]])}
+    available = {*signature.parameters, "result", "OLD"}
+    scope: dict[str, object] = {
+        "_function": function,
+        "_violated": _violated,
+        "_Old": SimpleNamespace,
+        "_checker": checker,
+        "_declared": (checker.__preconditions__, checker.__postconditions__),
+        "_compiled": ([list(group) for group in checker.__preconditions__], list(checker.__postconditions__)),
+    }
+
+    def name_of(value: object) -> str:
+        name = f"_{len(scope)}"
+        scope[name] = value
+        return name
 
     def call(callee: Callable[..., object]) -> str:
-        scope[name := f"_{len(scope)}"] = callee
         passed = [
-            it for it in inspect.signature(callee).parameters.values() if it.name in known or it.default is it.empty
+            f"{name}={name}"
+            for name, parameter in inspect.signature(callee).parameters.items()
+            if name in available or parameter.default is parameter.empty
         ]
-        return f"{name}({', '.join(f'{it.name}={it.name}' for it in passed)})"
+        return f"{name_of(callee)}({', '.join(passed)})"
 
-    def check(contract: Any) -> str:  # noqa: ANN401 - as above
-        scope[name := f"_{len(scope)}"] = contract
-        return f"if not {call(contract.condition)}: _violated({name}, locals())"
+    def check(verb: str, contract: Any) -> str:  # noqa: ANN401 - as above
+        headline = f"{function.__qualname__} {verb}"
+        return f"if not {call(contract.condition)}: _violated({headline!r}, {name_of(contract)}, locals())"
 
-    parameters = [it.replace(annotation=it.empty, default=it.empty) for it in signature.parameters.values()]
+    parameters = [inspect.Parameter(name, parameter.kind) for name, parameter in signature.parameters.items()]
     prefix, wait = ("async ", "await ") if inspect.iscoroutinefunction(function) else ("", "")
-    old = ", ".join(f"{it.name}={call(it.capture)}" for it in declared.__postcondition_snapshots__)
-    arguments = ", ".join(f"{it}={it}" for it in signature.parameters)
-    lines = [
-        f"{prefix}def checked{inspect.Signature(parameters)}:",
-        f"if _now != _then: return {wait}_checker({arguments})",  # an ordinary contract was added later
-        *(check(contract) for group in declared.__preconditions__ for contract in group),
-        *[f"OLD = _Old({old})"] * bool(old),
-        f"result = {wait}_function({arguments})",
-        *map(check, declared.__postconditions__),
-        "return result",
-    ]
-    exec("\n    ".join(lines), scope)  # noqa: S102 - the text holds only parameter names
+    arguments = ", ".join(f"{name}={name}" for name in signature.parameters)
+    captures = [f"{old.name}={call(old.capture)}" for old in checker.__postcondition_snapshots__]
+
+    lines = [f"{prefix}def checked{inspect.Signature(parameters)}:"]
+    # A plain icontract decorator may be applied later. icontract then checks all conditions itself.
+    lines.append(f"if _declared != _compiled: return {wait}_checker({arguments})")
+    lines += [check("requires", contract) for group in checker.__preconditions__ for contract in group]
+    if captures:
+        lines.append(f"OLD = _Old({', '.join(captures)})")
+    lines.append(f"result = {wait}_function({arguments})")
+    lines += [check("failed to ensure", contract) for contract in checker.__postconditions__]
+    lines.append("return result")
+
+    exec("\n    ".join(lines), scope)  # noqa: S102 - the text holds only names from our own source
     checked = cast("Any", scope["checked"])
-    checked.__defaults__, checked.__kwdefaults__ = function.__defaults__, function.__kwdefaults__
-    return cast("Function", functools.update_wrapper(checked, declared))
+    checked.__defaults__ = function.__defaults__
+    checked.__kwdefaults__ = function.__kwdefaults__
+    return cast("Function", functools.update_wrapper(checked, checker))
 
 
 def compiled(decorator: Callable[[Any], Any]) -> Callable[[Function], Function]:

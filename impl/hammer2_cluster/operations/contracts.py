@@ -1,174 +1,160 @@
 """Decorators that turn the rules of hammer2_spec.cluster_rules into contracts of the operations.
 
 The original breaks many of these rules, so they are checked only when all repairs are enabled. They stay on under
-``python -O``. A violation raises icontract.ViolationError with the rule's docstring.
+``python -O``. A violation raises icontract.ViolationError, which names the operation and the rule.
 """
 
-from collections.abc import Callable
-from typing import Any, TypeVar
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, Final, TypeVar
 
 import icontract
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.core.slow_contracts import compiled
-from hammer2_spec.cluster_rules import ClusterView
+from hammer2_spec import cluster_rules
 from hammer2_spec.semantics import SEED, is_repaired
 
 Operation = TypeVar("Operation", bound=Callable[..., Any])
-Rule = Callable[[ClusterView], bool]
+Rule = Callable[[cluster_rules.ClusterView], bool]
+Condition = Callable[..., bool]
+"""icontract passes it those arguments of the operation that it names, and ``result``."""
+
+REQUIREMENTS: Final = {
+    "is_locked": "a locked {}",
+    "is_not_locked": "an unlocked {}",
+    "is_referenced": "a referenced {}",
+    "is_a_copy": "a {} that is not an inode's own",
+    "has_members": "a {} with a member",
+    "the_focus_can_be_written": "a {} whose focus is modified, loaded and free of errors",
+    "is_unlocked_before_its_last_reference_is_dropped": "a {} that is unlocked, or has another reference",
+}
+"""The words that follow "requires", for each rule that serves as a precondition."""
 
 
-def _description(rule: Callable[..., bool]) -> str:
-    return " ".join((rule.__doc__ or rule.__name__).split())
+def _obeys(on: Runner, cluster: Cluster | None, rule: Rule) -> bool:
+    return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
 
-def _require(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
-    return compiled(icontract.require(condition, description=sentence, enabled=True))
+def _violation(message: str) -> Callable[[], icontract.ViolationError]:
+    return lambda: icontract.ViolationError(message)
 
 
-def _ensure(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
-    return compiled(icontract.ensure(condition, description=sentence, enabled=True))
+def _require(rules: Sequence[Rule], noun: str, condition_for: Callable[[Rule], Condition], operation: Operation) -> Operation:
+    for rule in reversed(rules):
+        requirement = REQUIREMENTS[rule.__name__].format(noun)
+        error = _violation(f"{operation.__name__} requires {requirement}")
+        contract = icontract.require(condition_for(rule), requirement, enabled=True, error=error)
+        operation = compiled(contract)(operation)
+    return operation
+
+
+def _ensure(rules: Sequence[Rule], when: str, condition_for: Callable[[Rule], Condition], operation: Operation) -> Operation:
+    for rule in reversed(rules):
+        sentence = " ".join((rule.__doc__ or rule.__name__).split()).removesuffix(".")
+        promise = f"{when}, {sentence[0].lower()}{sentence[1:]}"
+        error = _violation(f"{operation.__name__} failed to ensure: {promise}")
+        contract = icontract.ensure(condition_for(rule), promise, enabled=True, error=error)
+        operation = compiled(contract)(operation)
+    return operation
+
+
+# ---- preconditions
 
 
 def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
     """Require that the argument ``cluster`` obeys these rules."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, cluster: _obeys(on, cluster, rule)
 
-            def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
-                return not is_repaired(on.semantics) or cluster is None or rule(cluster)
-
-            operation = _require(holds, _description(rule))(operation)
-        return operation
-
-    return decorate
+    return partial(_require, rules, "cluster", condition_for)
 
 
 def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
     """Require that the argument ``ocluster`` obeys these rules."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, ocluster: _obeys(on, ocluster, rule)
 
-            def holds(on: Runner, ocluster: Cluster | None, rule: Rule = rule) -> bool:
-                return not is_repaired(on.semantics) or ocluster is None or rule(ocluster)
-
-            operation = _require(holds, _description(rule))(operation)
-        return operation
-
-    return decorate
+    return partial(_require, rules, "cluster", condition_for)
 
 
 def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
     """Require that the argument ``cparent`` obeys these rules."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, cparent: _obeys(on, cparent, rule)
 
-            def holds(on: Runner, cparent: Cluster | None, rule: Rule = rule) -> bool:
-                return not is_repaired(on.semantics) or cparent is None or rule(cparent)
+    return partial(_require, rules, "parent", condition_for)
 
-            operation = _require(holds, _description(rule))(operation)
-        return operation
 
-    return decorate
+# ---- postconditions
 
 
 def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules when the operation returns 0."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, cluster, result: result != 0 or _obeys(on, cluster, rule)
 
-            def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
-                return not is_repaired(on.semantics) or result != 0 or cluster is None or rule(cluster)
-
-            operation = _ensure(holds, _description(rule))(operation)
-        return operation
-
-    return decorate
+    return partial(_ensure, rules, "on success", condition_for)
 
 
 def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules when the operation returns an Error."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, cluster, result: result == 0 or _obeys(on, cluster, rule)
 
-            def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
-                return not is_repaired(on.semantics) or result == 0 or cluster is None or rule(cluster)
-
-            operation = _ensure(holds, _description(rule))(operation)
-        return operation
-
-    return decorate
+    return partial(_ensure, rules, "on failure", condition_for)
 
 
 def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules when the operation returns a chain."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, cluster, result: result is None or _obeys(on, cluster, rule)
 
-            def holds(on: Runner, cluster: Cluster | None, result: object, rule: Rule = rule) -> bool:
-                return not is_repaired(on.semantics) or result is None or cluster is None or rule(cluster)
-
-            operation = _ensure(holds, _description(rule))(operation)
-        return operation
-
-    return decorate
+    return partial(_ensure, rules, "on success", condition_for)
 
 
 def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules whenever the operation returns."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, cluster: _obeys(on, cluster, rule)
 
-            def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
-                return not is_repaired(on.semantics) or cluster is None or rule(cluster)
-
-            operation = _ensure(holds, _description(rule))(operation)
-        return operation
-
-    return decorate
-
-
-def returns_zero_without_repairs(operation: Operation) -> Operation:
-    """Ensure that the operation returns 0 without repairs, because the original's function returns void."""
-
-    def holds(on: Runner, result: int) -> bool:
-        return on.semantics != SEED or (result == 0 and type(result) is int)
-
-    return _ensure(holds, "returns 0 without repairs, as the original is void")(operation)
-
-
-def always(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
-    """Ensure a condition under all semantics, including the original's."""
-    return _ensure(condition, sentence)
-
-
-def before(name: str, value: Callable[..., Any]) -> Callable[[Operation], Operation]:
-    """Capture a value on entry, for the conditions of ``always`` to read as ``OLD.name``."""
-    return compiled(icontract.snapshot(value, name=name, enabled=True))
+    return partial(_ensure, rules, "afterwards", condition_for)
 
 
 def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the returned cluster (or the first element of a returned tuple) obeys these rules."""
 
-    def decorate(operation: Operation) -> Operation:
-        for rule in reversed(rules):
+    def condition_for(rule: Rule) -> Condition:
+        return lambda on, result: _obeys(on, result[0] if isinstance(result, tuple) else result, rule)
 
-            def holds(on: Runner, result: Any, rule: Rule = rule) -> bool:  # noqa: ANN401 - a cluster, or a tuple
-                cluster = result[0] if isinstance(result, tuple) else result
-                return not is_repaired(on.semantics) or cluster is None or rule(cluster)
+    return partial(_ensure, rules, "in the result", condition_for)
 
-            operation = _ensure(holds, _description(rule))(operation)
-        return operation
 
-    return decorate
+def returns_zero_without_repairs(operation: Operation) -> Operation:
+    """Ensure that the operation returns 0 without repairs, because the original's function returns void."""
+
+    def returns_zero(on: Runner, result: int) -> bool:
+        return on.semantics != SEED or (result == 0 and type(result) is int)
+
+    return always(returns_zero, "returns 0 without repairs, as the original is void")(operation)
+
+
+def always(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
+    """Ensure a condition under all semantics, including the original's."""
+    return compiled(icontract.ensure(condition, description=sentence, enabled=True))
+
+
+def before(name: str, value: Callable[..., Any]) -> Callable[[Operation], Operation]:
+    """Capture a value on entry, for the conditions of ``always`` to read as ``OLD.name``."""
+    return compiled(icontract.snapshot(value, name=name, enabled=True))
 
 
 # Released name.

@@ -333,10 +333,13 @@ class Engine(Generic[Scheduler]):
     def _watch(self, n: int, pmp: Pfs) -> SynchronizationThread:
         me = f"synchronization of node {n}"
         on = self.runner.client(me, self.chains)
-        resync = Resync(on, n, pmp, self.chains, self.control, self.failures, RECOVERIES * self.grace)
+        resync = self._new_resync(on, n, pmp, self.chains, self.control, self.failures, RECOVERIES * self.grace)
         watcher = SynchronizationThread(resync, rest=2 * self.grace if isinstance(self.runner, Threads) else None)
         self.runner.serve(me, watcher.run())
         return watcher
+
+    def _new_resync(self, *arguments: Any) -> Resync:  # noqa: ANN401 - those of Resync
+        return Resync(*arguments)
 
     def _pulse(self, n: int) -> Hashable:
         device = self.devices[n]

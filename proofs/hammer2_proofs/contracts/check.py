@@ -4,7 +4,8 @@ contracts.toml lists every function with a contract, either as confirmed or with
 run fails if any contract is refuted, if a confirmed one is no longer confirmed, or if the list differs from the source.
 
 "All paths" covers all arguments of the annotated types that meet the preconditions, with clusters and chains from
-symbolic_clusters. An exception that the function's docstring names is not a failure.
+symbolic_clusters. symbolic_operations has the bounds for lock, unlock, modify and modsync. An exception that the
+function's docstring names is not a failure.
 """
 
 import ctypes
@@ -36,6 +37,7 @@ from crosshair.options import AnalysisKind, AnalysisOptionSet
 from crosshair.statespace import MessageType
 
 from hammer2_proofs.contracts.symbolic_clusters import with_words
+from hammer2_proofs.contracts.symbolic_operations import OPERATIONS, as_plain_function
 from hammer2_proofs.mutation.runner import in_workers
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.progress import progress_display
@@ -48,6 +50,8 @@ CONFIRM_SECONDS: Final = 30
 """CPU seconds allowed for a condition that is listed as confirmed."""
 EASY_SECONDS: Final = 4
 """CPU seconds allowed when a condition is first listed. The margin is for slower machines."""
+OPERATION_FACTOR: Final = 10
+"""A whole operation, whose contracts are checked together, gets so many times as long as one condition."""
 SEARCH_SECONDS: Final = 1
 """CPU seconds spent searching for a counterexample to an unconfirmed condition."""
 
@@ -106,6 +110,8 @@ class Finding:
 
 def contract_text(contract: Any) -> str:  # noqa: ANN401 - icontract's own class
     """Return a contract's description, followed by its source if it is a lambda."""
+    if contract.error is not None:  # it applies a rule of the specification, so its own source says nothing
+        return str(contract.description)
     inspected = icontract._represent.inspect_lambda_condition(condition=contract.condition)  # noqa: SLF001 - as CrossHair does
     source = " ".join(inspected.text.split()) if inspected else ""
     return ": ".join(filter(None, [contract.description, source])) or str(contract.condition.__name__)
@@ -183,6 +189,9 @@ def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
 
 def examine(one: Target, seconds: float) -> Finding:
     """Run CrossHair on each contract of a function, with a limit in CPU seconds."""
+    if one.function in OPERATIONS:
+        with as_plain_function(one.function) as function:
+            return examine(replace(one, function=function), seconds * OPERATION_FACTOR)
     if one.is_coroutine:
         return Finding(Verdict.NOT_CONFIRMED, "a coroutine function", 0)
     longest = 0.0

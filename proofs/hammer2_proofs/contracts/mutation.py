@@ -88,7 +88,8 @@ def _judge(job: tuple[str, Mutant]) -> MutantResult:
 def main(functions: Sequence[str], most: int | None, seconds: float | None, seed: int, least: float = 0) -> None:
     """Mutate the named functions, or all confirmed ones, and list which mutants CrossHair refutes."""
     found = targets_of(PACKAGE)
-    confirmed = [name for name, entry in read_list(LIST).items() if not entry.checked_by]
+    # A whole operation takes CrossHair too long for each mutant. tools/mutate_operations.py mutates those.
+    confirmed = [name for name, entry in read_list(LIST).items() if not (entry.checked_by or found[name].is_coroutine)]
     mutants = [
         (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, seed)
     ]

@@ -127,12 +127,15 @@ def make_chain(make: SymbolicFactory) -> Chain:
     return chain
 
 
-def make_cluster(make: SymbolicFactory) -> Cluster:
-    """Return a symbolic cluster of 0 to MEMBERS slots, which may be empty, with or without a focus."""
-    cluster = Cluster(0, refs=1)
+def make_cluster(make: SymbolicFactory, pfs: Pfs | None = None) -> Cluster:
+    """Return a symbolic cluster of 0 to MEMBERS slots, which may be empty, with or without a focus.
+
+    Its PFS is symbolic too, and may be absent, unless ``pfs`` is given.
+    """
+    cluster = Cluster(0, pfs, refs=1)
     cluster.flags = flag_word(make, CLUSTER_FLAG_BITS, "cluster.flags")
     cluster.error = number(make, 3, "cluster.error")
-    if make.space.smt_fork(desc="has_pmp"):
+    if pfs is None and make.space.smt_fork(desc="has_pmp"):
         types = [number(make, 255, f"type{i}") for i in range(MAXCLUSTER)]
         cluster.pmp = Pfs(0, types, number(make, NMASTERS_MAX, "nmasters"))
     while cluster.nchains < MEMBERS and make.space.smt_fork(desc=f"has_slot{cluster.nchains}"):

@@ -7,7 +7,8 @@ MACHINES: Final = {
     "sync": "hammer2_proofs.sync.machine:SyncMachine",
     "resolve": "hammer2_oracle.selfcheck.fuzz.resolve_machine:ResolveMachine",
     "operations": "hammer2_proofs.operations.machine:OperationsMachine",
+    "interleavings": "hammer2_proofs.interleavings:InterleavingMachine",
     "cluster": "hammer2_proofs.stateful.machine:ClusterMachine",
 }
-WEIGHTS: Final = dict.fromkeys(MACHINES, 1) | {"cluster": 12}
+WEIGHTS: Final = dict.fromkeys(MACHINES, 1) | {"interleavings": 4, "cluster": 12}
 """The shares of a round's time. The store has the most code, and the least of it is proved."""

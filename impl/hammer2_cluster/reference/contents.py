@@ -1,0 +1,77 @@
+"""The one file of a reference cluster: its first version, and the version that a disk holds."""
+
+from collections.abc import Sequence
+from functools import cache, lru_cache
+from itertools import count
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.filesystem.filesystem import mount
+from hammer2_cluster.filesystem.pfs import LABEL
+from hammer2_cluster.local import Store
+from hammer2_cluster.reference.disk import Disk, Image
+from hammer2_cluster.store.blockref import Entry
+from hammer2_cluster.store.chain import table_in
+from hammer2_cluster.store.chains import UUID_BYTES, dirhash
+from hammer2_cluster.store.check_codes import matches
+from hammer2_cluster.store.inode_data import TABLE_AT, InodeData
+from hammer2_cluster.filesystem.replicas import Block, Replicas
+from hammer2_cluster.core.errors import NotFoundError
+from hammer2_cluster.store.volume_header import confirmed_tid, generations
+from hammer2_spec.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, PfsType
+
+FILE_NAME: Final = b"file"
+
+
+class Version(NamedTuple):
+    """The contents of one disk."""
+
+    tid: int
+    data: bytes | None
+    """None if an operation has deleted or renamed the file."""
+
+
+def new_disks(types: Sequence[PfsType]) -> list[Disk]:
+    """Return a formatted disk for each node, with an empty file on all of them."""
+    return [Disk(formatted.durable) for formatted in _formatted(tuple(types))]
+
+
+@cache
+def _formatted(types: tuple[PfsType, ...]) -> list[Disk]:
+    disks = [Disk() for _ in types]
+    ids = count(1)
+    writes_to_all_types = REPAIRED_2._replace(believed_writes=False, believed_lookups=False)
+    store = Store.make(disks, types, lambda: next(ids).to_bytes(UUID_BYTES), semantics=writes_to_all_types)
+    filesystem = store.run(mount(store.on, store.chains, LABEL))
+    store.run(filesystem.put(FILE_NAME, [], 0))
+    store.run(filesystem.flush())
+    return disks
+
+
+def data_in(inode: bytes | bytearray) -> bytes:
+    """Return the data that is embedded in an inode."""
+    return bytes(inode[TABLE_AT : TABLE_AT + InodeData.read(inode).size])
+
+
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def version_in(image: Image) -> Version:
+    """Return the last version that is confirmed in an image. Raises DamagedError if that is unreadable."""
+    return at_once(_read_version(Disk(image)))
+
+
+async def _read_version(disk: Disk) -> Version:
+    async def read(_node: int, entry: Entry) -> Block:
+        data = await disk.read(entry.offset, entry.length)
+        return Block(data, matches(entry.methods, entry.check, data))
+
+    headers = await generations(disk)
+    header = headers.current(confirmed_tid([headers]))
+    tree = Replicas(read)
+    roots = await tree.roots({0: table_in(BrefType.VOLUME, bytes(header.sroot))[0]})
+    root = roots[dirhash(LABEL)]
+    try:
+        file = await tree.find(root, FILE_NAME)
+    except NotFoundError:
+        return Version(root[0].mirror_tid, None)
+    return Version(root[0].mirror_tid, data_in(await tree.inode(file)))

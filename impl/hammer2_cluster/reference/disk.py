@@ -1,0 +1,103 @@
+"""A disk in memory that can lose power at a chosen phase of its node's work."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from hammer2_cluster.device.device import DisconnectedError, check_block
+from hammer2_cluster.store.layout import HEADER_COUNT, MIN_VOLUME_BYTES, PROMISE_OFFSET, UNIT_BYTES, header_offset
+from hammer2_cluster.store.volume_header import SECOND_COPIES
+
+_ZEROS: Final = bytes(UNIT_BYTES)
+_HEADERS: Final = frozenset(header_offset(slot) for slot in range(HEADER_COUNT))
+_CONFIRMATIONS: Final = frozenset(header_offset(slot) for slot in SECOND_COPIES)
+
+
+class Phase(StrEnum):
+    """The moments at which a node can fail. A commit or a resync goes through the last four, in this order."""
+
+    READ = "read"
+    """The node reads a block."""
+    PROMISE = "promise"
+    """The node stores its promise to a new session."""
+    BLOCKS = "blocks"
+    """The node stores the blocks of a new version."""
+    HEADER = "header"
+    """The node stores the volume header that leads to those blocks."""
+    CONFIRMATION = "confirmation"
+    """The node stores the second copy of that header."""
+    REPLY = "reply"
+    """The version is durable, but the node has not yet said so."""
+
+
+@dataclass(frozen=True, eq=False)
+class Image:
+    """The synced contents of a disk. It never changes, so disks can share it."""
+
+    pages: Mapping[int, bytes]
+    """By offset. Missing pages are zeros."""
+
+
+class Disk:
+    """A device with a volatile cache: a loss of power discards all writes since the last sync."""
+
+    size: Final = MIN_VOLUME_BYTES
+
+    def __init__(self, durable: Image | None = None) -> None:
+        self.durable = durable or Image({})
+        self.has_power = True
+        self.fails_during: Phase | None = None
+        self.on_power_loss: Callable[[], None] = lambda: None
+        self._cache: dict[int, bytes] = {}
+
+    def lose_power(self) -> None:
+        """Discard the cache, and refuse all calls until ``has_power`` is set again."""
+        self.has_power = False
+        self.fails_during = None
+        self._cache.clear()
+        self.on_power_loss()
+
+    async def read(self, offset: int, length: int) -> bytes:
+        """Read a block."""
+        check_block(self.size, offset, length)
+        self._enter(Phase.READ)
+        pages = range(offset, offset + length, UNIT_BYTES)
+        return b"".join([self._cache.get(page) or self.durable.pages.get(page, _ZEROS) for page in pages])
+
+    async def write(self, offset: int, data: bytes | bytearray) -> None:
+        """Write a block to the cache."""
+        check_block(self.size, offset, len(data))
+        self._require_power()
+        for start in range(0, len(data), UNIT_BYTES):
+            self._cache[offset + start] = bytes(data[start : start + UNIT_BYTES])
+
+    async def sync(self) -> None:
+        """Make the cached writes durable."""
+        phase = self._phase_of_sync()
+        self._enter(phase)
+        self.durable = Image({**self.durable.pages, **self._cache})
+        self._cache.clear()
+        if phase is Phase.CONFIRMATION:
+            self._enter(Phase.REPLY)
+
+    def close(self) -> None:
+        """Do nothing."""
+
+    def _phase_of_sync(self) -> Phase:
+        if PROMISE_OFFSET in self._cache:
+            return Phase.PROMISE
+        if _CONFIRMATIONS & self._cache.keys():
+            return Phase.CONFIRMATION
+        if _HEADERS & self._cache.keys():
+            return Phase.HEADER
+        return Phase.BLOCKS
+
+    def _enter(self, phase: Phase) -> None:
+        if phase is self.fails_during:
+            self.lose_power()
+        self._require_power()
+
+    def _require_power(self) -> None:
+        if not self.has_power:
+            raise DisconnectedError("the node has failed")

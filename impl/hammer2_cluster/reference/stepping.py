@@ -1,0 +1,82 @@
+"""The store's engine, advanced one step at a time.
+
+A step runs all nodes and clients in a fixed order until each of them waits. The clock never moves, so no timeout
+expires, and the same steps always give the same state. The only change to the engine is that a resync waits until it is
+requested; in the store, it starts as soon as its node lags.
+"""
+
+from collections.abc import Sequence
+from enum import Enum, auto
+from functools import partial
+from typing import Any, Final
+
+from hammer2_cluster.reference.disk import Disk
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.resync import Progress, Resync, is_out_of_sync
+from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.runners.simulated import Stuck
+from hammer2_spec.semantics import Semantics
+
+MAX_ROUNDS: Final = 10_000
+"""A step takes fewer than 200 rounds, so one that takes this many is in a livelock."""
+
+
+class Request(Enum):
+    """How far the resync of a node may go."""
+
+    NONE = auto()
+    HALFWAY = auto()
+    """It may copy, but not switch the node to the copy."""
+    WHOLE = auto()
+
+
+class RequestedResync(Resync):
+    """A resync that pauses before its start and before its last flush, unless its request lets it go on."""
+
+    request = Request.NONE
+
+    async def run(self) -> Progress:
+        """Wait for a request, and then resynchronize the node."""
+        await self.on.wait(lambda: self.request is not Request.NONE or self._is_pointless(), "a request")
+        if not self.failures.is_mounted(self.target):
+            return self.progress  # the worker remounts the node, and calls again
+        return await super().run()
+
+    async def _finish(self, *arguments: Any) -> None:  # noqa: ANN401 - passed on unchanged
+        await self.on.wait(lambda: self.request is Request.WHOLE or self._is_pointless(), "the second half")
+        await super()._finish(*arguments)
+
+    def _is_pointless(self) -> bool:
+        return not (self.failures.is_mounted(self.target) and is_out_of_sync(self.control, self.target))
+
+
+class SteppedEngine(Engine[Inline]):
+    """An engine on disks in memory, which runs only within ``step``."""
+
+    def __init__(self, disks: Sequence[Disk], clients: int, semantics: Semantics) -> None:
+        self.disks: Final = disks
+        self.resyncs: Final[list[RequestedResync]] = []
+        super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
+        for node, disk in enumerate(disks):
+            disk.on_power_loss = partial(self.failures.away.add, node)
+
+    def _new_resync(self, *arguments: Any) -> Resync:  # noqa: ANN401 - passed on unchanged
+        self.resyncs.append(RequestedResync(*arguments))
+        return self.resyncs[-1]
+
+    def step(self) -> None:
+        """Run until every node and client waits. Raises Stuck in a livelock, or the error of a resync worker."""
+        self._run_until_all_wait()
+        # The engine has seen only the errors of a disk that failed on the way. Now it loses the connection too.
+        while failed := [node for node in sorted(self.failures.away) if self.failures.is_mounted(node)]:
+            if not self.failures.disconnected(failed[0]):
+                raise Stuck(f"node {failed[0]} is still mounted after its eviction")
+            self._run_until_all_wait()
+        for node, resync in enumerate(self.resyncs):
+            if self.is_in_sync(node) or not self.disks[node].has_power:
+                resync.request = Request.NONE
+
+    def _run_until_all_wait(self) -> None:
+        for rounds, _ in enumerate(self.runner.rounds()):
+            if rounds > MAX_ROUNDS:
+                raise Stuck(f"a step never ends: {self.runner.describe_waits()}")

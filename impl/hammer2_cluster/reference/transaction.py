@@ -1,0 +1,143 @@
+"""One client's way from lock to unlock.
+
+The operations are coroutines, and a write lives inside one call of its session. So a transaction is a coroutine too: it
+locks the file, runs one command after another, and unlocks. Between two commands it stays suspended with its locks
+held, while the caller takes other steps.
+"""
+
+from collections.abc import Awaitable, Callable
+from enum import StrEnum
+from typing import Any, Final
+
+from hammer2_cluster.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.core.errors import UnavailableError
+from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.core.retry import FAIL, Cancelled
+from hammer2_cluster.filesystem.directory import lock_again, must_have_answered, trusted
+from hammer2_cluster.operations.locking import unlock
+from hammer2_cluster.operations.lookups import lookup, lookup_done
+from hammer2_cluster.reference.contents import FILE_NAME
+from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.replication.sessions import LOST, Unwritten
+from hammer2_cluster.store.chains import dirhash
+from hammer2_spec.vocabulary import Lookup
+
+Command = Callable[[], Awaitable[Any]]
+
+
+class WouldBlockError(ClusterError):
+    """The call would have to wait for another client or for a resync. Its lock is released, and nothing was changed."""
+
+
+class LockState(StrEnum):
+    """The life of a lock."""
+
+    WAITING = "waiting"
+    """It is queued. A later step grants it, or makes it fail."""
+    HELD = "held"
+    RELEASED = "released"
+    FAILED = "failed"
+    """An error has ended it."""
+
+
+class Transaction:
+    """A lock on the file, and for an exclusive one the write that its release commits."""
+
+    def __init__(self, engine: SteppedEngine, client: int, *, shared: bool) -> None:
+        """Start to lock the file. The engine's next step goes as far as it can."""
+        self.engine: Final = engine
+        self.client: Final = client
+        self.shared: Final = shared
+        self.on: Final = engine.clients[client].on
+        self.state = LockState.WAITING
+        self.cluster: Cluster | None = None
+        """The file's inode on all nodes, once it is locked."""
+        self.error: Exception | None = None
+        self._command: Command | None = None
+        self._result: Any = None
+        engine.runner.start(client, self._run())
+
+    # ---- for the caller
+
+    def perform(self, command: Command) -> Any:  # noqa: ANN401 - the command's result
+        """Run a command under the lock, and return its result. Its error ends the transaction, and is raised."""
+        self._command = command
+        self.engine.step()
+        if self._command is not None:
+            self.cancel(WouldBlockError(f"client {self.client} would wait for a chain that another client has locked"))
+        self.raise_error()
+        return self._result
+
+    def release(self) -> None:
+        """Unlock the file, and commit the write. Raises UnknownOutcomeError."""
+        self.state = LockState.RELEASED
+        self.engine.step()
+        self.cancel(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
+        self.raise_error()
+
+    def cancel(self, reason: Exception | None = None) -> None:
+        """End the transaction without a commit, unless it has ended."""
+        if not self.engine.runner.has_ended(self.client):
+            self.error = reason
+            self.engine.runner.cancel(self.client)
+            self.engine.step()
+
+    def raise_error(self) -> None:
+        """Raise the error that has ended the transaction, if any."""
+        if self.error is not None:
+            raise self.error
+
+    # ---- in the engine
+
+    async def _run(self) -> None:
+        session = self.engine.clients[self.client].session
+        try:
+            await self.on.perform(self._read if self.shared else session.writing(self._hold), LOST, FAIL)
+        except (Cancelled, GeneratorExit):  # the second one comes from closing the cluster
+            self.state = LockState.RELEASED if self.error is None else LockState.FAILED
+        except Exception as error:  # noqa: BLE001 - the caller gets it from raise_error
+            self.error = self._public_error(error)
+            self.state = LockState.FAILED
+
+    def _public_error(self, error: Exception) -> Exception:
+        """Return the error of the API that stands for one of the session. Only a release commits any change."""
+        if isinstance(error, Unwritten) and self.state is LockState.RELEASED:
+            return UnknownOutcomeError(*error.args)
+        if isinstance(error, Unwritten | UnavailableError):
+            return NoQuorumError(*error.args)
+        return error
+
+    async def _read(self) -> None:
+        """Hold the lock after the client's turn has ended, so that several clients can share it.
+
+        No write can slip in between: the request for the directory's lock reaches the nodes before another client runs.
+        """
+
+        async def nothing() -> None:
+            """The session itself makes sure that the present version can no longer be lost."""
+
+        await self.engine.clients[self.client].session.read(nothing)
+        held_before = self.on.held()
+        await self._hold()
+        self.on.release_since(held_before)  # the clusters that commands have left locked
+
+    async def _hold(self) -> None:
+        self.cluster = await self._lock_file()
+        self.state = LockState.HELD
+        while self.state is LockState.HELD:
+            await self.on.wait(lambda: self._command is not None or self.state is not LockState.HELD, "its caller")
+            if self._command is not None:
+                self._result = await self._command()
+                self._command = None
+        await unlock(self.on, self.cluster)
+
+    async def _lock_file(self) -> Cluster:
+        how = Lookup.ALWAYS | Lookup.SHARED if self.shared else Lookup.ALWAYS
+        key = dirhash(FILE_NAME)
+        directory = await lock_again(self.on, self.engine.clients[self.client].root, how)
+        file, _ = await lookup(self.on, directory, 0, key, key, how)
+        if file is None:
+            must_have_answered(directory)
+            raise NotFoundError("the file was deleted or renamed")
+        await lookup_done(self.on, directory)
+        return trusted(file)

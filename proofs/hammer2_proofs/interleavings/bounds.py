@@ -1,0 +1,43 @@
+"""The shape of the cluster in one run, and the limits of its writes and faults."""
+
+from typing import NamedTuple
+
+from hypothesis import strategies as st
+
+from hammer2_cluster.reference import Phase
+
+
+class Bounds(NamedTuple):
+    """The limits of one run or search. The numbers of locks, unlocks and resyncs have no limit."""
+
+    masters: int = 3
+    slaves: int = 0
+    soft_masters: int = 0
+    soft_slaves: int = 0
+    clients: int = 2
+    writes: int = 1
+    """The most ``modify`` steps."""
+    faults: int = 1
+    """The most ``fail`` steps."""
+    phases: tuple[str, ...] = tuple(phase.value for phase in Phase)
+    """The phases of its own work at which a node may fail. It may always fail between two steps."""
+
+    def __repr__(self) -> str:
+        changed = [f"{name}={value!r}" for name, value in self._asdict().items() if value != self._field_defaults[name]]
+        return f"Bounds({', '.join(changed)})"
+
+
+def drawn_bounds() -> st.SearchStrategy[Bounds]:
+    """Draw clusters with all member types. Failures shrink towards three masters alone."""
+    rarely_one = st.sampled_from([0, 0, 0, 1])
+    return st.builds(
+        Bounds,
+        masters=st.sampled_from([3, 3, 3, 2, 4, 5, 1]),
+        slaves=rarely_one,
+        soft_masters=rarely_one,
+        soft_slaves=rarely_one,
+        clients=st.sampled_from([2, 3]),
+        writes=st.just(20),
+        faults=st.just(10),
+        phases=st.just(Bounds().phases),
+    )
