@@ -51,6 +51,7 @@ format: environment
 pages: environment
 	@$(PY) -m hammer2_oracle.schemas docs/reference
 	@$(PY) tools/properties.py
+	@$(PY) tools/operations_table.py
 	@$(PY) tools/findings.py
 	@$(PY) tools/sync_findings.py
 	@$(PY) tools/claims.py

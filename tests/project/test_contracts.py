@@ -3,13 +3,12 @@
 import inspect
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tomllib
-from collections.abc import Callable
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Any
 
 import icontract
 import pytest
@@ -17,25 +16,13 @@ import z3
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology
+from hammer2_cluster.reference import operations
 from hammer2_oracle.selfcheck.verify import steps as verify
 from hammer2_proofs.contracts import symbolic_clusters
 from tests.support.paths import ROOT
 
 LIST = ROOT / "proofs" / "hammer2_proofs" / "results" / "contracts.toml"
-OPERATIONS: dict[str, Callable[..., Any]] = {
-    operation.__name__: operation
-    for operation in (
-        accessors.need_resize, accessors.type, accessors.modified, accessors.bref, accessors.isunlinked,
-        accessors.set_chainflags, accessors.clr_chainflags, accessors.setflush, accessors.setmethod_check,
-        life_cycle.from_chain, life_cycle.ref, life_cycle.drop, life_cycle.wait, life_cycle.copy,
-        locking.lock, locking.resolve, locking.unlock,
-        modifying.resize, modifying.modify_ip, modifying.modify, modifying.modsync,
-        lookups.lookup_init, lookups.lookup_done, lookups.lookup, lookups.next, lookups.parent,
-        topology.create, topology.rename, topology.delete, snapshot.snapshot,
-        data.rdata, data.wdata, data.load_async,
-    )
-}  # fmt: skip
+OPERATIONS = {operation.__name__: operation for operation in operations.OPERATIONS}
 SAMPLE_SOURCE = '''
 import icontract
 
@@ -141,6 +128,23 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
     environment = os.environ | {"ICONTRACT_SLOW": "1"}
     done = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "before", "after"),
+    [
+        ("locking.lock", "    await unlock(on, cluster)\n", ""),
+        ("locking.unlock", "    forget_decision(on, cluster)\n", ""),
+        ("modifying.modify", "return refusal(cluster, granted) if", "return 0 if"),
+        ("modifying.modsync", "cluster) if tolerant else 0", "cluster) and 0"),
+    ],
+)
+def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):
+    shutil.copytree(ROOT / "impl", tmp_path, dirs_exist_ok=True)
+    file = tmp_path / "hammer2_cluster" / "operations" / f"{name.partition('.')[0]}.py"
+    file.write_text(file.read_text().replace(before, after))
+    assert f"{name}: refuted: post_fail" in run(f"operations.{name}", directory=tmp_path).stdout
 
 
 class SamplePackage:

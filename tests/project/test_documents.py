@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+import operations_table
 import properties
 import results
 from hammer2_oracle.cli import COMMANDS
@@ -48,8 +49,17 @@ def test_all_links_resolve(document: Path) -> None:
     assert broken_links(document, document.read_text()) == []
 
 
-def test_python_examples_print_what_the_page_shows() -> None:
-    results = doctest.testfile(str(ROOT / "docs/how-to/use-a-cluster-from-python.md"), module_relative=False)
+@pytest.mark.parametrize(
+    "page",
+    [
+        "README.md",
+        "docs/how-to/use-a-cluster-from-python.md",
+        "docs/reference/reference-cluster.md",
+        pytest.param("docs/tutorial/first-steps.md", marks=pytest.mark.slow),
+    ],
+)
+def test_python_examples_print_what_the_page_shows(page) -> None:
+    results = doctest.testfile(str(ROOT / page), module_relative=False)
     assert results.attempted
     assert not results.failed
 
@@ -87,6 +97,15 @@ def check_shell_examples(page, directory, **environment):
 
 def test_the_readme_shows_what_the_commands_print(tmp_path):
     check_shell_examples("README.md", tmp_path)
+
+
+@pytest.mark.slow
+def test_the_first_tutorial_shows_what_the_commands_print(tmp_path):
+    check_shell_examples("docs/tutorial/first-steps.md", tmp_path)
+
+
+def test_the_table_of_operations_is_current():
+    assert operations_table.PAGE.read_text() == operations_table.page(), "make pages"
 
 
 def test_the_decision_page_shows_what_the_command_prints(tmp_path):

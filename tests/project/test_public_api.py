@@ -26,8 +26,8 @@ def test_a_package_names_its_public_modules(package):
     assert {*import_module(package).__all__} == {it.split(".")[1] for it in LISTED if it.startswith(f"{package}.")}
 
 
-def test_the_reference_opens_with_create():
-    assert next(iter(LISTED.values()))[:2] == ["create", "open"]
+def test_the_reference_opens_with_the_reference_cluster():
+    assert next(iter(LISTED.values()))[:2] == ["ReferenceCluster", "LockedFile"]
 
 
 def test_the_manual_imports_only_public_names():

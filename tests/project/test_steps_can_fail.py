@@ -166,6 +166,17 @@ BUGS = {
         ),
         "Reproduce with: ",
     ),
+    "interleavings": Bug(
+        "impl/hammer2_cluster/store/locks.py",
+        "or (shared and not self.is_exclusive)",
+        "or not self.is_exclusive",
+        narrowed(
+            "hammer2_proofs.interleavings.__main__",
+            "m.finds_the_originals_assertion = lambda: True",
+            "m.STANDARD = [m.Plan(m.Bounds(faults=0), 2)]",
+        ),
+        "an_exclusive_lock_excludes is violated",
+    ),
     "locking": Bug(
         "spec/hammer2_spec/locking.py",
         "return lock._replace(stamp=new_stamp)",

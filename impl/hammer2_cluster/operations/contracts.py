@@ -41,7 +41,9 @@ def _violation(message: str) -> Callable[[], icontract.ViolationError]:
     return lambda: icontract.ViolationError(message)
 
 
-def _require(rules: Sequence[Rule], noun: str, condition_for: Callable[[Rule], Condition], operation: Operation) -> Operation:
+def _require(
+    rules: Sequence[Rule], noun: str, condition_for: Callable[[Rule], Condition], operation: Operation
+) -> Operation:
     for rule in reversed(rules):
         requirement = REQUIREMENTS[rule.__name__].format(noun)
         error = _violation(f"{operation.__name__} requires {requirement}")
@@ -50,7 +52,9 @@ def _require(rules: Sequence[Rule], noun: str, condition_for: Callable[[Rule], C
     return operation
 
 
-def _ensure(rules: Sequence[Rule], when: str, condition_for: Callable[[Rule], Condition], operation: Operation) -> Operation:
+def _ensure(
+    rules: Sequence[Rule], when: str, condition_for: Callable[[Rule], Condition], operation: Operation
+) -> Operation:
     for rule in reversed(rules):
         sentence = " ".join((rule.__doc__ or rule.__name__).split()).removesuffix(".")
         promise = f"{when}, {sentence[0].lower()}{sentence[1:]}"

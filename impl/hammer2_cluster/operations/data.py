@@ -17,6 +17,8 @@ def rdata(cluster: Cluster | None) -> Chain:
     """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
 
     Raises NullDereference without a focus.
+
+    The port of hammer2_cluster_rdata.
     """
     # The wait of L1260-1262 is not needed: a lock returns with the data loaded, and a late member cannot be the focus.
     return deref(deref(cluster).focus)
@@ -28,6 +30,8 @@ def wdata(cluster: Cluster | None) -> Chain:
     """Return the chain to write data to: the focus (L1271-1276).
 
     Raises NullDereference without a focus, and KernelAssert L1274 if it is not MODIFIED.
+
+    The port of hammer2_cluster_wdata.
     """
     kkassert(accessors.modified(cluster), "L1274")
     return rdata(cluster)
@@ -63,6 +67,8 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
     This never waits: the I/O layer calls back after a read. When repaired, a failed read is retried on another member;
     if all fail, the callback gets a control block with an ``error`` and no chain. Raises NullDereference if no member
     has data and slot 0 is empty.
+
+    The port of hammer2_cluster_load_async.
     """
     cluster = deref(cluster)
     members = iter(members_to_load(on, cluster))

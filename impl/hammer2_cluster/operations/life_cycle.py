@@ -16,6 +16,8 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
 
     The cluster takes over the caller's reference and lock. Its flags claim full access and synchronization without any
     check. When repaired, a chain's error becomes the cluster's and denies access. Raises NullDereference for NULL.
+
+    The port of hammer2_cluster_from_chain.
     """
     # Always slot 0: a chain does not know its slot, and this is only used for super-roots (L260), which have one node.
     cluster = on.chains.kmalloc()
@@ -37,7 +39,10 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
 
 @cluster_must_be(rules.is_referenced)
 async def ref(on: Runner, cluster: Cluster | None) -> None:
-    """Add a reference to the cluster and to each of its chains, so that it can be locked again (L271-289)."""
+    """Add a reference to the cluster and to each of its chains, so that it can be locked again (L271-289).
+
+    The port of hammer2_cluster_ref.
+    """
     cluster = deref(cluster)
     items = cluster.array
     cluster.refs += 1
@@ -53,6 +58,8 @@ async def drop(on: Runner, cluster: Cluster | None) -> None:
     """Drop a reference from the cluster and from each of its chains. The last one frees it (L291-319).
 
     Raises KernelAssert L305 if there is no reference.
+
+    The port of hammer2_cluster_drop.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -73,14 +80,20 @@ async def drop(on: Runner, cluster: Cluster | None) -> None:
 
 @cluster_must_be(rules.is_referenced)
 def wait(on: Runner, cluster: Cluster | None) -> None:
-    """Sleep for a clock tick, on the focus (L321-325). Raises NullDereference for NULL."""
+    """Sleep for a clock tick, on the focus (L321-325). Raises NullDereference for NULL.
+
+    The port of hammer2_cluster_wait.
+    """
     on.chains.tsleep(deref(cluster).focus, 1)
 
 
 @ocluster_must_be(rules.is_referenced)
 @returns_a_cluster_that(rules.is_not_locked, rules.an_unlocked_cluster_has_no_focus)
 async def copy(on: Runner, ocluster: Cluster | None) -> Cluster:
-    """Return a referenced, unlocked cluster of the same chains, without a focus (L556-584)."""
+    """Return a referenced, unlocked cluster of the same chains, without a focus (L556-584).
+
+    The port of hammer2_cluster_copy.
+    """
     old = deref(ocluster)
     new = on.chains.kmalloc()
     new.pmp = old.pmp

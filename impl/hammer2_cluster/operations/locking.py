@@ -81,6 +81,8 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
     """Decide which members to trust, and set the focus, the error and the six ZFLAGS (L379-554).
 
     Raises KernelAssert L408, L510 or L520, leaving the cluster partly updated, and NullDereference for NULL.
+
+    The port of hammer2_cluster_resolve.
     """
     cluster = deref(cluster)
     kept, prior = (None, None) if on.semantics.fresh_focus or cluster.focus is None else (cluster.focus, FOREIGN)
@@ -107,6 +109,8 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     Returns 0. When repaired, returns the cluster's error, if any, and then leaves it unlocked with no new reference.
     Raises KernelAssert L354 for an inode's own cluster, L359 for an unlocked cluster with a focus, and whatever resolve
     raises.
+
+    The port of hammer2_cluster_lock.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -140,6 +144,8 @@ async def unlock(on: Runner, cluster: Cluster | None) -> None:
     """Unlock and dereference the cluster and its chains; the focus is cleared, the last reference frees (L586-618).
 
     Raises KernelAssert L601 if there is no reference.
+
+    The port of hammer2_cluster_unlock.
     """
     cluster = deref(cluster)
     items = cluster.array

@@ -42,6 +42,8 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
     """Return a separately locked cluster of the parent's chains, shared if flags has LOOKUP_SHARED (L757-785).
 
     When repaired, returns None and sets the parent's ``error`` if it cannot be locked.
+
+    The port of hammer2_cluster_lookup_init.
     """
     cluster = on.chains.kmalloc()
     parent = deref(cparent)
@@ -61,7 +63,10 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
 
 @cparent_must_be(rules.is_locked, rules.is_referenced)
 async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
-    """Release the result of lookup_init, which may be NULL (L787-792)."""
+    """Release the result of lookup_init, which may be NULL (L787-792).
+
+    The port of hammer2_cluster_lookup_done.
+    """
     if cparent is not None:
         await unlock(on, cparent)
 
@@ -314,6 +319,8 @@ async def lookup(
 
     Raises KernelAssert L863 to L866 if the members found different elements. When repaired, outvoted members are
     removed from both clusters instead; without a majority the result is None and the parent has an error.
+
+    The port of hammer2_cluster_lookup.
     """
     parent = deref(cparent)
     await on.known(parent)
@@ -349,6 +356,8 @@ async def next(  # noqa: A001 - the original's name
 
     At the end of the scan the cluster is consumed. Arguments and repairs are as for lookup. Raises KernelAssert L953 to
     L956 if the members found different elements.
+
+    The port of hammer2_cluster_next.
     """
     cluster = deref(cluster)
     cluster.focus = None
@@ -408,6 +417,8 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
     """Return the locked parent of a locked cluster. Its focus follows the cluster's (L1205-1248).
 
     Both end up locked exclusively. When repaired, the caller must check the ``error`` of both.
+
+    The port of hammer2_cluster_parent.
     """
     semantics = on.semantics
     child = deref(cluster)

@@ -54,6 +54,8 @@ async def resize(
 
     Returns 0 or, when repaired, an Error if too few members were resized. Raises KernelAssert L632 or L633 if the two
     clusters differ in PFS or size, and L638 for a member without a parent.
+
+    The port of hammer2_cluster_resize.
     """
     parents = deref(cparent)
     cluster = deref(cluster)
@@ -98,6 +100,8 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     """Make the chains writable, and resolve again if the focus fails (L668-697). flags: Modify bits.
 
     Returns 0 or, when repaired, an Error if too few members were modified. The caller must not edit the data then.
+
+    The port of hammer2_cluster_modify.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -137,6 +141,8 @@ async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags
 
     Returns the focus, whose data is now writable, or, when repaired, None if modify fails. Raises NullDereference
     without a focus, and KernelAssert L1274 if it is not MODIFIED.
+
+    The port of hammer2_cluster_modify_ip.
     """
     ip = deref(ip)
     ip.flags |= InodeFlag.MODIFIED
@@ -205,6 +211,8 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
     Returns 0 or, when repaired, an Error if too few members have the data. Raises NullDereference without a focus or
     data; KernelAssert L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type
     differs; and KernelPanic for a type that cannot be copied.
+
+    The port of hammer2_cluster_modsync.
     """
     cluster = deref(cluster)
     items = cluster.array

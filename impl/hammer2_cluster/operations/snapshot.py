@@ -115,6 +115,8 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     the focus's device. When repaired, it works on every writable node, each with its own block table, and a failure
     leaves nothing behind. Raises KernelAssert L1192 unless the cluster has one member, and NullDereference without a
     focus, a device or data.
+
+    The port of hammer2_cluster_snapshot.
     """
     on.chains.kprintf_snapshot(name)
     on.chains.dirhash(name)

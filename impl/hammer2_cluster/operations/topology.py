@@ -68,6 +68,8 @@ async def create(
 
     When repaired, a failing node is removed from both clusters. If too few remain, the creation is undone and an Error
     is returned; a new cluster is then released and returned as None.
+
+    The port of hammer2_cluster_create.
     """
     cluster = _cluster_to_create(on, pmp, cparent, supplied, type)
     parent = deref(cparent)
@@ -142,6 +144,8 @@ async def rename(
     key: the new (key, keybits), the only fields that the C reads from its bref argument; None for NULL.
 
     Returns 0 or, when repaired, an Error if too few members were moved. Raises KernelAssert L1058 if a slot changes.
+
+    The port of hammer2_cluster_rename.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -182,6 +186,8 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
     """Delete each chain whose parent is the given one, and log mismatches (L1063-1093). flags: Delete bits.
 
     Returns 0 or, when repaired, an Error if too few members were deleted.
+
+    The port of hammer2_cluster_delete.
     """
     reported = on.semantics.reported_delete
     if cparent is None:

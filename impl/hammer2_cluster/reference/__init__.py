@@ -8,8 +8,8 @@ from hammer2_cluster.core.outcomes import KernelAssert, KernelPanic, NullDerefer
 from hammer2_cluster.reference.cluster import ReferenceCluster
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
-from hammer2_cluster.reference.transaction import LockState, WouldBlockError
 from hammer2_cluster.reference.status import Decision, Node, NodeState
+from hammer2_cluster.reference.transaction import LockState, WouldBlockError
 
 __all__ = [
     "Decision",

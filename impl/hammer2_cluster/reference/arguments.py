@@ -52,7 +52,9 @@ def bind(
     for name in expected:
         classes = _classes_in(signature.parameters[name].annotation)
         if not isinstance(bound.arguments[name], classes):
-            raise TypeError(f"{usage}: {name} must be {classes[0].__name__}, not {type(bound.arguments[name]).__name__}")
+            raise TypeError(
+                f"{usage}: {name} must be {classes[0].__name__}, not {type(bound.arguments[name]).__name__}"
+            )
     return bound
 
 

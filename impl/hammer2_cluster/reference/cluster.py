@@ -72,7 +72,7 @@ class ReferenceCluster:
             + [PfsType.SOFT_MASTER] * soft_masters
             + [PfsType.SOFT_SLAVE] * soft_slaves
         )
-        self._engine: Final = SteppedEngine(new_disks(self._types), clients, self._semantics)
+        self._engine: Final = SteppedEngine(new_disks(masters, len(self._types) - masters), clients, self._semantics)
         self._files: Final[dict[int, LockedFile]] = {}
         self._is_closed = False
         self._open_session(client=0)  # a node counts as in sync only once a session has admitted it

@@ -1,13 +1,14 @@
 """The one file of a reference cluster: its first version, and the version that a disk holds."""
 
-from collections.abc import Sequence
 from functools import cache, lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.errors import NotFoundError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.filesystem.filesystem import mount
 from hammer2_cluster.filesystem.pfs import LABEL
+from hammer2_cluster.filesystem.replicas import Block, Replicas
 from hammer2_cluster.local import Store
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.store.blockref import Entry
@@ -15,8 +16,6 @@ from hammer2_cluster.store.chain import table_in
 from hammer2_cluster.store.chains import UUID_BYTES, dirhash
 from hammer2_cluster.store.check_codes import matches
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData
-from hammer2_cluster.filesystem.replicas import Block, Replicas
-from hammer2_cluster.core.errors import NotFoundError
 from hammer2_cluster.store.volume_header import confirmed_tid, generations
 from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, PfsType
@@ -32,16 +31,17 @@ class Version(NamedTuple):
     """None if an operation has deleted or renamed the file."""
 
 
-def new_disks(types: Sequence[PfsType]) -> list[Disk]:
+def new_disks(masters: int, others: int) -> list[Disk]:
     """Return a formatted disk for each node, with an empty file on all of them."""
-    return [Disk(formatted.durable) for formatted in _formatted(tuple(types))]
+    return [Disk(formatted.durable) for formatted in _formatted(masters, others)]
 
 
 @cache
-def _formatted(types: tuple[PfsType, ...]) -> list[Disk]:
+def _formatted(masters: int, others: int) -> list[Disk]:
+    types = [PfsType.MASTER] * masters + [PfsType.SLAVE] * others
     disks = [Disk() for _ in types]
     ids = count(1)
-    writes_to_all_types = REPAIRED_2._replace(believed_writes=False, believed_lookups=False)
+    writes_to_all_types = REPAIRED_2._replace(believed_writes=False)
     store = Store.make(disks, types, lambda: next(ids).to_bytes(UUID_BYTES), semantics=writes_to_all_types)
     filesystem = store.run(mount(store.on, store.chains, LABEL))
     store.run(filesystem.put(FILE_NAME, [], 0))

@@ -2,6 +2,7 @@
 
 import inspect
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, Self
 
@@ -11,18 +12,16 @@ from hammer2_cluster.core.errors import NoQuorumError
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.filesystem.directory import edit_inode
-from hammer2_cluster.operations.contracts import REQUIREMENTS
-from hammer2_cluster.operations.data import rdata
 from hammer2_cluster.operations.locking import unlock
 from hammer2_cluster.operations.modifying import modify
-from hammer2_cluster.runners.sequential import Sequential
-from hammer2_spec.semantics import REPAIRED_2
-from hammer2_cluster.reference.contents import FILE_NAME, data_in
-from hammer2_cluster.reference.operations import OPERATIONS, WRITING
-from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.arguments import bind
+from hammer2_cluster.reference.contents import FILE_NAME, data_in
+from hammer2_cluster.reference.operations import WRITING
+from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.transaction import LockState, Transaction
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
+from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, OpFlag
 
 
@@ -157,7 +156,7 @@ class LockedFile:
         """Call an operation on the released cluster, so that its own precondition raises the error."""
         if self.state is LockState.RELEASED and self._transaction.cluster is not None:
             on = Sequential(self._transaction.on.chains, REPAIRED_2)
-            on.run(operation(on, self.cluster, *arguments))
+            on.run(operation(on, replace(self.cluster, refs=1), *arguments))
 
     def _require_lock(self, operation: str, *, exclusive: bool = False) -> None:
         if self.state is not LockState.HELD:

@@ -8,7 +8,17 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from hammer2_cluster.core.objects import Chain, Cluster, Inode
-from hammer2_cluster.operations.accessors import bref, clr_chainflags, isunlinked, modified, need_resize, set_chainflags, setflush, setmethod_check, type
+from hammer2_cluster.operations.accessors import (
+    bref,
+    clr_chainflags,
+    isunlinked,
+    modified,
+    need_resize,
+    set_chainflags,
+    setflush,
+    setmethod_check,
+    type,
+)
 from hammer2_cluster.operations.data import load_async, rdata, wdata
 from hammer2_cluster.operations.life_cycle import copy, drop, from_chain, ref, wait
 from hammer2_cluster.operations.locking import lock, resolve, unlock

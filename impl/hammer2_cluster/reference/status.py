@@ -10,8 +10,8 @@ from hammer2_cluster.operations.locking import type_of
 from hammer2_cluster.operations.membership import believed, decide_anew
 from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store.chains import StoredChains
-from hammer2_spec.semantics import Semantics
 from hammer2_cluster.store.promises import EPOCH_BITS
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
 
@@ -19,7 +19,7 @@ class NodeState(StrEnum):
     """A node's part in replication."""
 
     IN_SYNC = "in sync"
-    """It has the last version."""
+    """It has the last version, or will take it as soon as a lock is released."""
     OUT_OF_SYNC = "out of sync"
     """It is connected, but takes no writes until a resync or a new session admits it."""
     RESYNCING = "resyncing"

@@ -1,24 +1,31 @@
 """The store's engine, advanced one step at a time.
 
 A step runs all nodes and clients in a fixed order until each of them waits. The clock never moves, so no timeout
-expires, and the same steps always give the same state. The only change to the engine is that a resync waits until it is
-requested; in the store, it starts as soon as its node lags.
+expires, and the same steps always give the same state. A resync waits until it is requested; in the store, it starts as
+soon as its node lags.
 """
 
 from collections.abc import Sequence
 from enum import Enum, auto
 from functools import partial
+from itertools import count
 from typing import Any, Final
 
+from hammer2_cluster.filesystem.replicas import Copies
 from hammer2_cluster.reference.disk import Disk
-from hammer2_cluster.replication.engine import Engine
-from hammer2_cluster.replication.resync import Progress, Resync, is_out_of_sync
+from hammer2_cluster.replication.engine import Client, Engine
+from hammer2_cluster.replication.resync import Resync, is_out_of_sync
+from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
+from hammer2_cluster.replication.sources import Sources
+from hammer2_cluster.replication.tree_copy import Progress
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Stuck
+from hammer2_cluster.store.chains import UUID_BYTES
 from hammer2_spec.semantics import Semantics
+from hammer2_spec.vocabulary import Error
 
 MAX_ROUNDS: Final = 10_000
-"""A step takes fewer than 200 rounds, so one that takes this many is in a livelock."""
+"""A step that takes this many rounds is in a livelock."""
 
 
 class Request(Enum):
@@ -42,9 +49,10 @@ class RequestedResync(Resync):
             return self.progress  # the worker remounts the node, and calls again
         return await super().run()
 
-    async def _finish(self, *arguments: Any) -> None:  # noqa: ANN401 - passed on unchanged
+    async def _copy(self, client: int, sources: Sources, live: Copies) -> SnapshotCopy | None:
+        snapshots = await super()._copy(client, sources, live)
         await self.on.wait(lambda: self.request is Request.WHOLE or self._is_pointless(), "the second half")
-        await super()._finish(*arguments)
+        return snapshots
 
     def _is_pointless(self) -> bool:
         return not (self.failures.is_mounted(self.target) and is_out_of_sync(self.control, self.target))
@@ -59,6 +67,19 @@ class SteppedEngine(Engine[Inline]):
         super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
         for node, disk in enumerate(disks):
             disk.on_power_loss = partial(self.failures.away.add, node)
+        snapshot_ids = count(1)
+        self.chains.uuids = lambda _node, _field: next(snapshot_ids).to_bytes(UUID_BYTES, "little")
+        for client in self.clients:
+            vars(client.on.chains)["inode_create"] = partial(self._create_inode_at_node, client)
+
+    async def _create_inode_at_node(self, client: Client, node: int, name: str, flags: int) -> object:
+        """Run a call at its node, where the client's locks count. Only ``snapshot`` calls a node directly."""
+
+        async def create(_slot: int) -> object:
+            return await self.chains.inode_create(node, name, flags)
+
+        answers = [answer async for _, answer in client.on.ask(client.root, create, slots=[node])]
+        return answers[0] if answers else (None, None, Error.IO)
 
     def _new_resync(self, *arguments: Any) -> Resync:  # noqa: ANN401 - passed on unchanged
         self.resyncs.append(RequestedResync(*arguments))

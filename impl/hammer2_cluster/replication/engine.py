@@ -30,7 +30,7 @@ from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.failures import Cause, Failures
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded
 from hammer2_cluster.replication.restores import Evidence, History, examine
-from hammer2_cluster.replication.resync import Resync, is_out_of_sync
+from hammer2_cluster.replication.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.session_context import RECOVERIES
 from hammer2_cluster.replication.sessions import LOST, Session
@@ -437,7 +437,15 @@ class Engine(Generic[Scheduler]):
     def is_in_sync(self, n: int) -> bool:
         """Return whether a node has the last version, takes the next, and has no damage left to repair."""
         is_whole = n not in self.failures.queue or len(self.devices) == 1
-        return self.failures.is_mounted(n) and not is_out_of_sync(self.control, n) and is_whole
+        is_current = not (is_out_of_sync(self.control, n) or self._has_missed_a_session(n))
+        return self.failures.is_mounted(n) and is_current and is_whole
+
+    def _has_missed_a_session(self, n: int) -> bool:
+        """Return whether a majority is ahead of a node, and no session is left that could notice."""
+        nodes = self.control.state.nodes
+        setup = self.control.setup
+        ahead = sum(master.durable_tid > nodes[n].durable_tid for master in nodes[: setup.masters])
+        return ahead >= majority(setup) and not sessions_by_epoch(self.control)
 
     in_step = is_in_sync  # the released name
 

@@ -8,6 +8,7 @@ from hammer2_proofs.c_prover.compiler_output import OutputReader
 from hammer2_proofs.c_prover.directives import Preprocessor
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.tokens import Preprocessed, Sources
+from hammer2_proofs.c_prover.unread_headers import KNOWN_HEADERS
 
 LP64: Final = {"__SIZEOF_INT__": "4", "__SIZEOF_LONG__": "8", "__SIZEOF_POINTER__": "8", "__CHAR_BIT__": "8"}
 
@@ -38,9 +39,14 @@ def preprocess(sources: Sources) -> Preprocessed:
             remedy = "prove the .c file with a compiler, and give the header that provides it with --header"
             raise Unsupported(source, f"the macro {name} is expanded before --assume can replace it; {remedy}")
     if result.missing:
+        # The prelude stands in for HAMMER2's headers and the system's, but not for one such as config.h.
+        own_headers = [name for name in result.missing if not ("/" in name or KNOWN_HEADERS.fullmatch(name))]
         for name, place in result.undefined.items():
             if name in prelude.MACRO_NAMES and name not in result.macros:
                 reason = f"a condition tests {name}, whose header is missing; see --include-dir and --define"
+                raise Unsupported(place, reason)
+            if own_headers and place.file == source:
+                reason = f"a condition tests {name}, which the missing {own_headers[0]} may define; see --include-dir"
                 raise Unsupported(place, reason)
     return result
 

@@ -14,6 +14,7 @@ USED_BY_THE_SYSTEM: Final = re.compile(
 """System headers build their integer types, their limits and ``assert`` from these."""
 GUARD: Final = re.compile(r"(?!_+(SYS|BITS|LINUX|MACHINE|ASM)_)\w*(_H|INCLUDED)(_\w*)?", re.IGNORECASE)
 STANDARD_HEADERS: Final = re.compile(r"(assert|ctype|errno|inttypes|limits|std(arg|bool|def|int|io|lib)|string)\.h")
+KNOWN_HEADERS: Final = re.compile(rf"hammer2\w*\.h|{STANDARD_HEADERS.pattern}")
 KERNEL_SERVICES: Final = re.compile(r"KK?ASSERT|KASSERTMSG|MPASS|h?panic|(k|h|debug_h)printf|printk")
 """Ports define stand-ins for these. A kernel's header may replace those, but no header of standard C does."""
 ADVICE: Final = "install one, or set $CC"

@@ -11,9 +11,10 @@ from collections.abc import Hashable, Iterable
 
 from hammer2_cluster.reference import LockState
 from hammer2_cluster.replication.resync import sessions_by_epoch
+from hammer2_cluster.replication.writer_queue import Copying, Turn
 from hammer2_proofs.interleavings.internals import engine_of, locked_copies
 from hammer2_proofs.interleavings.machine import InterleavingMachine
-from hammer2_spec.protocol.state import Phase, syncing
+from hammer2_spec.protocol.state import syncing
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
 
 
@@ -51,25 +52,25 @@ def _node(machine: InterleavingMachine, number: int) -> Hashable:
         session is not None and node.promised > session.epoch,
         syncing(node),
         syncing(node) and session is not None and node.snapshot_tid == session.tid,
-        _place_in_queue(machine, (number,)),
+        _place_in_queue(machine, Copying(number)),
     )
 
 
 def _client(machine: InterleavingMachine, number: int) -> Hashable:
     control = engine_of(machine.cluster).control
-    has_latest_session = sessions_by_epoch(control)[:1] == [number]
-    phase = control.state.clients[number].phase if has_latest_session else Phase.IDLE
+    sessions = sessions_by_epoch(control)
+    session = (control.state.clients[number].phase, sessions.index(number) if number in sessions else None)
     attempt = machine.attempts.get(number)
     if attempt is None:
-        return phase
+        return session
     file = attempt.file
     locked = (sorted(locked_copies(file)), file.focus) if file.state is LockState.HELD else None
     place = _place_in_queue(machine, number)
-    return phase, file.shared, locked, place, attempt.written, tuple(sorted(attempt.reliable_masters))
+    return session, file.shared, locked, place, attempt.written, tuple(sorted(attempt.reliable_masters))
 
 
-def _place_in_queue(machine: InterleavingMachine, turn: object) -> int | None:
-    turns = list(engine_of(machine.cluster).control.writers)
+def _place_in_queue(machine: InterleavingMachine, turn: Turn) -> int | None:
+    turns = engine_of(machine.cluster).control.queue.turns
     return turns.index(turn) if turn in turns else None
 
 

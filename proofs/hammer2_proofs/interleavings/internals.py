@@ -1,7 +1,5 @@
 """The parts of a reference cluster that the invariants read, and that its users do not need."""
 
-from typing import NamedTuple
-
 from hammer2_cluster.reference import LockedFile, ReferenceCluster
 from hammer2_cluster.reference.contents import Version, data_in
 from hammer2_cluster.reference.stepping import SteppedEngine
@@ -20,6 +18,11 @@ def locked_copies(file: LockedFile) -> dict[int, Version]:
         for node, chain in file.cluster.members()
         if chain.data is not None and not chain.error
     }
+
+
+def is_late(cluster: ReferenceCluster, node: int) -> bool:
+    """Return whether a node has steps that wait behind a client's lock."""
+    return engine_of(cluster).runner.nodes[node].owes > 0
 
 
 def leaks(cluster: ReferenceCluster) -> list[str]:

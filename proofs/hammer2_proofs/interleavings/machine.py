@@ -12,7 +12,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockedFile, LockState, NodeState, ReferenceCluster, WouldBlockError
 from hammer2_proofs.interleavings.bounds import Bounds, drawn_bounds
 from hammer2_proofs.interleavings.expectations import Attempt, Contents
-from hammer2_proofs.interleavings.internals import cancel_planned_faults, leaks, locked_copies
+from hammer2_proofs.interleavings.internals import cancel_planned_faults, is_late, leaks, locked_copies
 from hammer2_proofs.interleavings.rules import FiniteMachine, finite_rule
 
 REFUSALS: Final = (NoQuorumError, UnknownOutcomeError, WouldBlockError)
@@ -145,6 +145,7 @@ class InterleavingMachine(FiniteMachine):
         """A majority of the masters holds the file at the tid of the copy that a client reads."""
         for file in self._focused_files():
             copies = locked_copies(file)
+            require(file.focus in copies, f"the focus, node {file.focus}, has no readable copy")
             focus = copies[deref(file.focus)]
             votes = [node for node, copy in copies.items() if node < self.bounds.masters and copy.tid == focus.tid]
             require(len(votes) >= self.majority, f"only masters {votes} have the tid of the focus, node {file.focus}")
@@ -189,7 +190,8 @@ class InterleavingMachine(FiniteMachine):
         nodes = self.nodes
         quorum_tid = sorted(node.tid for node in nodes[: self.bounds.masters])[-self.majority]
         for number in self._nodes_in(NodeState.IN_SYNC):
-            require(nodes[number].tid >= quorum_tid, f"node {number} counts as in sync, but is behind the quorum")
+            is_current = nodes[number].tid >= quorum_tid or is_late(self.cluster, number)
+            require(is_current, f"node {number} counts as in sync, but is behind the quorum")
         for one, other in combinations(nodes, 2):
             require(one.tid != other.tid or one.data == other.data, f"one tid has {one.data!r} and {other.data!r}")
 
@@ -292,8 +294,10 @@ class InterleavingMachine(FiniteMachine):
             masters = [node for node in locked_copies(file) if node < self.bounds.masters]
             if self.attempts[file.client].granted_at == len(self.steps) or len(masters) >= self.majority:
                 files.append(file)
-        return [file for file in files if file.focus is not None]
+        return files
 
     def _blocked_nodes(self) -> set[int]:
         """A reader that has lost its quorum still blocks the nodes that are left to it."""
-        return {node for file in self._held_files() if file not in self._focused_files() for node in locked_copies(file)}
+        return {
+            node for file in self._held_files() if file not in self._focused_files() for node in locked_copies(file)
+        }

@@ -1,7 +1,6 @@
 """Hypothesis rules whose arguments come from short lists, so that they can be drawn and also enumerated."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from functools import wraps
 from itertools import product
 from typing import Any, NamedTuple, TypeVar, cast

@@ -151,24 +151,24 @@ def test_leaked_reference_or_lock_is_detected(field: str, kind: str) -> None:
 
 def test_broken_contract_prints_the_rule_of_the_specification() -> None:
     client, top = locked_top(REPAIRED)
-    with pytest.raises(icontract.ViolationError, match="The cluster is not flagged LOCKED"):
+    with pytest.raises(icontract.ViolationError, match="lock requires an unlocked cluster"):
         client.run(locking.lock(client.on, top, Resolve.ALWAYS))
     client.run(locking.unlock(client.on, top))
-    with pytest.raises(icontract.ViolationError, match="The cluster is flagged LOCKED"):
+    with pytest.raises(icontract.ViolationError, match="unlock requires a locked cluster"):
         client.run(locking.unlock(client.on, top))
-    with pytest.raises(icontract.ViolationError, match="The cluster is flagged LOCKED"):
+    with pytest.raises(icontract.ViolationError, match="modify requires a locked cluster"):
         client.run(modifying.modify(client.on, top, 0))
     top.refs = 0
-    with pytest.raises(icontract.ViolationError, match="The cluster has a reference"):
+    with pytest.raises(icontract.ViolationError, match="drop requires a referenced cluster"):
         client.run(life_cycle.drop(client.on, top))
 
 
 def test_modsync_needs_a_modified_focus_and_a_scan_a_locked_parent() -> None:
     client, top = locked_top(REPAIRED)
-    with pytest.raises(icontract.ViolationError, match="The focus is MODIFIED"):
+    with pytest.raises(icontract.ViolationError, match="modsync requires a cluster whose focus is modified"):
         client.run(modifying.modsync(client.on, top))
     top.flags &= ~ClusterFlag.LOCKED
-    with pytest.raises(icontract.ViolationError, match="The cluster is flagged LOCKED"):
+    with pytest.raises(icontract.ViolationError, match="lookup requires a locked parent"):
         client.run(lookups.lookup(client.on, top, 0, 0, 9, 0))
 
 

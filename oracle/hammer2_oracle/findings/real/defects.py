@@ -128,7 +128,7 @@ DEFECTS: Final = {
         cause="The nodes' workers are stopped while the thread still sends them requests.",
         loss="The unmount never returns, or the assertion in `hammer2_admin.c`, line 262, finds a request in a queue.",
         figure="unmount_fails",
-        observed="With the three patches, {unmount_fails} such unmounts hung or panicked.",
+        observed="With the patches of S02, S18 and S19, {unmount_fails} such unmounts hung or panicked.",
         repaired="With the slave set, {unmount_after} histories were exact. In a smaller set, `freeze` ended the "
         "hangs, but {unmount_freeze} slaves had wrong files under the master's root tid.",
     ),

@@ -9,7 +9,8 @@ from hammer2_spec.sync.repairs import OF_THE_VOTE
 
 _PLAIN: Final = ("S01", "S03", "S06", "S08", "S09", "S11", "S18", "Q01", "Q02", "Q03", "Q05")
 IN_USERLAND: Final = dict.fromkeys(_PLAIN, "Reproduced.") | {
-    "R01": "Reproduced. With the three patches, {mounted_patched} histories left an exact replica of a mounted PFS. "
+    "R01": "Reproduced. With the patches of S02, S18 and S19, "
+    "{mounted_patched} histories left an exact replica of a mounted PFS. "
     "Further syncs, a read or an fsync did not save a copied file, but a chmod did. See the `real-disk` records and "
     f"the image sets `unflushed` and `grow-mounted`. {INDEPENDENT_OF_STAND_INS}",
     "S02": "Reproduced. See the image sets `grow` and `grow-lz4`.",

@@ -108,9 +108,16 @@ STEPS: tuple[Step, ...] = (
     Step(
         "contracts",
         _module("contracts.check", "--confirmed"),
-        65,
+        105,
         Kind.PROVED,
-        "The contracts of small functions hold on every path",
+        "Contracts of lock, modify and small functions hold on all paths",
+    ),
+    Step(
+        "interleavings",
+        _module("interleavings"),
+        80,
+        Kind.EXPLORED,
+        "Lock, modify, fail and resync keep the invariants in any order",
     ),
     Step(
         "collect-interleavings",
@@ -240,12 +247,13 @@ DEEP_STEPS: tuple[Step, ...] = (
     _extended("survival", 120, _module("survival", "--deep")),
     _larger(
         "contracts",
-        260,
+        300,
         joined(
             _module("contracts.check"),
             _module("contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
         ),
     ),
+    _extended("interleavings", 700, _module("interleavings", "--deep")),
     _larger("collect-interleavings", 200, _module("vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("sync", "explore", "--deep")),
     Step(

@@ -1,0 +1,99 @@
+"""The machine and its search pass on the repaired code, and each of their checks can fail."""
+
+from functools import partial
+
+import pytest
+from hypothesis import settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from hammer2_cluster.reference import KernelAssert
+from hammer2_proofs.interleavings import Bounds, InterleavingMachine, exhaustive, search
+
+TWO_FAULTS = Bounds(faults=2, phases=())
+
+
+def run(steps, bounds=TWO_FAULTS, semantics="repaired-2"):
+    machine = InterleavingMachine(semantics)
+    machine.start(bounds)
+    with machine.cluster:
+        for step in steps.split("; "):
+            rule, *words = step.split()
+            getattr(machine, rule)(*({"yes": True}.get(word, int(word) if word.isdigit() else word) for word in words))
+            machine.check()
+        machine.recover()
+        return machine.cluster.nodes
+
+
+def test_the_rules_are_the_six_steps():
+    names = {rule.function.__name__ for rule in InterleavingMachine().rules}
+    assert names == {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
+
+
+def test_random_runs_keep_the_invariants():
+    run_state_machine_as_test(InterleavingMachine, settings=settings(max_examples=8, deadline=None))
+
+
+def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
+    nodes = run(
+        "lock 0 yes; fail 1 blocks; fail 0 blocks; lock 1; unlock 1; reconnect 0; reconnect 1; lock 1; unlock 0; "
+        "resync 2 yes; fail 0 blocks; unlock 1",
+        Bounds(masters=2, slaves=1, clients=3),
+    )
+    assert nodes[2].state == "out of sync"
+
+
+async def succeeds(*_):
+    return 0
+
+
+@pytest.mark.parametrize(
+    ("target", "replacement", "steps", "invariant"),
+    [
+        ("reference.file.LockedFile.focus", None, "lock 0", "the_focus_is_at"),
+        ("filesystem.directory.modsync", succeeds, "lock 0; modify 0", "nothing_is_written"),
+        ("store.locks.ChainLock._is_free_for", lambda *_: True, "lock 0 yes; lock 1", "an_exclusive_lock"),
+        ("reference.disk.Disk.sync", succeeds, "lock 0; modify 0; unlock 0", "an_acknowledged_write"),
+        ("replication.engine.Engine.is_in_sync", lambda *_: True, "fail 0; lock 1; reconnect 0", "a_resynchronized"),
+        ("replication.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
+        ("store.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),
+    ],
+)
+def test_each_invariant_can_fail(monkeypatch, target, replacement, steps, invariant):
+    run(steps)
+    monkeypatch.setattr(f"hammer2_cluster.{target}", replacement)
+    with pytest.raises(AssertionError, match=rf"^{invariant}\w+ is violated"):
+        run(steps)
+
+
+@pytest.mark.slow
+def test_the_program_of_the_search_runs_as_printed():
+    result = search(TWO_FAULTS, "repaired-2,-rechecked_write")
+    assert result.depth == 4
+    with pytest.raises(KernelAssert, match="L1274"):
+        exec(result.program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.slow
+def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
+    run("check")
+    monkeypatch.setattr("hammer2_cluster.store.locks.ChainLock._is_free_for", lambda *_: True)
+    limits = settings(deadline=None, database=None, report_multiple_bugs=False, stateful_step_count=6)
+    with pytest.raises(AssertionError) as caught:
+        run_state_machine_as_test(partial(InterleavingMachine, "repaired-2"), settings=limits)
+    [program] = [note for note in caught.value.__notes__ if note.startswith("\n# ")]
+    assert program.count("machine.") <= 5
+    with pytest.raises(AssertionError, match="an_exclusive_lock_excludes"):
+        exec(program, {})  # noqa: S102 - our own output
+
+
+def test_a_summary_that_forgets_too_much_is_reported(monkeypatch):
+    monkeypatch.setattr(exhaustive, "summary", lambda machine: len(machine.attempts))
+    assert "different successors" in search(Bounds(faults=0), depth=2, lookahead=1).error
+
+
+def test_the_exact_search_reaches_the_same_states():
+    bounds = Bounds(masters=1, faults=0)
+    merged = search(bounds, depth=3)
+    exact = search(bounds, depth=3, lookahead=3)
+    assert (exact.error, exact.states) == ("", merged.states)
+    assert exact.steps > merged.steps

@@ -1,0 +1,59 @@
+"""Write the table of the 33 operations, from their docstrings, the list of contracts and the findings."""
+
+import inspect
+import re
+import tomllib
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final
+
+from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_proofs.support.paths import RESULTS
+from hammer2_spec.findings import FINDINGS
+
+PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "operations.md"
+HEAD: Final = """# The 33 operations
+
+Each function of `hammer2_cluster.c` has one Python function in `hammer2_cluster.reference.operations`.
+[`LockedFile.call`](reference-cluster.md#call-an-operation) runs it with the arguments that are shown here, and `help`
+describes them. Lines refer to [the original](../explanation/trusted-base.md#the-original).
+
+The step `operations` of `verify` checks all these contracts on small clusters. CrossHair also confirms the marked ones
+on every path, [within its bounds](reference-cluster.md#contracts). `make pages` writes this page.
+
+| C function | lines | Python function | contracts | findings |
+|---|---|---|---|---|"""
+
+
+def lines_in(text: str) -> set[int]:
+    """Return the line numbers in a text such as ``394, 421-428``."""
+    ranges = re.findall(r"(\d+)(?:-(\d+))?", text)
+    return {line for first, last in ranges for line in range(int(first), int(last or first) + 1)}
+
+
+def row(operation: Callable[..., Any], contracts: dict[str, Any]) -> str:
+    """Return the row of one operation."""
+    name = operation.__name__
+    lines = re.findall(r"\(L(\d+-\d+)", inspect.getdoc(operation) or "")[0]
+    arguments = [word for word in inspect.signature(operation).parameters if word not in ("on", "semantics")]
+    function = f"[`{name}({', '.join(arguments)})`](../../impl/{operation.__module__.replace('.', '/')}.py)"
+
+    listed = contracts[f"{operation.__module__.removeprefix('hammer2_cluster.')}.{name}"]
+    sentences = [f"*Requires* {text}." for text in reversed(listed["requires"])]
+    sentences += [f"*Ensures:* {text.partition(': ')[0]}." for text in reversed(listed["ensures"])]
+    if "checked_by" not in listed:
+        sentences.append("**Confirmed by CrossHair.**")
+
+    numbers = [number for number, finding in FINDINGS.items() if lines_in(finding.lines) & lines_in(lines)]
+    findings = ", ".join(f"[{number}](findings/{number}.md)" for number in numbers)
+    return f"| `hammer2_cluster_{name}` | {lines} | {function} | {'<br>'.join(sentences)} | {findings} |"
+
+
+def page() -> str:
+    """Return the text of the page."""
+    contracts = tomllib.loads((RESULTS / "contracts.toml").read_text(encoding="utf-8"))
+    return "\n".join([HEAD, *(row(operation, contracts) for operation in OPERATIONS)]) + "\n"
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page(), encoding="utf-8")
