@@ -157,8 +157,8 @@ def test_every_state_count_of_the_protocol_is_a_stored_one():
     assert [it for it in quoted if int(it.replace(",", "")) not in stored] == []
 
 
-def test_the_changelog_stays_short():
-    assert (ROOT / "CHANGELOG.md").stat().st_size < 12000
+def test_each_release_in_the_changelog_stays_short():
+    assert max(map(len, (ROOT / "CHANGELOG.md").read_text().split("\n## "))) < 7000
 
 
 def test_the_changelog_opens_with_the_version_of_the_package():

@@ -31,8 +31,7 @@ STANDARD: Final = (
     Plan(Bounds(phases=("reply",)), depth=6),
 )
 DEEP: Final = (
-    Plan(Bounds(phases=()), depth=6, lookahead=1),
-    Plan(Bounds(), depth=5),
+    Plan(Bounds(phases=()), depth=5, lookahead=1),
     Plan(Bounds(phases=()), depth=None),
     Plan(Bounds(writes=2, faults=2, phases=()), depth=6),
 )

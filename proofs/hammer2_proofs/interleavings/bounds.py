@@ -19,7 +19,7 @@ class Bounds(NamedTuple):
     """The most ``modify`` steps."""
     faults: int = 1
     """The most ``fail`` steps."""
-    phases: tuple[str, ...] = tuple(phase.value for phase in Phase)
+    phases: tuple[str, ...] = tuple(map(str, Phase))
     """The phases of its own work at which a node may fail. It may always fail between two steps."""
 
     def __repr__(self) -> str:

@@ -39,7 +39,9 @@ def finite_rule(**choices: Choices) -> Callable[[Method], Method]:
             machine.observe()
 
         vars(recorded)["choices"] = choices
-        strategies = {name: st.runner().map(values).flatmap(st.sampled_from) for name, values in choices.items()}
+        strategies: dict[str, Any] = {
+            name: st.runner().map(values).flatmap(st.sampled_from) for name, values in choices.items()
+        }
         return cast("Method", precondition(is_enabled)(rule(**strategies)(recorded)))
 
     return decorate

@@ -24,8 +24,6 @@ SITUATIONS_PER_PROGRAM: Final = 2
 SMALL: Final[tuple[Step, ...]] = (
     *(("change", (kind, "aa")) for kind in ("put", "snapshot", "remove", "delete_snapshot")),
     ("begin", ("put", "aa", 70)),
-    ("lock", (False,)),
-    ("unlock", ()),
     ("read", ()),
     ("fail", (2, "gone")),
     ("fail", (0, "write", 12)),
@@ -40,7 +38,10 @@ SMALL: Final[tuple[Step, ...]] = (
     ("resync", ()),
     ("replace", (2,)),
 )
-"""Steps with fixed arguments that need no network, for the exhaustive search."""
+"""Steps with fixed arguments that need no network, for the search of short sequences.
+
+They use the API, snapshots and damaged disks. Locks are left to ``hammer2_proofs.interleavings``, which goes deeper.
+"""
 
 
 class Outcome(NamedTuple):

@@ -48,6 +48,13 @@ def test_an_option_that_changes_the_language_or_the_output_is_refused(compiler, 
     assert option.split()[0] in outcome("", "return 0;", compiler=f"{compiler} {option}")
 
 
+def test_a_condition_is_refused_while_a_header_of_the_port_is_missing():
+    source = '#include "config.h"', "\n#ifdef FAST\nreturn 1;\n#endif\nreturn 0;"
+    assert "tests FAST, which the missing config.h may define" in outcome(*source)
+    Path("config.h").write_text("#define FAST\n")
+    assert outcome(*source) == 1
+
+
 def test_a_hardened_build_is_read(compiler):
     top = "#include <stdio.h>\n#include <string.h>\n#include <strings.h>"
     body = """int a = 1, b = 2; memset(&a, 0, sizeof(a)); bzero(&b, sizeof(b));
