@@ -8,6 +8,8 @@ from typing import Any, get_args, get_origin
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_cluster.store.layout import MAX_RADIX, MIN_RADIX
+from hammer2_spec.vocabulary import ChainFlag
 
 
 def check_number(name: str, value: object, least: int, most: int) -> None:
@@ -55,7 +57,20 @@ def bind(
             raise TypeError(
                 f"{usage}: {name} must be {classes[0].__name__}, not {type(bound.arguments[name]).__name__}"
             )
+    _check_for_chain_layer(operation.__name__, bound.arguments)
     return bound
+
+
+def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None:
+    """Refuse arguments that the operations pass on unchecked, as in C, and that would corrupt a node."""
+    if operation in ("set_chainflags", "clr_chainflags") and arguments["flags"] & ~ChainFlag.UNLINKED:
+        raise ValueError(f"{operation} may change only UNLINKED here, because the chain layer owns the other flags")
+    if operation == "resize":
+        check_number("nradix", arguments["nradix"], MIN_RADIX, MAX_RADIX)
+    attached = arguments["cluster"] if operation == "rename" else arguments.get("supplied")
+    if attached is not None:
+        if all(chain.parent is not None for _, chain in attached.members()):
+            raise ValueError(f"{operation} attaches a cluster that has no parent; call delete first")
 
 
 def _classes_in(annotation: object) -> tuple[type, ...]:

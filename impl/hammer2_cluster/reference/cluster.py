@@ -1,5 +1,6 @@
 """The reference cluster: nodes that fail, return and resynchronize, and clients that lock one file."""
 
+import weakref
 from contextlib import suppress
 from typing import Final, Self
 
@@ -74,7 +75,7 @@ class ReferenceCluster:
         )
         self._engine: Final = SteppedEngine(new_disks(masters, len(self._types) - masters), clients, self._semantics)
         self._files: Final[dict[int, LockedFile]] = {}
-        self._is_closed = False
+        self._close_engine: Final = weakref.finalize(self, self._engine.close)  # suspended steps must end in order
         self._open_session(client=0)  # a node counts as in sync only once a session has admitted it
 
     def __enter__(self) -> Self:
@@ -84,7 +85,7 @@ class ReferenceCluster:
         self.close()
 
     def __repr__(self) -> str:
-        if self._is_closed:
+        if not self._close_engine.alive:
             return "a closed ReferenceCluster"
         return "\n".join([*describe(self.nodes, self.resolve()), *map(repr, self.locks)])
 
@@ -112,7 +113,7 @@ class ReferenceCluster:
         if transaction.state is LockState.WAITING and not queue:
             transaction.cancel(WouldBlockError(f"client {client} must wait for {self._obstacle()}, or pass queue=True"))
         transaction.raise_error()
-        self._files[client] = LockedFile(transaction)
+        self._files[client] = LockedFile(transaction, owner=self)
         return self._files[client]
 
     def fail(self, node: int, *, during: str | None = None) -> None:
@@ -161,9 +162,7 @@ class ReferenceCluster:
 
     def close(self) -> None:
         """Discard the cluster, and release all locks without a commit."""
-        if not self._is_closed:
-            self._is_closed = True
-            self._engine.close()
+        self._close_engine()
 
     # ---- observations
 
@@ -214,7 +213,7 @@ class ReferenceCluster:
         return NodeState.RESYNCING
 
     def _require_open(self) -> None:
-        if self._is_closed:
+        if not self._close_engine.alive:
             raise ValueError("the cluster is closed")
 
     def _require_up(self, node: int) -> None:

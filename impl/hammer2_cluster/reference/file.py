@@ -31,7 +31,8 @@ class LockedFile:
     As a context manager it unlocks and commits at the end of the block. If the block raises, the changes are discarded.
     """
 
-    def __init__(self, transaction: Transaction) -> None:
+    def __init__(self, transaction: Transaction, owner: object) -> None:
+        self._owner: Final = owner  # a cluster is closed once nothing refers to it
         self._transaction: Final = transaction
         self.client: Final = transaction.client
         """The client that has asked for the lock."""
@@ -135,6 +136,7 @@ class LockedFile:
 
         Raises:
             TypeError: the function is not an operation, or the arguments do not fit it.
+            ValueError: the arguments would damage the layer below the cluster.
             ViolationError: a contract is broken, or the operation writes and the lock is shared.
             KernelAssert: the original would panic here. KernelPanic and NullDereference mean the same.
         """

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from hammer2_cluster.filesystem.replicas import Copies
 from hammer2_cluster.reference.disk import Disk
+from hammer2_cluster.replication.actions import Action
 from hammer2_cluster.replication.engine import Client, Engine
 from hammer2_cluster.replication.resync import Resync, is_out_of_sync
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
@@ -88,14 +89,20 @@ class SteppedEngine(Engine[Inline]):
     def step(self) -> None:
         """Run until every node and client waits. Raises Stuck in a livelock, or the error of a resync worker."""
         self._run_until_all_wait()
-        # The engine has seen only the errors of a disk that failed on the way. Now it loses the connection too.
-        while failed := [node for node in sorted(self.failures.away) if self.failures.is_mounted(node)]:
-            if not self.failures.disconnected(failed[0]):
-                raise Stuck(f"node {failed[0]} is still mounted after its eviction")
+        while self._disconnect_a_failed_node() or self._end_a_lost_session():
             self._run_until_all_wait()
         for node, resync in enumerate(self.resyncs):
             if self.is_in_sync(node) or not self.disks[node].has_power:
                 resync.request = Request.NONE
+
+    def _disconnect_a_failed_node(self) -> bool:
+        """So far, the engine has seen at most the errors of its disk."""
+        return any(self.failures.disconnected(node) for node in sorted(self.failures.away))
+
+    def _end_a_lost_session(self) -> bool:
+        """An idle client would notice only at its next call. Until a timeout, a resync could wait for that session."""
+        idle_clients = filter(self.runner.has_ended, range(len(self.clients)))
+        return any(self.control.attempt(Action.GIVE_UP, client) for client in idle_clients)
 
     def _run_until_all_wait(self) -> None:
         for rounds, _ in enumerate(self.runner.rounds()):

@@ -12,6 +12,7 @@ from typing import Any, Final
 from hammer2_cluster.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.filesystem.directory import lock_again, must_have_answered, trusted
 from hammer2_cluster.operations.locking import unlock
@@ -105,6 +106,8 @@ class Transaction:
             return UnknownOutcomeError(*error.args)
         if isinstance(error, Unwritten | UnavailableError):
             return NoQuorumError(*error.args)
+        if isinstance(error, Fatal):
+            error.add_note("In a kernel, the original would crash here.")
         return error
 
     async def _read(self) -> None:

@@ -27,10 +27,11 @@ class Plan(NamedTuple):
 
 
 STANDARD: Final = (
-    Plan(Bounds(phases=()), depth=4, lookahead=4),
+    Plan(Bounds(phases=()), depth=3, lookahead=3),
     Plan(Bounds(phases=("reply",)), depth=6),
 )
 DEEP: Final = (
+    Plan(Bounds(phases=()), depth=4, lookahead=4),
     Plan(Bounds(phases=()), depth=5, lookahead=1),
     Plan(Bounds(phases=()), depth=None),
     Plan(Bounds(writes=2, faults=2, phases=()), depth=6),

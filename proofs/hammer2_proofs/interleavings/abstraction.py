@@ -50,6 +50,7 @@ def _node(machine: InterleavingMachine, number: int) -> Hashable:
         number in engine.failures.unreadable,
         _ranks(other.durable_tid for other in state.nodes)[number],
         session is not None and node.promised > session.epoch,
+        any(engine.resyncs[number].on.owed.values()),  # its copy waits for a lock
         syncing(node),
         syncing(node) and session is not None and node.snapshot_tid == session.tid,
         _place_in_queue(machine, Copying(number)),

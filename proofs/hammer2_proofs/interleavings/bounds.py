@@ -1,10 +1,13 @@
 """The shape of the cluster in one run, and the limits of its writes and faults."""
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from hypothesis import strategies as st
 
 from hammer2_cluster.reference import Phase
+from hammer2_cluster.reference.arguments import check_number, phase_named
+
+MAX_STEPS: Final = 1000
 
 
 class Bounds(NamedTuple):
@@ -25,6 +28,18 @@ class Bounds(NamedTuple):
     def __repr__(self) -> str:
         changed = [f"{name}={value!r}" for name, value in self._asdict().items() if value != self._field_defaults[name]]
         return f"Bounds({', '.join(changed)})"
+
+
+def check_bounds(bounds: object) -> None:
+    """Raise TypeError or ValueError for wrong limits. The cluster checks its own shape."""
+    if not isinstance(bounds, Bounds):
+        raise TypeError(f"bounds must be a Bounds, not {bounds!r}")
+    check_number("writes", bounds.writes, 0, MAX_STEPS)
+    check_number("faults", bounds.faults, 0, MAX_STEPS)
+    if type(bounds.phases) not in (tuple, list):
+        raise TypeError(f"phases must be a tuple of names, not {bounds.phases!r}")
+    for name in bounds.phases:
+        phase_named(name)
 
 
 def drawn_bounds() -> st.SearchStrategy[Bounds]:

@@ -8,17 +8,15 @@ import gc
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from hammer2_cluster.reference.arguments import check_number
 from hammer2_proofs.interleavings.abstraction import summary
-from hammer2_proofs.interleavings.bounds import Bounds
+from hammer2_proofs.interleavings.bounds import MAX_STEPS, Bounds
 from hammer2_proofs.interleavings.machine import InterleavingMachine
 from hammer2_proofs.interleavings.rules import Step
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_proofs.support.progress import progress_display
-
-MAX_DEPTH: Final = 1000
 
 
 class SearchResult(NamedTuple):
@@ -73,8 +71,8 @@ def search(
         TypeError: an argument has the wrong type.
         ValueError: an argument is out of range.
     """
-    check_number("depth", depth or 0, 0, MAX_DEPTH)
-    check_number("lookahead", lookahead, 0, MAX_DEPTH)
+    check_number("depth", depth or 0, 0, MAX_STEPS)
+    check_number("lookahead", lookahead, 0, MAX_STEPS)
     replay = partial(_replay, Bounds() if bounds is None else bounds, semantics)
     with replay(()) as machine:
         frontier = [_Path((), summary(machine))]

@@ -10,7 +10,7 @@ from hypothesis.stateful import initialize, invariant
 from hammer2_cluster import NoQuorumError, UnknownOutcomeError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockedFile, LockState, NodeState, ReferenceCluster, WouldBlockError
-from hammer2_proofs.interleavings.bounds import Bounds, drawn_bounds
+from hammer2_proofs.interleavings.bounds import Bounds, check_bounds, drawn_bounds
 from hammer2_proofs.interleavings.expectations import Attempt, Contents
 from hammer2_proofs.interleavings.internals import cancel_planned_faults, is_late, leaks, locked_copies
 from hammer2_proofs.interleavings.rules import FiniteMachine, finite_rule
@@ -48,8 +48,8 @@ class InterleavingMachine(FiniteMachine):
     @initialize(bounds=drawn_bounds())
     def start(self, bounds: Bounds) -> None:
         """Create the cluster."""
+        check_bounds(bounds)
         self.bounds = bounds
-        self.majority = bounds.masters // 2 + 1
         self.cluster = ReferenceCluster(
             bounds.masters,
             slaves=bounds.slaves,
@@ -58,6 +58,7 @@ class InterleavingMachine(FiniteMachine):
             clients=bounds.clients,
             semantics=self.semantics,
         )
+        self.majority = bounds.masters // 2 + 1
         self.observe()
 
     # ---- the choices for the rules' arguments
@@ -176,6 +177,8 @@ class InterleavingMachine(FiniteMachine):
         """Every lock shows the last acknowledged write or a later one, and so do the disks of every majority."""
         possible = sorted(self.contents.possible)
         for file in self._focused_files():
+            if file.focus is None:
+                continue  # the invariant on the focus reports this
             written = self.attempts[file.client].written
             expected = possible if written is None else [written]
             require(file.data in expected, f"client {file.client} reads {file.data!r}, expected one of {expected}")

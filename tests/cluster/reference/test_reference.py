@@ -1,5 +1,7 @@
 """The reference cluster, as its users call it."""
 
+import gc
+
 import pytest
 from icontract import ViolationError
 
@@ -91,6 +93,16 @@ def test_a_shared_lock_cannot_write_and_no_lock_is_released_twice(cluster):
         file.unlock()
 
 
+def test_a_cluster_lives_as_long_as_its_file_and_is_closed_afterwards():
+    file = ReferenceCluster().lock()
+    gc.collect()
+    inode = file.cluster
+    assert inode.focus is not None
+    del file
+    gc.collect()
+    assert inode.focus is None
+
+
 def test_closing_releases_the_locks(cluster):
     files = [cluster.lock(client, queue=True) for client in (0, 1)]
     cluster.close()
@@ -114,6 +126,9 @@ def test_closing_releases_the_locks(cluster):
         (lambda cluster: cluster.lock().modify(bytes(513)), "at most 512"),
         (lambda cluster: cluster.lock().call(len), "not a function of"),
         (lambda cluster: cluster.lock().call(operations.modify, cluster, 0), "cluster must be Cluster"),
+        (lambda cluster: cluster.lock().call(operations.set_chainflags, None, ChainFlag.MODIFIED), "only UNLINKED"),
+        (lambda cluster: cluster.lock().call(operations.resize, None, None, None, 5, 0), "nradix must be from 10"),
+        (lambda cluster: (file := cluster.lock()).call(operations.rename, None, file.cluster, 0, None), "delete first"),
     ],
 )
 def test_a_wrong_argument_is_named(cluster, call, message):

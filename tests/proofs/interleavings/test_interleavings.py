@@ -42,6 +42,11 @@ def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
     assert nodes[2].state == "out of sync"
 
 
+def test_a_resync_does_not_wait_for_a_superseded_session():
+    nodes = run("lock 0; unlock 0; lock 0 yes; lock 1; resync 1; unlock 1; unlock 0", Bounds(masters=1, slaves=1))
+    assert nodes[0].state == "in sync"
+
+
 async def succeeds(*_):
     return 0
 
@@ -76,14 +81,20 @@ def test_the_program_of_the_search_runs_as_printed():
 @pytest.mark.slow
 def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
     run("check")
-    monkeypatch.setattr("hammer2_cluster.store.locks.ChainLock._is_free_for", lambda *_: True)
+    monkeypatch.setattr("hammer2_cluster.store.chains.StoredChains.unlock", lambda *_: None)
     limits = settings(deadline=None, database=None, report_multiple_bugs=False, stateful_step_count=6)
     with pytest.raises(AssertionError) as caught:
         run_state_machine_as_test(partial(InterleavingMachine, "repaired-2"), settings=limits)
     [program] = [note for note in caught.value.__notes__ if note.startswith("\n# ")]
-    assert program.count("machine.") <= 5
-    with pytest.raises(AssertionError, match="an_exclusive_lock_excludes"):
+    assert program.count("machine.") == 2
+    with pytest.raises(AssertionError, match="unlocking_releases_everything"):
         exec(program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.parametrize("bounds", ["original", Bounds(faults=-1), Bounds(phases="header"), Bounds(phases=("x",))])
+def test_wrong_bounds_are_an_error_and_not_a_finding(bounds):
+    with pytest.raises((TypeError, ValueError), match="must be"):
+        search(bounds, depth=1)
 
 
 def test_a_summary_that_forgets_too_much_is_reported(monkeypatch):
