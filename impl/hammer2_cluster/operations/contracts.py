@@ -19,7 +19,10 @@ from hammer2_spec.semantics import SEED, is_repaired
 Operation = TypeVar("Operation", bound=Callable[..., Any])
 Rule = Callable[[cluster_rules.ClusterView], bool]
 Condition = Callable[..., bool]
-"""icontract passes it those arguments of the operation that it names, and ``result``."""
+"""icontract passes it those arguments of the operation that it names, and ``result``.
+
+It cannot be a lambda, because CrossHair looks for the source of a lambda in a decorator.
+"""
 
 REQUIREMENTS: Final = {
     "is_locked": "a locked {}",
@@ -71,7 +74,10 @@ def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
     """Require that the argument ``cluster`` obeys these rules."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, cluster: _obeys(on, cluster, rule)
+        def holds(on: Runner, cluster: Cluster | None) -> bool:
+            return _obeys(on, cluster, rule)
+
+        return holds
 
     return partial(_require, rules, "cluster", condition_for)
 
@@ -80,7 +86,10 @@ def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
     """Require that the argument ``ocluster`` obeys these rules."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, ocluster: _obeys(on, ocluster, rule)
+        def holds(on: Runner, ocluster: Cluster | None) -> bool:
+            return _obeys(on, ocluster, rule)
+
+        return holds
 
     return partial(_require, rules, "cluster", condition_for)
 
@@ -89,7 +98,10 @@ def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
     """Require that the argument ``cparent`` obeys these rules."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, cparent: _obeys(on, cparent, rule)
+        def holds(on: Runner, cparent: Cluster | None) -> bool:
+            return _obeys(on, cparent, rule)
+
+        return holds
 
     return partial(_require, rules, "parent", condition_for)
 
@@ -101,7 +113,10 @@ def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules when the operation returns 0."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, cluster, result: result != 0 or _obeys(on, cluster, rule)
+        def holds(on: Runner, cluster: Cluster | None, result: object) -> bool:
+            return result != 0 or _obeys(on, cluster, rule)
+
+        return holds
 
     return partial(_ensure, rules, "on success", condition_for)
 
@@ -110,7 +125,10 @@ def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules when the operation returns an Error."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, cluster, result: result == 0 or _obeys(on, cluster, rule)
+        def holds(on: Runner, cluster: Cluster | None, result: object) -> bool:
+            return result == 0 or _obeys(on, cluster, rule)
+
+        return holds
 
     return partial(_ensure, rules, "on failure", condition_for)
 
@@ -119,7 +137,10 @@ def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules when the operation returns a chain."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, cluster, result: result is None or _obeys(on, cluster, rule)
+        def holds(on: Runner, cluster: Cluster | None, result: object) -> bool:
+            return result is None or _obeys(on, cluster, rule)
+
+        return holds
 
     return partial(_ensure, rules, "on success", condition_for)
 
@@ -128,7 +149,10 @@ def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the cluster obeys these rules whenever the operation returns."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, cluster: _obeys(on, cluster, rule)
+        def holds(on: Runner, cluster: Cluster | None) -> bool:
+            return _obeys(on, cluster, rule)
+
+        return holds
 
     return partial(_ensure, rules, "afterwards", condition_for)
 
@@ -137,7 +161,10 @@ def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
     """Ensure that the returned cluster (or the first element of a returned tuple) obeys these rules."""
 
     def condition_for(rule: Rule) -> Condition:
-        return lambda on, result: _obeys(on, result[0] if isinstance(result, tuple) else result, rule)
+        def holds(on: Runner, result: Any) -> bool:  # noqa: ANN401 - a cluster, or a tuple
+            return _obeys(on, result[0] if isinstance(result, tuple) else result, rule)
+
+        return holds
 
     return partial(_ensure, rules, "in the result", condition_for)
 

@@ -110,8 +110,6 @@ class Finding:
 
 def contract_text(contract: Any) -> str:  # noqa: ANN401 - icontract's own class
     """Return a contract's description, followed by its source if it is a lambda."""
-    if contract.error is not None:  # it applies a rule of the specification, so its own source says nothing
-        return str(contract.description)
     inspected = icontract._represent.inspect_lambda_condition(condition=contract.condition)  # noqa: SLF001 - as CrossHair does
     source = " ".join(inspected.text.split()) if inspected else ""
     return ": ".join(filter(None, [contract.description, source])) or str(contract.condition.__name__)

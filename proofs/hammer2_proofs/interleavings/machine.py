@@ -177,8 +177,6 @@ class InterleavingMachine(FiniteMachine):
         """Every lock shows the last acknowledged write or a later one, and so do the disks of every majority."""
         possible = sorted(self.contents.possible)
         for file in self._focused_files():
-            if file.focus is None:
-                continue  # the invariant on the focus reports this
             written = self.attempts[file.client].written
             expected = possible if written is None else [written]
             require(file.data in expected, f"client {file.client} reads {file.data!r}, expected one of {expected}")
@@ -297,7 +295,7 @@ class InterleavingMachine(FiniteMachine):
             masters = [node for node in locked_copies(file) if node < self.bounds.masters]
             if self.attempts[file.client].granted_at == len(self.steps) or len(masters) >= self.majority:
                 files.append(file)
-        return files
+        return [file for file in files if file.focus is not None]
 
     def _blocked_nodes(self) -> set[int]:
         """A reader that has lost its quorum still blocks the nodes that are left to it."""

@@ -54,7 +54,6 @@ async def succeeds(*_):
 @pytest.mark.parametrize(
     ("target", "replacement", "steps", "invariant"),
     [
-        ("reference.file.LockedFile.focus", None, "lock 0", "the_focus_is_at"),
         ("filesystem.directory.modsync", succeeds, "lock 0; modify 0", "nothing_is_written"),
         ("store.locks.ChainLock._is_free_for", lambda *_: True, "lock 0 yes; lock 1", "an_exclusive_lock"),
         ("reference.disk.Disk.sync", succeeds, "lock 0; modify 0; unlock 0", "an_acknowledged_write"),
@@ -68,6 +67,18 @@ def test_each_invariant_can_fail(monkeypatch, target, replacement, steps, invari
     monkeypatch.setattr(f"hammer2_cluster.{target}", replacement)
     with pytest.raises(AssertionError, match=rf"^{invariant}\w+ is violated"):
         run(steps)
+
+
+def test_a_focus_on_a_stale_master_violates_the_invariant(monkeypatch):
+    machine = InterleavingMachine()
+    machine.start(TWO_FAULTS)
+    machine.fail(0)
+    for take_step in (machine.lock, machine.modify, machine.unlock, machine.reconnect):
+        take_step(0)
+    monkeypatch.setattr("hammer2_cluster.operations.locking.tid_of", lambda *_: 0)
+    machine.lock(0, shared=True)
+    with machine.cluster, pytest.raises(AssertionError, match=r"only masters \[0\] have the tid of the focus"):
+        machine.the_focus_is_at_the_quorums_tid()
 
 
 @pytest.mark.slow
