@@ -221,8 +221,9 @@ class InterleavingMachine(FiniteMachine):
         for node in self._failed_nodes():
             self.reconnect(node)
         for client in range(self.bounds.clients):
-            for node in self._lagging_nodes():
-                self.resync(node)
+            for _ in range(2):  # a resync may open a session, which shows that further nodes lag
+                for node in self._lagging_nodes():
+                    self.resync(node)
             self.check()
             require(not self._lagging_nodes(), f"nodes {self._lagging_nodes()} do not catch up")
             for take_step in (self.lock, self.modify, self.unlock):

@@ -115,7 +115,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "interleavings",
         _module("interleavings"),
-        100,
+        90,
         Kind.EXPLORED,
         "Lock, modify, fail and resync keep the invariants in any order",
     ),
