@@ -3,6 +3,7 @@
 from hammer2_cluster.reference import LockedFile, ReferenceCluster
 from hammer2_cluster.reference.contents import Version, data_in
 from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_proofs.schedules.judge import unaccounted
 
 
@@ -23,6 +24,11 @@ def locked_copies(file: LockedFile) -> dict[int, Version]:
 def is_late(cluster: ReferenceCluster, node: int) -> bool:
     """Return whether a node has steps that wait behind a client's lock."""
     return engine_of(cluster).runner.nodes[node].owes > 0
+
+
+def is_first_of_session(tid: int) -> bool:
+    """Return whether a tid is that of the version which a session has adopted, before any commit of its own."""
+    return tid % (1 << EPOCH_BITS) == 0
 
 
 def leaks(cluster: ReferenceCluster) -> list[str]:

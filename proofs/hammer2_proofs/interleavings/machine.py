@@ -12,7 +12,13 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockedFile, LockState, NodeState, ReferenceCluster, WouldBlockError
 from hammer2_proofs.interleavings.bounds import Bounds, check_bounds, drawn_bounds
 from hammer2_proofs.interleavings.expectations import Attempt, Contents
-from hammer2_proofs.interleavings.internals import cancel_planned_faults, is_late, leaks, locked_copies
+from hammer2_proofs.interleavings.internals import (
+    cancel_planned_faults,
+    is_first_of_session,
+    is_late,
+    leaks,
+    locked_copies,
+)
 from hammer2_proofs.interleavings.rules import FiniteMachine, finite_rule
 
 REFUSALS: Final = (NoQuorumError, UnknownOutcomeError, WouldBlockError)
@@ -187,12 +193,14 @@ class InterleavingMachine(FiniteMachine):
 
     @invariant()
     def a_resynchronized_node_equals_the_quorum(self) -> None:
-        """No node in sync is behind a majority of the masters, and nodes at one tid have the same data."""
+        """No node in sync lacks a commit of the quorum, and nodes at one tid have the same data."""
         nodes = self.nodes
-        quorum_tid = sorted(node.tid for node in nodes[: self.bounds.masters])[-self.majority]
+        quorum = sorted(nodes[: self.bounds.masters], key=lambda node: node.tid)[-self.majority]
         for number in self._nodes_in(NodeState.IN_SYNC):
-            is_current = nodes[number].tid >= quorum_tid or is_late(self.cluster, number)
-            require(is_current, f"node {number} counts as in sync, but is behind the quorum")
+            if nodes[number].tid < quorum.tid and not is_late(self.cluster, number):
+                # A new session gives the last version a new tid. A copy that ends meanwhile keeps the old one.
+                is_same_version = is_first_of_session(quorum.tid) and nodes[number].data == quorum.data
+                require(is_same_version, f"node {number} counts as in sync, but is behind the quorum")
         for one, other in combinations(nodes, 2):
             require(one.tid != other.tid or one.data == other.data, f"one tid has {one.data!r} and {other.data!r}")
 

@@ -47,6 +47,11 @@ def test_a_resync_does_not_wait_for_a_superseded_session():
     assert nodes[0].state == "in sync"
 
 
+def test_a_copy_may_end_while_a_new_session_opens():
+    steps = "lock 0; unlock 0; resync 3 yes; lock 0; unlock 0; lock 0; lock 1; resync 3"
+    assert {node.data for node in run(steps, Bounds(slaves=1))[:3]} == {b"write 2"}
+
+
 async def succeeds(*_):
     return 0
 
@@ -57,7 +62,12 @@ async def succeeds(*_):
         ("filesystem.directory.modsync", succeeds, "lock 0; modify 0", "nothing_is_written"),
         ("store.locks.ChainLock._is_free_for", lambda *_: True, "lock 0 yes; lock 1", "an_exclusive_lock"),
         ("reference.disk.Disk.sync", succeeds, "lock 0; modify 0; unlock 0", "an_acknowledged_write"),
-        ("replication.engine.Engine.is_in_sync", lambda *_: True, "fail 0; lock 1; reconnect 0", "a_resynchronized"),
+        (
+            "replication.engine.Engine.is_in_sync",
+            lambda *_: True,
+            "fail 0; lock 1; unlock 1; reconnect 0",
+            "a_resynchronized",
+        ),
         ("replication.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
         ("store.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),
     ],
