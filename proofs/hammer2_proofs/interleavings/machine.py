@@ -229,14 +229,19 @@ class InterleavingMachine(FiniteMachine):
         for node in self._failed_nodes():
             self.reconnect(node)
         for client in range(self.bounds.clients):
-            for _ in range(2):  # a resync may open a session, which shows that further nodes lag
-                for node in self._lagging_nodes():
-                    self.resync(node)
-            self.check()
+            self.lock(client)
+            self._resync_all()  # its session may need copies of the last version
+            require(bool(self._held_files()), f"client {client} does not get the lock")
+            self.modify(client)
+            self.unlock(client)
+            self._resync_all()
             require(not self._lagging_nodes(), f"nodes {self._lagging_nodes()} do not catch up")
-            for take_step in (self.lock, self.modify, self.unlock):
-                take_step(client)
-                self.check()
+
+    def _resync_all(self) -> None:
+        for _ in range(2):  # a resync may open a session, which shows that further nodes lag
+            for node in self._lagging_nodes():
+                self.resync(node)
+        self.check()
 
     def teardown(self) -> None:
         """Check recovery after a good run, and attach a program to the error of a bad one."""

@@ -39,7 +39,7 @@ def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
         "resync 2 yes; fail 0 blocks; unlock 1",
         Bounds(masters=2, slaves=1, clients=3),
     )
-    assert nodes[2].state == "out of sync"
+    assert nodes[2].data == b"write 3"
 
 
 def test_a_resync_does_not_wait_for_a_superseded_session():
@@ -50,6 +50,15 @@ def test_a_resync_does_not_wait_for_a_superseded_session():
 def test_a_copy_may_end_while_a_new_session_opens():
     steps = "lock 0; unlock 0; resync 3 yes; lock 0; unlock 0; lock 0; lock 1; resync 3"
     assert {node.data for node in run(steps, Bounds(slaves=1))[:3]} == {b"write 2"}
+
+
+def test_a_lone_master_is_not_taken_out_for_a_repair_from_a_slave_that_lags():
+    nodes = run(
+        "fail 1 header; fail 0 promise; lock 1; reconnect 0; lock 0 yes; lock 1; unlock 1; lock 1 yes; reconnect 1; "
+        "resync 1 yes; unlock 0; lock 0; fail 1 blocks; fail 0 read; unlock 1; reconnect 0; lock 0; lock 1; resync 1",
+        Bounds(masters=1, slaves=1),
+    )
+    assert [node.state for node in nodes] == ["in sync"] * 2
 
 
 async def succeeds(*_):
