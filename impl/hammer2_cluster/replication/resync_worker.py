@@ -130,7 +130,9 @@ class SynchronizationThread:
             members = tuple(Member(takes_writes=n in in_sync) for n in range(len(state.nodes)))
             return may_go_on_without(members, setup.masters, self._target)
         is_calm = all(client.phase is not Phase.WRITE for client in state.clients)
-        return is_calm and any(self._can_repair_from(n) for n in in_sync)
+        # An eligible node can still lag. It could not catch up once the only source has left for its repair.
+        sources = [n for n in in_sync if state.nodes[n].durable_tid >= state.nodes[self._target].durable_tid]
+        return is_calm and any(map(self._can_repair_from, sources))
 
     def _can_repair_from(self, source: int) -> bool:
         """Return whether a source has no known read errors where this node has."""
