@@ -7,7 +7,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Coroutine
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -241,6 +241,25 @@ def batches() -> list[Figure]:
     ]
 
 
+def churn() -> list[Figure]:
+    """Measure the largest file that a store takes after batches of mixed files have written ten times its size."""
+    size = 8 * MIB
+    chance = random.Random(SEED)
+    written = 0
+    with hammer2_cluster.create(masters=1, size=size) as cluster:
+        while written < 10 * size:
+            batch = {f"file{chance.randrange(150)}": bytes(int(2 ** chance.uniform(4, 17))) for _ in range(20)}
+            batch[f"record{written}"] = bytes(100)
+            cluster.put_many(batch)
+            written += sum(map(len, batch.values()))
+        free = cluster.status().nodes[0].free
+        for percent in range(100, -1, -1):
+            with suppress(hammer2_cluster.NoSpaceError):
+                cluster.put("large", bytes(free * percent // 100))
+                break
+    return [Figure("store: largest file after churn, of the free space", percent, "%", at_least=80)]
+
+
 def figures() -> list[Figure]:
     """Return all figures."""
-    return [*growth(), *speed(), *batches(), *memory(), *listing()]
+    return [*growth(), *speed(), *batches(), *churn(), *memory(), *listing()]

@@ -1,9 +1,12 @@
 """A cluster with a thread for each node and for each resync worker."""
 
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
 from typing import Final
 
+from hammer2_cluster.core.errors import FilesystemError
+from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.device.delays import DelayedDevice
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice
@@ -45,6 +48,16 @@ class Service(Engine[Threads]):
         if len(self.threads.nodes) > 1:
             port.below = QueuedDevice(DelayedDevice(device, port, TICK_SECONDS, 2 * self.grace), f"node {node.number}")
         return port
+
+    def write(self, c: int, change: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
+        """Commit a change, as ``Engine.write`` does. If it deletes a snapshot, a second write frees that space."""
+        result = super().write(c, change, patience)
+        filesystem = self.clients[c].filesystem
+        if keys := filesystem.undropped:
+            filesystem.undropped = ()
+            with suppress(FilesystemError, Cancelled):  # the change is committed, and the next deletion tries again
+                super().write(c, lambda: filesystem.drop_deleted_snapshots(keys))
+        return result
 
     def wait_for_nodes(self, seconds: float, progress: Callable[[], None] = lambda: None) -> list[int]:
         """Wait until all reachable nodes are in sync, which needs a session. Return the nodes that are not."""

@@ -1,8 +1,9 @@
 """Snapshots: when a node may do without its copy of one.
 
 The live tree lists the snapshots, so the list survives like any write. Their contents lie beside it, and a full node
-may do without them (L1436-1438). The store calls the two rules below. The actions follow one snapshot until its
-deletion begins, and `hammer2-cluster verify survival` proves the theorem at the end for up to eight nodes.
+may do without them (L1436-1438). The store calls the two rules below. The actions follow one snapshot, and
+`hammer2-cluster verify survival` proves the theorem at the end for up to eight nodes. A copy that decays after it was
+written is outside the model.
 """
 
 from typing import NamedTuple
@@ -23,10 +24,11 @@ def may_do_without(holders: int, masters: int) -> bool:
 class Node(NamedTuple):
     """A master or a slave."""
 
-    has_copy: bool = False  # durably
+    has_copy: bool = False  # durably, and it can read every block
     blank: bool = False  # its disk is new, and not yet filled
     counted: bool = False  # the node whose turn it is has seen a copy here
     had_copy: bool = False  # ghost: one of its disks has held a copy
+    has_part: bool = False  # it was given the snapshot with some blocks missing
 
 
 class State(NamedTuple):
@@ -35,6 +37,8 @@ class State(NamedTuple):
     masters: int
     nodes: tuple[Node, ...]  # the masters come first
     turn: int = 0  # the one node that may do without the snapshot; two could rely on each other
+    deleting: bool = False  # a write that removes the snapshot from the list has begun
+    deleted: bool = False  # that write is committed
 
 
 def _node(s: State, n: int, node: Node) -> State:
@@ -46,13 +50,18 @@ def store(s: State, n: int) -> State | None:
     return _node(s, n, s.nodes[n]._replace(has_copy=True, had_copy=True, blank=False))
 
 
+def store_part(s: State, n: int) -> State | None:
+    """A resync brings a node the snapshot, but no source can read some block. That does not make it a holder."""
+    return _node(s, n, s.nodes[n]._replace(has_part=True))
+
+
 def take_turn(s: State, n: int) -> State | None:
     """A full node begins to count the holders."""
     return s._replace(turn=n, nodes=tuple(node._replace(counted=False) for node in s.nodes))
 
 
 def count(s: State, n: int) -> State | None:
-    """The full node finds a copy on another node. That disk may be lost before the count ends."""
+    """The full node reads a whole copy on another node. That disk may be lost before the count ends."""
     if not s.nodes[n].has_copy or not counts_as_holder(n, s.turn, s.masters):
         return None
     return _node(s, n, s.nodes[n]._replace(counted=True))
@@ -77,14 +86,47 @@ def refill_earlier(s: State, n: int) -> State | None:
     return _node(s, n, s.nodes[n]._replace(blank=False))
 
 
-ACTIONS = (store, take_turn, count, do_without, lose_disk, refill_earlier)
+def begin_deletion(s: State) -> State | None:
+    """A write removes the snapshot from the list. It may never be committed."""
+    return s._replace(deleting=True)
+
+
+def commit_deletion(s: State) -> State | None:
+    """A majority of the masters has flushed that write."""
+    if not s.deleting:
+        return None
+    return s._replace(deleted=True)
+
+
+def drop_deleted(s: State, n: int) -> State | None:
+    """A later write or a resync frees the space of a deleted snapshot."""
+    if not s.deleted:
+        return None
+    return _node(s, n, s.nodes[n]._replace(has_copy=False, has_part=False, blank=False))
+
+
+ACTIONS = (
+    store,
+    store_part,
+    take_turn,
+    count,
+    do_without,
+    lose_disk,
+    refill_earlier,
+    begin_deletion,
+    commit_deletion,
+    drop_deleted,
+)
 
 
 def acknowledged_snapshots_survive(s: State) -> bool:
-    """Once a majority of the masters has flushed a snapshot, every majority of filled masters has a copy (C94)."""
+    """Once a majority of the masters has flushed a snapshot, every majority of filled masters has a copy (C94).
+
+    That holds until a deletion of the snapshot is committed.
+    """
     flushed = sum(1 for n, node in enumerate(s.nodes) if n < s.masters and node.had_copy)
     lacking = sum(1 for n, node in enumerate(s.nodes) if n < s.masters and not node.blank and not node.has_copy)
-    return 2 * flushed <= s.masters or 2 * lacking <= s.masters
+    return s.deleted or 2 * flushed <= s.masters or 2 * lacking <= s.masters
 
 
 THEOREM = (acknowledged_snapshots_survive,)

@@ -5,10 +5,19 @@ from contextlib import suppress
 
 from hammer2_cluster.api.connection import Change, Connection
 from hammer2_cluster.api.content import File
-from hammer2_cluster.api.errors import ClusterError, DamagedError, NoSpaceError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.api.errors import (
+    ClusterError,
+    DamagedError,
+    NoQuorumError,
+    NoSpaceError,
+    NotFoundError,
+    UnknownOutcomeError,
+)
 from hammer2_cluster.api.fair_lock import FairLock, Outcome, Ticket
+from hammer2_cluster.api.space import compact_nodes, drop_deleted_snapshots, with_all_space
 from hammer2_cluster.core.deadline import check_deadline
-from hammer2_cluster.filesystem.file_data import must_fit
+from hammer2_cluster.filesystem.directory import shown
+from hammer2_cluster.filesystem.file_data import TABLE_RESERVE_BYTES, must_fit, room_for_tables
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.replicas import leading
 from hammer2_cluster.filesystem.view import View
@@ -17,6 +26,10 @@ from hammer2_spec.protocol.state import majority
 
 def commit_planned(connection: Connection, plan: Callable[[View], Change]) -> None:
     """Commit the change that ``plan`` derives from a version, deriving it again if it is to build on another."""
+    with_all_space(connection, lambda: _plan_and_commit(connection, plan))
+
+
+def _plan_and_commit(connection: Connection, plan: Callable[[View], Change]) -> None:
     view = connection.view()
     planned = plan(view)
 
@@ -90,6 +103,49 @@ def _require_room(connection: Connection, size: int) -> None:
             refusals.append(error)
     if setup.masters - len(refusals) < majority(setup):
         raise refusals[0]
+
+
+def commit_snapshot(label: bytes, connection: Connection) -> None:
+    """Create a snapshot."""
+    with_all_space(connection, lambda: connection.write(lambda filesystem: filesystem.snapshot(label)))
+
+
+def commit_deletion(label: bytes, connection: Connection) -> None:
+    """Delete a snapshot, and then free its space."""
+    if _is_short_of_tables(connection):
+        compact_nodes(connection)
+    connection.write(lambda filesystem: filesystem.remove_snapshot(label))
+    drop_deleted_snapshots(connection)
+
+
+def commit_removal(name: bytes, connection: Connection) -> None:
+    """Remove a file. If a snapshot holds it, that takes space, and must leave enough to delete the snapshot."""
+
+    def plan(view: View) -> Change:
+        change = plan_removal(name, view)
+        if _is_short_of_tables(connection) and view.lost_range(name) is None:
+            written = leading(view.find(name)).mirror_tid
+            for label, copies in view.catalog.snapshots.values():
+                if copies and leading(copies).mirror_tid >= written:
+                    raise NoSpaceError(f"no room to remove a file that the snapshot {shown(label)} keeps; delete that")
+        return change
+
+    if _is_short_of_tables(connection):
+        drop_deleted_snapshots(connection)
+        compact_nodes(connection)
+    commit_planned(connection, plan)
+
+
+def _is_short_of_tables(connection: Connection) -> bool:
+    """Return whether a master that a quorum needs has used half of its reserve for block tables."""
+    try:
+        engine = connection.engine
+    except NoQuorumError:  # the commit has remedies for that, and explains it
+        return False
+    setup = engine.control.setup
+    volumes = [*filter(None, engine.chains.volumes[: setup.masters])]
+    short = sum(room_for_tables(volume) < TABLE_RESERVE_BYTES // 2 for volume in volumes)
+    return short > 0 and len(volumes) - short < majority(setup)
 
 
 def plan_removal(name: bytes, view: View) -> Change:

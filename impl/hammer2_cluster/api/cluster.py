@@ -7,7 +7,12 @@ from functools import partial
 from typing import Final, TypeVar
 
 from hammer2_cluster.api import fair_lock
-from hammer2_cluster.api.changes import commit_group, commit_planned, plan_removal
+from hammer2_cluster.api.changes import (
+    commit_deletion,
+    commit_group,
+    commit_removal,
+    commit_snapshot,
+)
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.content import Content, File, measured
 from hammer2_cluster.api.download import Download
@@ -178,18 +183,17 @@ class Cluster(Reader):
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one."""
-        plan = partial(plan_removal, encoded(name))
-        self._change(timeout, lambda connection: commit_planned(connection, plan))
+        self._change(timeout, partial(commit_removal, encoded(name)))
 
     def snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Freeze the present files under a label. Raises ExistsError if the label is taken."""
         check_name(name := encoded(label))
-        self._change(timeout, lambda connection: connection.write(lambda files: files.snapshot(name)))
+        self._change(timeout, partial(commit_snapshot, name))
 
     def delete_snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Delete a snapshot."""
         name = encoded(label)
-        self._change(timeout, lambda connection: connection.write(lambda files: files.remove_snapshot(name)))
+        self._change(timeout, partial(commit_deletion, name))
 
     # ---- repairing
 
@@ -204,7 +208,7 @@ class Cluster(Reader):
 
         def work(turn: Operation) -> list[NodeReport]:
             repair = Repair(self._connection, progress, turn=turn)
-            repair.swap(node, size)
+            repair.replace(node, size)
             return repair.resync()
 
         return self._run(timeout, work, Mode.PATIENT)

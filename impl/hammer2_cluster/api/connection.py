@@ -48,6 +48,8 @@ class _Remedy(Enum):
     WAIT_FOR_ALL = auto()
     """An evicted node may be needed now, and one that cannot write can still be read."""
     SCRUB = auto()
+    OUTVOTE = auto()
+    """Every session adopts the newest version, even if only damaged masters have it and it cannot be copied."""
     REPEAT = auto()
     """The recovery after a failed commit may have brought other nodes up to date."""
 
@@ -266,6 +268,7 @@ class Connection:
                     was_recovered = isinstance(error, _NotWrittenError)
                 self.diagnosis.take_notes()
                 may_be_damage = self.nodes.engine is None or self.diagnosis.damaged_volumes()
+                damaged_leaders = self.diagnosis.damaged_leaders()
                 if _Remedy.REPEAT in untried and was_recovered:
                     untried.remove(_Remedy.REPEAT)
                 elif _Remedy.WAIT_FOR_ALL in untried and self.nodes.readmit_all():
@@ -273,10 +276,24 @@ class Connection:
                     self.nodes.set_mode(Mode.PATIENT)
                 elif _Remedy.SCRUB in untried and may_be_damage and self.scrub():
                     untried.remove(_Remedy.SCRUB)
+                elif _Remedy.OUTVOTE in untried and damaged_leaders and self._outvote(damaged_leaders):
+                    untried.remove(_Remedy.OUTVOTE)
                 else:
                     raise refusal
         finally:
             self.nodes.set_mode(mode)
+
+    def _outvote(self, nodes: set[int]) -> bool:
+        """Let the other masters commit their version in a new epoch, and return whether they did."""
+        self.nodes.unmount()
+        try:
+            self.engine.open_without(0, nodes, self.patience)
+        except QuorumLostError:
+            check_deadline()
+            return False
+        finally:
+            self.nodes.unmount()
+        return True
 
     def scrub(
         self, count: Callable[[int], None] = lambda _: None, verified: Mapping[int, Verified] | None = None

@@ -5,14 +5,15 @@ from typing import Final
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError
-from hammer2_cluster.api.node_health import Health, Observation, Problem, judge
+from hammer2_cluster.api.node_health import NO_ROOM_TO_CATCH_UP, Health, Observation, Problem, judge
 from hammer2_cluster.api.nodes import NodeSet
 from hammer2_cluster.device.device import DeviceError, is_lock_lost, is_write_fault
 from hammer2_cluster.filesystem.directory import about, with_name
 from hammer2_cluster.replication.engine import Engine
-from hammer2_cluster.replication.failures import DisabledError
+from hammer2_cluster.replication.failures import Cause, DisabledError
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.volume import Volume
+from hammer2_spec.protocol.state import majority
 
 _LOG: Final = logging.getLogger(__name__)
 _WARNINGS: Final = {
@@ -101,12 +102,32 @@ class Diagnosis:
         volumes = self._nodes.engine.chains.volumes if self._nodes.engine else ()
         return [volume for volume in volumes if volume is not None and volume.has_bad_check_code]
 
+    def damaged_leaders(self) -> set[int]:
+        """Return the masters with read errors that are ahead of all others, if those others are a majority."""
+        if (engine := self._nodes.engine) is None:
+            return set()
+        setup = engine.control.setup
+        damaged = {*engine.failures.unreadable, *(volume.hmp for volume in self.damaged_volumes())}
+        masters = dict(enumerate(engine.control.now.nodes()[: setup.masters]))
+        sound_tids = [state.durable_tid for node, state in masters.items() if state.connected and node not in damaged]
+        if len(sound_tids) < majority(setup):
+            return set()
+        return {node for node in damaged & masters.keys() if masters[node].durable_tid > max(sound_tids)}
+
+    def full_laggards(self) -> list[int]:
+        """Return the masters that had no space for a copy of the last version beside their own."""
+        if (engine := self._nodes.engine) is None:
+            return []
+        lagging = self.health().nodes_with(Problem.BEHIND)
+        return [node for node in lagging if engine.failures.causes.get(node) is Cause.FULL]
+
     def refusal(self, otherwise: str = "") -> DamagedError | NoQuorumError:
         """Return the error that explains a lost quorum."""
         if (damaged := self.damaged_volumes()) and not self.health().lacks_space:
             damage = (with_name(volume.name, volume.unreadable or "a check code is wrong") for volume in damaged)
             return DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; run resync")
-        return NoQuorumError(f"no quorum: {self.causes() or otherwise}")
+        remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in self.full_laggards())
+        return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
 
     def forget_write_errors(self) -> None:
         """Forget them, because a repair tries every node again."""

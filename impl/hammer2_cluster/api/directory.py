@@ -30,9 +30,11 @@ from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.network.remote import Faults, RemoteNode
 from hammer2_cluster.network.turns import Turns
+from hammer2_cluster.store.enlarging import enlarge_image
 from hammer2_cluster.store.images import OLD, retire_image, swap_image
 from hammer2_cluster.store.making import make_durable
 from hammer2_cluster.store.members import Members
+from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import VolumeHeader
 
 MAX_TIMEOUT_SECONDS: Final = 86_400
@@ -363,6 +365,19 @@ class Directory(Media):
             raise
         except (OSError, ValueError, DeviceError) as error:
             raise StoreError(str(error)) from None
+
+    def enlarge(self, node: int, size: int, volume: Volume) -> None:
+        """See ``Media``."""
+        image = self._path / f"{node}.img"
+        if self._is_remote(node) or not image.is_file():
+            super().enlarge(node, size, volume)
+            return
+        try:
+            enlarge_image(image, volume, size)
+        except TimedOutError:
+            raise
+        except OSError as error:
+            raise StoreError(f"{image.name}: {error.strerror}") from None
 
     def retire(self, node: int) -> None:
         """See ``Media``."""

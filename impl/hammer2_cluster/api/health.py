@@ -7,11 +7,12 @@ from typing import Final, NamedTuple
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, DivergedError
 from hammer2_cluster.api.media import Media
-from hammer2_cluster.api.node_health import Observation, Problem, judge
+from hammer2_cluster.api.node_health import NO_ROOM_TO_CATCH_UP, Observation, Problem, judge
 from hammer2_cluster.core import deadline
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.file_data import room_on
+from hammer2_cluster.filesystem.replicas import Copies, leading
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
@@ -22,7 +23,7 @@ from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
-from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, PfsType
 
 _ATTEMPTS: Final = 20
 """Looks at a store whose headers keep changing."""
@@ -65,15 +66,47 @@ def missing_snapshots(view: View) -> dict[int, str]:
     }
 
 
+def _bytes_to_copy(view: View, inode: Copies, node: int) -> int:
+    """Return the size of the elements below an inode that a node lacks. Block tables come on top of that."""
+    replicas = view.replicas
+    own = at_once(replicas.children({node: inode[node]})).found if node in inode else {}
+    total = 0
+    for key, copies in at_once(replicas.children(inode)).found.items():
+        if node not in copies:
+            total += leading(copies).length
+            if leading(copies).type == BrefType.INODE:
+                total += _bytes_to_copy(view, copies | own.get(key, {}), node)
+    return total
+
+
+def _stranded_masters(store: Store, view: View) -> set[int]:
+    """Return the lagging masters that a quorum needs, and that have no space for the newest version."""
+    masters = {node for node in view.live if node < store.masters}
+    lagging = {node for node in masters if view.live[node].mirror_tid != view.tid}
+    if len(masters - lagging) >= majority(store.masters):
+        return set()
+    can_free_space = {node for copies in view.catalog.obsolete.values() for node in copies}
+    return {
+        node
+        for node in lagging - can_free_space
+        if (volume := store.volumes[node]) and _bytes_to_copy(view, view.live, node) > volume.freemap.free_bytes
+    }
+
+
 def observe_disks(store: Store, unwritable: dict[int, str], unreadable: dict[int, str]) -> list[Observation]:
     """Return what the disks of an open store show, together with the noted faults of its nodes."""
     nodes = store.status()
     lacking = {}
+    stranded = set()
     with suppress(DamagedError):
-        lacking = missing_snapshots(store.view())
+        view = store.view()
+        lacking = missing_snapshots(view)
+        stranded = _stranded_masters(store, view)
     observations = []
     for n, (node, volume) in enumerate(zip(nodes, store.volumes, strict=True)):
         faults = {Problem.ABSENT: node.trouble, Problem.LACKS_SNAPSHOT: lacking.get(n, "")}
+        if n in stranded:
+            faults[Problem.FULL] = f"it {NO_ROOM_TO_CATCH_UP}"
         if volume is not None:
             faults[Problem.UNWRITABLE] = at_once(obstacle(volume)) or unwritable.get(n, "")
             faults[Problem.DAMAGED] = volume.unreadable or unreadable.get(n, "")
@@ -111,7 +144,7 @@ async def obstacle(volume: Volume) -> str:
     """Return why a volume cannot take a new file, as far as reading it shows, or the empty string."""
     try:
         await read_promise(volume.device)
-        return (await generations(volume.device)).doubt or ("it is full" if room_on(volume) < 0 else "")
+        return (await generations(volume.device)).doubt or ("it is full" if room_on(volume) < EMBEDDED_BYTES else "")
     except (BadVolumeError, DeviceError) as error:
         return str(error)
 

@@ -12,8 +12,10 @@ from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.device.queued import QueuedDevice, queue_of
 from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.enlarging import copy_to_larger
 from hammer2_cluster.store.images import format_like
 from hammer2_cluster.store.members import Members, members_of
+from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import VolumeHeader
 
 
@@ -95,6 +97,13 @@ class Media(ABC):
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
         """Give a node an empty device, and keep its old one until ``retire``."""
 
+    def enlarge(self, node: int, size: int, volume: Volume) -> None:
+        """Move a node's volume to a device of ``size`` bytes. Raises BadVolumeError, DeviceError, StoreError."""
+        raise StoreError(
+            f"node {node} cannot grow from {volume.header.size} to {size} bytes, because it is no local image file; "
+            "stop the nodes, put their images in one directory, and replace it there"
+        )
+
     @abstractmethod
     def retire(self, node: int) -> None:
         """Delete a node's old device, if there is one."""
@@ -148,6 +157,12 @@ class Devices(Media):
         format_like(new := self.new_device(size), node, peer)
         if (old := self.devices[node]) is not None:
             self.old.setdefault(node, old)
+        self.devices[node] = new
+
+    def enlarge(self, node: int, size: int, volume: Volume) -> None:
+        """See ``Media``."""
+        new = self.new_device(size)
+        at_once(copy_to_larger(volume, new))
         self.devices[node] = new
 
     def retire(self, node: int) -> None:

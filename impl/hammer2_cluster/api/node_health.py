@@ -11,6 +11,8 @@ from typing import Final, NamedTuple
 
 from hammer2_spec.decision.resolve import majority
 
+NO_ROOM_TO_CATCH_UP: Final = "has no room to catch up: replace it with a larger size"
+
 
 class Problem(IntEnum):
     """The kinds of problem that a node can have. A report names the first that applies."""

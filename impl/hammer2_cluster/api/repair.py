@@ -18,6 +18,7 @@ from hammer2_cluster.api.long_work import (
 )
 from hammer2_cluster.api.nodes import Mode
 from hammer2_cluster.api.operation import Turn
+from hammer2_cluster.api.space import compact_nodes, drop_deleted_snapshots
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
@@ -197,7 +198,11 @@ class Repair:
     def resync(self) -> list[NodeReport]:
         """Bring every node present up to date, and repair its damage. Raises UnavailableError."""
         self._scrub()  # first: a lagging node may hold the last good copy of a block
+        if not self._is_healing:
+            compact_nodes(self._connection)
         self._catch_up()
+        if not self._is_healing and drop_deleted_snapshots(self._connection):
+            self._catch_up()
         result = self._audit()
         if result.problems:
             self._fix()
@@ -264,6 +269,28 @@ class Repair:
                 if is_ours and header.slot != node and header.slot < len(found) and found[header.slot] is None:
                     raise StoreError(f"the image of node {node} is that of node {header.slot}; give it back its name")
 
+    def replace(self, node: int, size: int | None) -> None:
+        """Give a node a new disk. It is empty, unless a quorum needs the node's vote and the node only lacks space."""
+        try:
+            self.swap(node, size)
+        except NoQuorumError:
+            connection = self._connection
+            device = connection.devices[node]
+            if not (size and device and size > device.size and node in connection.diagnosis.full_laggards()):
+                raise
+            self._enlarge(node, size)
+
+    def _enlarge(self, node: int, size: int) -> None:
+        connection = self._connection
+        connection.nodes.unmount()
+        try:
+            volume = at_once(open_volume(deref(connection.devices[node]), confirmed_tid=connection.confirmed_tid()))
+            connection.media.enlarge(node, size, volume)
+        except (BadVolumeError, DeviceError) as error:
+            raise StoreError(f"node {node} cannot be copied to a larger image: {error}") from None
+        connection.nodes.reopen([node])
+        connection.nodes.retry()
+
     @icontract.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
     def swap(self, node: int, size: int | None) -> None:
         """Give a node an empty medium, once the others hold all its data. Raises StoreError, UnavailableError."""
@@ -293,11 +320,11 @@ class Repair:
         connection.nodes.retry()
 
     def _check_size(self, size: int | None) -> None:
+        if size is not None and (size % MAX_BLOCK_BYTES or size > MAX_VOLUME_BYTES):
+            raise StoreError(f"--size: an image has a multiple of {MAX_BLOCK_BYTES} bytes, up to {MAX_VOLUME_BYTES}")
         view = self._connection.view()
         if size is None:
             return
-        if size % MAX_BLOCK_BYTES or size > MAX_VOLUME_BYTES:
-            raise StoreError(f"--size: an image has a multiple of {MAX_BLOCK_BYTES} bytes, up to {MAX_VOLUME_BYTES}")
         if size <= (files := sum(view.listing().sizes.values())):
             raise StoreError(f"--size: the files have {files} bytes")
         volumes = self._connection.volumes(view.tid)

@@ -53,6 +53,11 @@ class Catalog(NamedTuple):
     foreign: set[int]
     """Keys of other PFSs that are not snapshots."""
 
+    @property
+    def deleted(self) -> dict[int, Copies]:
+        """The obsolete roots whose key no snapshot has taken since."""
+        return {key: copies for key, copies in self.obsolete.items() if copies and key not in self.snapshots}
+
     def key_of(self, label: bytes) -> int | None:
         """Return the key of a snapshot, or None if it does not exist."""
         return next((key for key, it in self.snapshots.items() if it.label == label), None)

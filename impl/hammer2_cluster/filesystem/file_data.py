@@ -36,6 +36,8 @@ RUN_BLOCKS: Final = 8
 """The blocks of a new file that one step writes. The queue of a late node keeps them in memory."""
 RESERVE_FRACTION: Final = 32
 """One part in this many of a volume is reserved for deletions, which need space before they free any."""
+TABLE_RESERVE_BYTES: Final = BLOCK_BYTES
+"""The part of that reserve which must be in extents that can hold block tables."""
 
 
 @slow_contracts.require(lambda length: 0 < length <= BLOCK_BYTES)
@@ -74,6 +76,17 @@ def room_on(volume: Volume) -> int:
     return free - max(volume.header.size // RESERVE_FRACTION, 2 * BLOCK_BYTES) - free // 16
 
 
+def room_for_tables(volume: Volume) -> int:
+    """Return the free bytes in extents that can hold block tables, beyond those that the next flush needs."""
+    return volume.freemap.usable_bytes(volume.header.indirect_radix) - volume.promised
+
+
+def is_fragmented(volume: Volume) -> bool:
+    """Return whether so much free space lies in small gaps that a file within ``room_on`` may not fit."""
+    free = volume.freemap.free_bytes
+    return free - volume.freemap.usable_bytes(BLOCK_RADIX) > BLOCK_BYTES + free // 16
+
+
 def space_to_write(offset: int, length: int, size: int) -> int:
     """Return the space needed for the blocks that a write touches. ``size`` is the file's size after the write."""
     first = offset - offset % BLOCK_BYTES
@@ -90,6 +103,8 @@ def must_fit(volume: Volume, size: int) -> None:
         raise NoSpaceError(f"{volume.name}: no room for {size} bytes: {why}")
     if not volume.freemap.has_extents(radix, -(-size >> radix)):
         raise NoSpaceError(f"{volume.name}: no room for {size} bytes in blocks of {1 << radix}")
+    if room_for_tables(volume) - size < TABLE_RESERVE_BYTES:
+        raise NoSpaceError(f"{volume.name}: no room for {size} bytes: the free space is in gaps too small for tables")
 
 
 # ---- writing; ``cluster`` is the locked inode

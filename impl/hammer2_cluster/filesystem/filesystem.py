@@ -5,7 +5,7 @@ Failure detection and recovery belong to ``replication``: a node that is out of 
 """
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Collection, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
@@ -52,7 +52,7 @@ from hammer2_cluster.store.write_digest import NOTHING, Journal
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, EMBEDDED_BYTES, KEY_MAX, Lookup, OpFlag, PfsType
 
 MOST_SNAPSHOTS: Final = MOST_REFERENCES - 2
-"""A block may also belong to the live tree, and to its successor during a flush."""
+"""A block may also belong to the live tree, and to the checkpoint of a resync."""
 
 
 class Listed(NamedTuple):
@@ -355,20 +355,45 @@ class Filesystem:
             known, key = await self.read_catalog(), dirhash(label)
             if key == dirhash(self.label) or key in known.snapshots or key in known.foreign:
                 raise ExistsError(f"the label {shown(label)} is taken; delete that snapshot or choose another label")
-            if len(known.snapshots) >= MOST_SNAPSHOTS:
+            if len(known.snapshots) + len(known.deleted) >= MOST_SNAPSHOTS:
                 raise NoSpaceError(f"there are {MOST_SNAPSHOTS} snapshots, the most there can be; delete one")
             await self._must_have_room(self._root, file_data.BLOCK_BYTES)
-            await self._set_snapshot(known, key, label, exists=True)
+
+            async def make_copy(root: StoredChain) -> bytes:
+                await catalog.drop_copy(root, key)
+                return await catalog.make_copy(root, label, self._on.semantics)
+
+            clid = await self._change_copies(make_copy, f"change the snapshot {shown(label)}")
+            await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, clid))
 
     async def remove_snapshot(self, label: bytes) -> None:
-        """Delete a snapshot. Raises FilesystemError, NotFoundError, UnavailableError."""
+        """Delete a snapshot. Raises FilesystemError, NotFoundError, UnavailableError.
+
+        One write removes its record, and a later one its copies. So a deletion that fails leaves every copy in place.
+        """
         if label == self.label:
             raise FilesystemError(f"{shown(label)} is not a snapshot")
         async with self._own_write():
             known = await self.read_catalog()
             if (key := known.key_of(label)) is None:
                 raise NotFoundError(f"there is no snapshot {shown(label)}")
-            await self._set_snapshot(known, key, label, exists=False)
+            await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, catalog.DELETED))
+        await self._after_deletion({key, *known.deleted})
+
+    async def _after_deletion(self, keys: Collection[int]) -> None:
+        await self.drop_deleted_snapshots(keys)
+
+    async def drop_deleted_snapshots(self, keys: Collection[int]) -> None:
+        """Drop the copies at these keys, unless the committed version has a snapshot there. Raises UnavailableError."""
+        async with self._own_write():
+            known = await self.read_catalog()
+
+            async def drop_copies(root: StoredChain) -> bytes:
+                for key in sorted({*keys} - known.snapshots.keys()):
+                    await catalog.drop_copy(root, key)
+                return catalog.DELETED
+
+            await self._change_copies(drop_copies, "free the space of deleted snapshots")
 
     @asynccontextmanager
     async def _own_write(self) -> AsyncIterator[None]:
@@ -409,8 +434,8 @@ class Filesystem:
             raise QuorumLostError("a node went away while the snapshots were listed")
         return known
 
-    async def _set_snapshot(self, known: catalog.Catalog, key: int, label: bytes, *, exists: bool) -> None:
-        """Create or remove a snapshot's PFS on every writable node, then update its record."""
+    async def _change_copies(self, change: Callable[[StoredChain], Awaitable[bytes]], purpose: str) -> bytes:
+        """Create or remove snapshot PFSs on every writable node, and return the cluster id that ``change`` gives."""
         on, root = self._on, self._root
 
         async def at_node(i: int) -> bytes | None:
@@ -421,8 +446,7 @@ class Filesystem:
                 await on.chains.modify(chain, 0)  # fences the step, and marks the node as changed by this write
                 try:
                     if not chain.error:
-                        await catalog.drop_copy(chain, key)
-                        return await catalog.make_copy(chain, label, on.semantics) if exists else catalog.DELETED
+                        return await change(chain)
                 except FilesystemError as error:
                     chain.volume.fail(chain.volume.refused or ReadError(about(chain.volume.name, error)))
                 on.left(chain)
@@ -434,8 +458,8 @@ class Filesystem:
             if clid is not None:
                 done[i] = clid  # noqa: PERF403 - `until` watches it grow
         if not self._are_enough(done):
-            raise QuorumLostError(f"too few masters could change the snapshot {shown(label)}")
-        await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, done[min(done)]))
+            raise QuorumLostError(f"too few masters could {purpose}")
+        return done[min(done)]
 
     async def unmount(self) -> None:
         """Release the root, discarding unflushed changes."""

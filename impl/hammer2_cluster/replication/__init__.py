@@ -9,7 +9,8 @@ The steps are those of docs/explanation/protocol.md. ``engine`` connects the par
 3. Read: ``reading``. A ``sessions.Session`` runs these first three for one client.
 4. Fail: ``failures``.
 5. Resynchronize: ``resync_worker`` decides when, and ``resync`` runs the passes. A pass reads from ``sources``, and
-   copies with ``tree_copy`` and ``snapshot_staging``. ``reclaim`` frees space on a full node.
+   copies with ``tree_copy`` and ``snapshot_staging``. ``reclaim`` frees space on a full node, and ``compaction``
+   joins free space that is scattered.
 6. Replace: ``replacements``.
 
 Every step of the protocol is an action of ``control.Control``, which runs the specification's own function.

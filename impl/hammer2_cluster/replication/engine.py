@@ -73,6 +73,12 @@ class _Opened(NamedTuple):
 class Served(Filesystem):
     """A client's filesystem, whose changes only its session commits."""
 
+    undropped: Collection[int] = ()
+    """The keys of the snapshots whose copies the last deletion has left to a later write."""
+
+    async def _after_deletion(self, keys: Collection[int]) -> None:
+        self.undropped = keys
+
     async def flush(self) -> None:
         """Raise FilesystemError: the session flushes."""
         raise FilesystemError("a service flushes each write by itself")
@@ -410,6 +416,17 @@ class Engine(Generic[Scheduler]):
         """
         self.failures.evidence = self.failures.evidence._replace(newest=0)
         return self.read(c, look, patience)
+
+    def open_without(self, c: int, nodes: Collection[int], patience: RetryPolicy) -> None:
+        """Open a session as if some nodes were absent. They stay out of this engine. Raises UnavailableError.
+
+        Any majority has every acknowledged write. The receipts of these nodes still expose a restored image in it.
+        """
+        for node in nodes:
+            self.failures.away.add(node)
+            self.failures.disconnected(node)
+        self.failures.evidence = self.failures.evidence._replace(newest=0)
+        self.run(c, self.clients[c].session.open, patience)
 
     @contextmanager
     def as_of(self, c: int, prefer: int | None = None) -> Iterator[Served]:

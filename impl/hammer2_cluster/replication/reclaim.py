@@ -1,6 +1,6 @@
 """Free space on a full node by dropping old snapshots that a majority of the masters holds elsewhere (L1436-1438)."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -16,9 +16,10 @@ from hammer2_cluster.replication.failures import Cause
 from hammer2_cluster.replication.node_steps import NodeSteps, Restart, RestartPass
 from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store import flush
+from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chains import StoredChains
 from hammer2_cluster.store.inode_data import InodeData
-from hammer2_cluster.store.volume import Volume
+from hammer2_cluster.store.volume import Volume, entries_in
 from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.snapshots import counts_as_holder, may_do_without
 from hammer2_spec.vocabulary import PfsSubtype
@@ -32,13 +33,32 @@ async def snapshots_on(chains: StoredChains, volume: Volume) -> list[Root]:
     return sorted(snapshots, key=lambda root: root.mirror_tid)
 
 
-async def durable_roots(volume: Volume) -> list[Root]:
-    """Return the readable PFSs that a node would still have after a power loss."""
+async def durable_roots(volume: Volume, keys: Collection[int] | None = None) -> list[Root]:
+    """Return the PFSs of which a node can read every block, and which it would still have after a power loss.
+
+    keys: the PFSs to look at; by default all.
+    """
     replicas = Replicas.of({volume.hmp: volume})
+    intact: set[int] = set()
+
+    async def is_whole(entry: Entry) -> bool:
+        if entry.data_off in intact:
+            return True
+        block = await replicas.read(volume.hmp, entry)
+        if not block.is_good:
+            return False
+        for child in entries_in(entry.type, block.data):
+            if not await is_whole(child):
+                return False
+        intact.add(entry.data_off)
+        return True
+
     roots = []
     async with volume.settling():
         for key, copies in (await replicas.roots({volume.hmp: super_root_entry(volume)})).items():
-            if (content := await replicas.content(copies)) is not None:
+            if keys is not None and key not in keys:
+                continue
+            if (content := await replicas.content(copies)) is not None and await is_whole(leading(copies)):
                 roots.append(Root(key, InodeData.read(content), leading(copies).mirror_tid))
     queue = queue_of(volume.device)
     is_synced = queue is None or (queue.drain() and queue.problem is None)
@@ -67,7 +87,7 @@ async def remove_snapshot(chains: StoredChains, volume: Volume, root: Root) -> N
 class Reclaimer:
     """Frees space on the target of a resync.
 
-    The target does without a snapshot only after it has counted durable copies on a majority of the masters, itself
+    The target does without a snapshot only after it has read whole copies on a majority of the masters, itself
     excluded. Nodes count and drop one at a time, or two could each rely on the other's copy. The rule and its theorem
     are in ``hammer2_spec.snapshots``.
     """
@@ -97,8 +117,8 @@ class Reclaimer:
         """Drop the oldest dispensable snapshot from the target's volume, if there is one."""
         steps = self._steps
         try:
-            elsewhere = await self._count_copies()
             present = await steps.at(steps.target, partial(snapshots_on, steps.chains, volume))
+            elsewhere = await self._count_copies({root.key for root in present})
             if (spare := oldest_to_spare(present, elsewhere)) is not None:
                 await steps.at(steps.target, partial(remove_snapshot, steps.chains, volume, spare))
                 self.removed_snapshots.append(spare.inode.name)
@@ -123,9 +143,9 @@ class Reclaimer:
             self.has_space = True
             raise RestartPass(Restart.SPACE_FREED)
 
-    async def indispensable(self, snapshots: Iterable[Snapshot]) -> list[Snapshot]:
+    async def indispensable(self, snapshots: Collection[Snapshot]) -> list[Snapshot]:
         """Return those snapshots that even a full target must copy. The answer holds until ``stop_counting``."""
-        elsewhere = await self._count_copies()
+        elsewhere = await self._count_copies({leading(snapshot.copies).key for snapshot in snapshots})
         return [
             snapshot
             for snapshot in snapshots
@@ -138,7 +158,7 @@ class Reclaimer:
         holders = sum((entry.key, entry.mirror_tid) in snapshots for snapshots in held)
         return may_do_without(holders, self._steps.control.setup.masters)
 
-    async def _count_copies(self) -> list[list[Root]]:
+    async def _count_copies(self, keys: Collection[int]) -> list[list[Root]]:
         """Return the snapshots of each node on which the target may rely. None is dropped until ``stop_counting``."""
         steps = self._steps
         waiting = steps.failures.making_room
@@ -146,7 +166,7 @@ class Reclaimer:
         await steps.on.wait(lambda: waiting[:1] == [steps.target], "other nodes to make room")
         masters = steps.control.setup.masters
         nodes = range(len(steps.chains.volumes))
-        return [await self._snapshots_of(node) for node in nodes if counts_as_holder(node, steps.target, masters)]
+        return [await self._snapshots_of(node, keys) for node in nodes if counts_as_holder(node, steps.target, masters)]
 
     def stop_counting(self) -> None:
         """Let the next full node count copies."""
@@ -155,11 +175,11 @@ class Reclaimer:
             steps.failures.making_room.remove(steps.target)
             steps.control.changed()
 
-    async def _snapshots_of(self, node: int) -> list[Root]:
+    async def _snapshots_of(self, node: int, keys: Collection[int]) -> list[Root]:
         """Return another node's durable snapshots, or none if they cannot be read."""
 
         async def look() -> list[Root]:
-            return await durable_roots(self._steps.failures.root(node).volume)  # it may have a new disk by now
+            return await durable_roots(self._steps.failures.root(node).volume, keys)  # it may have a new disk by now
 
         try:
             return await self._steps.at(node, look)

@@ -31,6 +31,7 @@ from hammer2_cluster.store import flush
 from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains
+from hammer2_cluster.store.lineage import last_write
 from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.modification import modify
 from hammer2_spec.protocol.resynchronization import needs_sync
@@ -163,7 +164,7 @@ class Resync:
         try:
             top = await steps.at(primary, partial(self._begin, client, sources))
             await steps.at_target(self._resume)
-            snapshots = await self._copy(client, sources, {primary: top})
+            snapshots = await self._copy(sources, {primary: top})
             await steps.at(self.target, partial(self._switch, client, steps.root, sources.lineage, snapshots))
         except BaseException as error:
             self._abandon_pass(error)
@@ -254,6 +255,8 @@ class Resync:
                 self._steps.root.volume.is_copied_to = False
             sources.pin(root.volume)
             sources.lineage = root.volume.header.lineage
+            has_receipt = 0 < last_write(sources.lineage) <= self.failures.evidence.committed
+            sources.is_committed = has_receipt or self.control.state.clients[client].phase is Phase.READY
             above = deref(root.volume.super_root)
             sources.has_snapshots = bool(above.error) or any(_may_be_a_snapshot(entry, root) for entry in above.table())
             return root.entry()
@@ -273,12 +276,12 @@ class Resync:
             self._sources.has_snapshots |= any(_may_be_a_snapshot(entry, root) for entry in above.table())
         await checkpoint.take_up(root)
 
-    async def _copy(self, client: int, sources: Sources, live: Copies) -> SnapshotCopy | None:
+    async def _copy(self, sources: Sources, live: Copies) -> SnapshotCopy | None:
         """Copy the live tree, and stage the snapshots if there are any."""
         has_space = self.reclaimer.has_space
         if self._has_met_damage or self.target in self.failures.unreadable:
             live = with_lenders(live, (await sources.pin_all()).get(leading(live).key, {}))
-        if not has_space and sources.has_snapshots and self.control.state.clients[client].phase is Phase.READY:
+        if not has_space and sources.has_snapshots and sources.is_committed:
             await self.reclaimer.drop_deleted(await read_catalog(sources.replicas(), live, await sources.pin_all()))
         await TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space).copy_below((), live)
         if not (sources.has_snapshots or sources.are_all):

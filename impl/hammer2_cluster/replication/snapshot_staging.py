@@ -23,7 +23,8 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     live = with_lenders(live, roots.get(leading(live).key, {}))
     catalog = await read_catalog(sources.replicas(), live, roots)
     copy = SnapshotCopy(sources.replicas(), steps.root.volume, steps.at_target)
-    copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if target in copies)
+    if sources.is_committed:
+        copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if target in copies)
 
     wanted = [snapshot for snapshot in catalog.snapshots.values() if await _is_needed(steps, snapshot, copy)]
     if wanted and not reclaimer.has_space:

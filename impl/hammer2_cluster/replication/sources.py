@@ -40,6 +40,8 @@ class Sources:
         self.is_released = False
         self.lineage = b""
         """The lineage of the copied version."""
+        self.is_committed = False
+        """Whether the copied version is known to be committed. A deletion in any other may never take effect."""
         self.are_all = False
         """Whether every mounted node was asked, so that a block without a good copy is lost."""
         self.has_snapshots = False

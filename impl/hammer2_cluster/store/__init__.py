@@ -6,7 +6,9 @@
     block_table    a sorted table of entries
     inode_data     the fields of an inode
     volume_header  the root of a volume, and its generations
-    freemap        reference counts and allocation
+    free_extents   the buddy allocator
+    freemap        reference counts
+    enlarging      moving a volume to a larger device
     chain          a blockref in memory, with its references, locks and children
     volume         one node: its device, header, freemap and chains
     lookup, insertion, deletion, modification, flush     the chain operations

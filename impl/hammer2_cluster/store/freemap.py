@@ -13,6 +13,7 @@ from hammer2_cluster.device.device import Device, FullError
 from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import NO_CHECK, Entry, offset_of, size_of
 from hammer2_cluster.store.check_codes import check_code, matches
+from hammer2_cluster.store.free_extents import FreeExtents
 from hammer2_cluster.store.layout import (
     LEAF_BYTES,
     MAX_RADIX,
@@ -33,7 +34,7 @@ RESERVED: Final = 255
 """The count of a unit that is reserved or beyond the end of the volume."""
 MOST_REFERENCES: Final = 254
 FIRST_UNIT: Final = 0
-"""After a mount, the search for free space begins at this unit. Any value is correct."""
+"""The search for free space begins at this unit. Any value is correct."""
 _ZONE_KEYBITS: Final = 24
 _NODE_KEYBITS: Final = 30
 _RADIX_OF_UNIT: Final = 10
@@ -109,7 +110,8 @@ class Freemap:
         self._come_free: list[int] = []
         self._kept: list[int] = []
         """Freed extents that a reader's virtual snapshot still contains."""
-        self._rotors = dict.fromkeys(range(MIN_RADIX, MAX_RADIX + 1), FIRST_UNIT)
+        self._excess: Final[dict[int, int]] = {}
+        """References beyond MOST_REFERENCES, by extent. A flush counts new tables before it releases the old ones."""
         self._on_medium: Final = bytearray(self.counts)
         self._touched: set[int] = set()
         """Zones in which a count was set, possibly back to its old value."""
@@ -120,33 +122,20 @@ class Freemap:
         """Mark exactly the units with nonzero counts as allocated."""
         self._taken[:] = self.counts.translate(bytes((0,)) + bytes((1,)) * 255)
         self.free_bytes = self._taken.count(0) * UNIT_BYTES
+        self._extents = FreeExtents(self._taken)
 
     # ---- memory
 
     def allocate(self, radix: int) -> int | None:
         """Allocate 2^radix bytes and return the media offset, or None if no extent is free."""
         units = 1 << radix - _RADIX_OF_UNIT
-        start = self._rotors[radix]
-        first = self._find(units, start, len(self._taken))
-        if first is None:
-            first = self._find(units, 0, min(start + units, len(self._taken)))
-        if first is None:
+        offset = self._extents.take(radix, FIRST_UNIT * UNIT_BYTES)
+        if offset is None:
             return None
+        first = offset // UNIT_BYTES
         self._taken[first : first + units] = bytes((1,)) * units
-        self._rotors[radix] = first + units
         self.free_bytes -= units * UNIT_BYTES
-        return first * UNIT_BYTES | radix
-
-    def _find(self, units: int, start: int, end: int) -> int | None:
-        """Find the first aligned run of ``units`` free units."""
-        wanted = bytes(units)
-        at = -(-start // units) * units
-        while (at := self._taken.find(wanted, at, end)) >= 0:
-            aligned = -(-at // units) * units
-            if aligned == at:
-                return at
-            at = aligned
-        return None
+        return offset | radix
 
     def count(self, data_off: int) -> int:
         """Return an extent's reference count."""
@@ -161,14 +150,20 @@ class Freemap:
         self._touched.add(data_off // ZONE_BYTES)
 
     def hold(self, data_off: int) -> None:
-        """Add a reference to an extent. Raises FullError at MOST_REFERENCES, which limits the number of snapshots."""
+        """Add a reference to an extent. At most MOST_REFERENCES may remain when the freemap is written."""
         count = self.counts[data_off // UNIT_BYTES]
         if count >= MOST_REFERENCES:
-            raise FullError(f"block {offset_of(data_off):#x} has {count} references, the most there can be")
-        self._set(data_off, count + 1)
+            self._excess[data_off] = self._excess.get(data_off, 0) + 1
+        else:
+            self._set(data_off, count + 1)
 
     def release(self, data_off: int) -> bool:
         """Remove a reference. Return True if it was the last: the extent is then free after the next commit."""
+        if data_off in self._excess:
+            self._excess[data_off] -= 1
+            if not self._excess[data_off]:
+                del self._excess[data_off]
+            return False
         count = self.counts[data_off // UNIT_BYTES]
         if not 0 < count <= MOST_REFERENCES:
             raise ValueError(f"block {offset_of(data_off):#x} has {count} references, one cannot be released")
@@ -184,6 +179,13 @@ class Freemap:
         for data_off in references:
             self.hold(data_off)
 
+    def adopt(self, smaller: "Freemap") -> None:
+        """Take over the counts of a smaller volume."""
+        units = smaller.size // UNIT_BYTES
+        self.counts[:units] = smaller.counts[:units]
+        self._touched.update(range(zones(smaller.size)))
+        self._survey()
+
     def give_back(self, data_off: int) -> None:
         """Free an unreferenced extent at the next commit."""
         if self.count(data_off):
@@ -196,6 +198,9 @@ class Freemap:
 
     def _free(self, data_off: int) -> None:
         units = units_of(data_off)
+        if not self._taken[units.start]:  # an extent that is listed twice would be allocated twice
+            return
+        self._extents.give_back(offset_of(data_off), data_off & OFF_MASK_RADIX)
         self._taken[units] = bytes(units.stop - units.start)
         self.free_bytes += (units.stop - units.start) * UNIT_BYTES
 
@@ -217,14 +222,11 @@ class Freemap:
 
     def has_extents(self, radix: int, count: int) -> bool:
         """Return whether ``count`` extents of 2^radix bytes are free."""
-        units = 1 << radix - _RADIX_OF_UNIT
-        at = 0
-        for _ in range(count):
-            first = self._find(units, at, len(self._taken))
-            if first is None:
-                return False
-            at = first + units
-        return True
+        return self.usable_bytes(radix) >= count << radix
+
+    def usable_bytes(self, radix: int) -> int:
+        """Return the free bytes that can hold blocks of 2^radix bytes."""
+        return self._extents.usable_bytes(radix)
 
     def dirty(self) -> list[int]:
         """Return the zones whose counts differ from those on the device."""
@@ -245,6 +247,9 @@ class Freemap:
 
         Raises DeviceError, or BadVolumeError if the freemap on the device is damaged.
         """
+        if self._excess:
+            block = offset_of(min(self._excess))
+            raise FullError(f"block {block:#x} has over {MOST_REFERENCES} references, the most there can be")
         dirty = self.dirty()
         for number in sorted({zone // ZONES_PER_NODE for zone in dirty}):
             top = BlockTable(header.freemap, 0, SET_COUNT)

@@ -43,6 +43,7 @@ from hammer2_cluster.runners.nodes import Nodes
 from hammer2_cluster.runners.simulated import Simulation
 from hammer2_cluster.store.chain import Children, StoredChain
 from hammer2_cluster.store.chains import StoredChains
+from hammer2_cluster.store.free_extents import FreeExtents
 from hammer2_cluster.store.freemap import Freemap
 from hammer2_cluster.store.locks import ChainLock
 from hammer2_cluster.store.volume import Volume
@@ -315,7 +316,7 @@ HANDLERS: Final[dict[type, Handler]] = {
     StoredChain: _object(StoredChain),
     Cluster: _object(Cluster),
     **dict.fromkeys(ITERATORS, _once(_iterator)),
-    **{kind: _attributes(kind) for kind in (Volume, Freemap, Resync, Watcher, Session, Journal)},
+    **{kind: _attributes(kind) for kind in (Volume, Freemap, FreeExtents, Resync, Watcher, Session, Journal)},
 }
 
 

@@ -67,6 +67,8 @@ SNAPSHOTS: Final = (
     (snapshots.counts_as_holder, "the full node counts its own copy", " and n != full_node", ""),
     (snapshots.may_do_without, "one other holder is enough", "2 * holders > masters", "holders > 0"),
     (snapshots.do_without, "nodes make room at the same time", "n != s.turn or ", ""),
+    (snapshots.count, "part of a copy counts", "s.nodes[n].has_copy", "(s.nodes[n].has_copy or s.nodes[n].has_part)"),
+    (snapshots.drop_deleted, "a deletion drops copies before its commit", "not s.deleted", "not s.deleting"),
     (snapshots.refill_earlier, "a blank disk is filled without its snapshot", "s.nodes[n].had_copy", "False"),
 )
 PARTICIPATION: Final = (

@@ -32,6 +32,7 @@ from hammer2_spec.mounting_model import Disk, Phase
 from hammer2_spec.vocabulary import PfsType
 
 MASTERS, SLAVES = 3, 2
+_CONTENT = b"the one block of a file" * 40
 
 
 class _Medium:
@@ -98,6 +99,7 @@ class _Holds(Enum):
 
     NOTHING = "none"
     COPY = "copy"
+    PART = "a copy with a damaged block"
     NAMESAKE = "an earlier snapshot with the same label"
 
 
@@ -111,9 +113,11 @@ def _images() -> dict[_Holds, list[bytes]]:
         with Cluster(Connection(Devices(devices))) as cluster:
             for label in cluster.snapshots():
                 cluster.delete_snapshot(label)
+            cluster.put("file", _CONTENT)
             cluster.snapshot("snapshot")
             cluster.resync()
         images[holds] = [bytes(device.content) for device in devices]
+    images[_Holds.PART] = [image.replace(_CONTENT, _CONTENT.upper()) for image in images[_Holds.COPY]]
     with closing(Engine(Inline(len(devices)), devices)) as engine:
         for volume in map(deref, engine.chains.volumes):
             (root,) = at_once(reclaim.snapshots_on(engine.chains, volume))
@@ -154,7 +158,8 @@ def _store_omits(held: Sequence[_Holds], full_node: int) -> bool:
 
 def _model_does_without(held: Sequence[_Holds], full_nodes: Sequence[int]) -> int:
     """Return how many of these nodes may do without the snapshot, one after the other."""
-    state = snapshots.State(MASTERS, tuple(snapshots.Node(has_copy=holds is _Holds.COPY) for holds in held))
+    nodes = (snapshots.Node(has_copy=holds is _Holds.COPY, has_part=holds is _Holds.PART) for holds in held)
+    state = snapshots.State(MASTERS, tuple(nodes))
     total = 0
     for full_node in full_nodes:
         state = deref(snapshots.take_turn(state, full_node))

@@ -19,18 +19,22 @@ def copies_are_remembered(s: State) -> bool:
 
 def counted_nodes_are_other_masters_that_keep_it(s: State) -> bool:
     """No node that was counted has dropped its copy since."""
-    return all(not node.counted or (n < s.masters and n != s.turn and _keeps(node)) for n, node in enumerate(s.nodes))
+    return s.deleted or all(
+        not node.counted or (n < s.masters and n != s.turn and _keeps(node)) for n, node in enumerate(s.nodes)
+    )
 
 
 def a_majority_keeps_it_once_a_master_does_without(s: State) -> bool:
     """Either every master that has had a copy keeps it, or a majority does."""
     keepers = sum(1 for n, node in enumerate(s.nodes) if n < s.masters and _keeps(node))
     none_does_without = all(n >= s.masters or _keeps(node) or not node.had_copy for n, node in enumerate(s.nodes))
-    return s.masters >= 1 and s.masters <= len(s.nodes) and (none_does_without or 2 * keepers > s.masters)
+    return s.masters >= 1 and s.masters <= len(s.nodes) and (s.deleted or none_does_without or 2 * keepers > s.masters)
 
 
 def _shown_node(node: Node) -> str:
-    return ("copy" if node.has_copy else "blank" if node.blank else "none") + " (counted)" * node.counted
+    return (
+        "copy" if node.has_copy else "blank" if node.blank else "part" if node.has_part else "none"
+    ) + " (counted)" * node.counted
 
 
 def shown(s: State) -> str:

@@ -353,10 +353,13 @@ def test_too_many_references_are_refused() -> None:
     freemap = Freemap(SIZE)
     data_off = freemap.allocate(10)
     assert data_off is not None
-    for _ in range(254):
+    for _ in range(255):
         freemap.hold(data_off)
     with pytest.raises(FullError, match="the most there can be"):
-        freemap.hold(data_off)
+        at_once(freemap.write(MemoryDevice(SIZE), VolumeHeader(SIZE)))
+    freemap.release(data_off)
+    at_once(freemap.write(MemoryDevice(SIZE), VolumeHeader(SIZE)))
+    assert freemap.count(data_off) == 254
 
 
 def test_freemap_round_trips_and_preserves_its_previous_copy(tmp_path: Path) -> None:
