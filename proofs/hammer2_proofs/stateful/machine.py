@@ -87,6 +87,7 @@ class ClusterMachine(RuleBasedStateMachine):
     faults_in_commits = _rule(situations.faults_in_commits)
     power_loss_between_headers = _rule(situations.power_loss_between_headers)
     faults_in_repairs = _rule(situations.faults_in_repairs)
+    rotating_absences = _rule(situations.rotating_absences)
     slow_nodes = _rule(situations.slow_nodes)
     users_of_one_engine = _rule(situations.users_of_one_engine)
     raw_blocks = _rule(situations.raw_blocks)

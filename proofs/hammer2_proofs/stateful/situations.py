@@ -177,7 +177,7 @@ _KEPT: Final = (False, *[True] * 31)
 def choose_setup(choose: Choose) -> Setup:
     """Return the store of a program."""
     layout = choose(("local", "local", "network", "network", "network", "mixed"))
-    disks = choose(("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow"))
+    disks = choose(("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow", "one small", "aged"))
     masters, slaves = choose(_SHAPES_OF_DISKS.get(disks, SHAPES))
     return Setup(masters, slaves, choose(range(256)) * 256 + choose(range(256)), layout, disks)
 
@@ -574,6 +574,7 @@ ANYWHERE: Final = (
     faults_in_commits,
     power_loss_between_headers,
     faults_in_repairs,
+    rotating_absences,
     slow_nodes,
     users_of_one_engine,
     raw_blocks,

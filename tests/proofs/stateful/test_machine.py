@@ -180,6 +180,37 @@ def test_edits_of_an_injected_bug_apply(bug):
 
 
 REGRESSIONS = {
+    "the only master with the newest tid has a bad directory block": Program(
+        setup=Setup(masters=3, slaves=0, seed=4311, layout="local", disks="zoned", schedule=0),
+        steps=(
+            ("only_without", (0,)),
+            ("put_many", (1, 7, 70000, 30, None)),
+            ("only_without", (1,)),
+            ("change", ("put", "aa", 700, 1, "bytes")),
+            ("rot_block", (0, "directory", 57)),
+            ("only_without", (2,)),
+            ("change", ("put", "cc", 700, 1, "bytes")),
+            ("heal", ()),
+        ),
+    ),
+    "a full node has the only good copy of a snapshot": Program(
+        setup=Setup(masters=3, slaves=0, seed=18456, layout="network", disks="one small", schedule=0),
+        steps=(
+            ("only_without", (0,)),
+            ("put_many", (0, 7, 393216, 30, None)),
+            ("change", ("snapshot", "aa", 512, 0, "bytes")),
+            ("rot", ("bb", 2, 0)),
+            ("change", ("remove", "bb", 3000, 0, "bytes")),
+            ("only_without", (2,)),
+            ("change", ("put", "aa", 393216, 0, "bytes")),
+            ("only_without", (None,)),
+            ("change", ("put", "cc", 700, 0, "bytes")),
+        ),
+    ),
+    "an aged store takes a large file": Program(
+        setup=Setup(masters=3, slaves=0, seed=5589, layout="mixed", disks="aged", schedule=0),
+        steps=(("change", ("put", "cc", 196608, 1, "bytes")),),
+    ),
     "a small master refuses a snapshot while a larger one is left out": Program(
         setup=Setup(masters=3, slaves=1, seed=34040, layout="network", disks="unequal", schedule=0),
         steps=(
