@@ -244,7 +244,7 @@ def batches() -> list[Figure]:
 def churn() -> list[Figure]:
     """Measure the largest file that a store takes after batches of mixed files have written ten times its size."""
     size = 8 * MIB
-    chance = random.Random(SEED)
+    chance = random.Random(SEED)  # noqa: S311 - reproducible, not secret
     written = 0
     with hammer2_cluster.create(masters=1, size=size) as cluster:
         while written < 10 * size:

@@ -13,8 +13,8 @@ from hammer2_spec.vocabulary import BrefType
 from tests.support.store_kit import make, memory, reopen
 
 MIB = 1 << 20
-OLD = random.Random(1).randbytes(MIB // 4)
-NEW = random.Random(2).randbytes(MIB // 4)
+OLD = random.Random(1).randbytes(MIB // 2)
+NEW = random.Random(2).randbytes(MIB // 2)
 
 
 def opened(devices, without=None):
@@ -24,7 +24,7 @@ def opened(devices, without=None):
 @pytest.fixture
 def devices():
     """Three masters. The last has space for OLD or NEW, but not for both."""
-    devices = [*memory(2, 2 * MIB), *memory(1, MIB // 2)]
+    devices = [*memory(2, 2 * MIB), *memory(1, MIB)]
     make(devices)
     return devices
 
@@ -92,7 +92,7 @@ def test_lagging_master_without_space_grows_and_keeps_its_vote(tmp_path):
 
     def fill(content):
         with h2.open(store) as cluster:
-            for n in range(5):
+            for n in range(2):
                 cluster.put(f"f{n}", content)
 
     h2.create(store, size=2 * MIB).close()

@@ -104,7 +104,7 @@ def test_full_node_removes_its_checkpoint_before_any_snapshot() -> None:
     rooms = []
     for checkpoint_every in (1, CHECKPOINT_EVERY):
         devices = with_snapshots()
-        cluster = filled(devices, new=b"3" * 196_608, little=30, checkpoint_every=checkpoint_every)
+        cluster = filled(devices, new=b"3" * 196_608, little=45, checkpoint_every=checkpoint_every)
         assert is_in_sync(cluster)
         assert cluster.watchers[2].removed_snapshots == []
         assert not problems(devices)
@@ -131,7 +131,7 @@ def test_full_node_resumes_checkpoints_after_it_is_back_in_sync() -> None:
 @pytest.mark.claims("C94")
 def test_full_node_removes_as_many_snapshots_as_needed() -> None:
     labels = [b"%d" % n for n in range(ATTEMPTS + 2)]
-    cluster = filled(with_snapshots(contents={label: label * 30_000 for label in labels}), new=b"x" * 300_000)
+    cluster = filled(with_snapshots(contents={label: label * 30_000 for label in labels}), new=b"x" * 393_216)
     assert is_in_sync(cluster)
     assert cluster.watchers[2].removed_snapshots == labels, "the oldest first"
 

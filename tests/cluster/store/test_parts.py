@@ -362,7 +362,7 @@ def test_too_many_references_are_refused() -> None:
     assert freemap.count(data_off) == 254
 
 
-def test_freemap_round_trips_and_preserves_its_previous_copy(tmp_path: Path) -> None:
+def test_freemap_round_trips_and_preserves_its_previous_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     size = 65 * ZONE_BYTES  # two nodes
     device = FaultyDevice(FileDevice.make(tmp_path / "sparse", size))
     header, freemap = VolumeHeader(size), Freemap(size)
@@ -372,7 +372,7 @@ def test_freemap_round_trips_and_preserves_its_previous_copy(tmp_path: Path) -> 
     for _ in range(4):
         for n in range(30):
             unit = chance.randrange(size // 4096) * 4 if n else 64 * ZONE_BYTES // 1024  # the last zone, then anywhere
-            freemap._rotors[12] = unit  # noqa: SLF001 - not only in the first zone
+            monkeypatch.setattr("hammer2_cluster.store.freemap.FIRST_UNIT", unit)  # not only in the first zone
             data_off = freemap.allocate(12)
             assert data_off is not None
             freemap.hold(data_off)
