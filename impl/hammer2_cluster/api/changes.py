@@ -8,7 +8,6 @@ from hammer2_cluster.api.content import File
 from hammer2_cluster.api.errors import (
     ClusterError,
     DamagedError,
-    NoQuorumError,
     NoSpaceError,
     NotFoundError,
     UnknownOutcomeError,
@@ -16,6 +15,7 @@ from hammer2_cluster.api.errors import (
 from hammer2_cluster.api.fair_lock import FairLock, Outcome, Ticket
 from hammer2_cluster.api.space import compact_nodes, drop_deleted_snapshots, with_all_space
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.file_data import TABLE_RESERVE_BYTES, must_fit, room_for_tables
 from hammer2_cluster.filesystem.filesystem import Filesystem
@@ -140,7 +140,7 @@ def _is_short_of_tables(connection: Connection) -> bool:
     """Return whether a master that a quorum needs has used half of its reserve for block tables."""
     try:
         engine = connection.engine
-    except NoQuorumError:  # the commit has remedies for that, and explains it
+    except QuorumLostError:  # the commit has remedies for that, and explains it
         return False
     setup = engine.control.setup
     volumes = [*filter(None, engine.chains.volumes[: setup.masters])]

@@ -8,6 +8,7 @@ from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.errors import ClusterError, NoSpaceError
 from hammer2_cluster.api.nodes import Mode
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.file_data import is_fragmented
@@ -50,8 +51,12 @@ def drop_deleted_snapshots(connection: Connection) -> bool:
 
 
 def compact_nodes(connection: Connection) -> bool:
-    """Compact the fragmented nodes, and return whether there were any. Raises UnavailableError."""
-    fragmented = [volume.hmp for volume in connection.engine.chains.volumes if volume and is_fragmented(volume)]
+    """Compact the fragmented nodes, and return whether there were any. Raises DivergedError, TimedOutError."""
+    try:
+        volumes = connection.engine.chains.volumes
+    except QuorumLostError:  # no node mounts, which the caller's next step explains
+        return False
+    fragmented = [volume.hmp for volume in volumes if volume and is_fragmented(volume)]
 
     def compact_each() -> None:
         confirmed = connection.confirmed_tid()

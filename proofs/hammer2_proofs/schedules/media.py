@@ -172,8 +172,10 @@ def _writes_at(medium: Medium, sroot: bytes) -> int | None:
     data = _content_of(medium, live[dirhash(FILE)])
     created, removed, taken, deleted = (data[:WRITES].count(mark) for mark in MARKS.values())
     has_record = dirhash(EXTRA) & ~DIRHASH_VISIBLE in live
-    is_right = (dirhash(EXTRA) in live) == created - removed and has_record == (frozen is not None) == taken - deleted
-    if frozen is not None:
+    is_right = (dirhash(EXTRA) in live) == created - removed and has_record == taken - deleted
+    if frozen is None:
+        is_right &= not has_record
+    else:  # the copy of a deleted snapshot stays until a later write or a resync drops it
         then = _content_of(medium, frozen[dirhash(FILE)])
         is_right &= not content_in(then) & ~content_in(data) and then.count(MARKS["snapshot"]) == taken - 1
     return content_in(data) | (not is_right) * STRANGE
