@@ -164,7 +164,7 @@ class Resync:
         try:
             top = await steps.at(primary, partial(self._begin, client, sources))
             await steps.at_target(self._resume)
-            snapshots = await self._copy(sources, {primary: top})
+            snapshots = await self._copy(client, sources, {primary: top})
             await steps.at(self.target, partial(self._switch, client, steps.root, sources.lineage, snapshots))
         except BaseException as error:
             self._abandon_pass(error)
@@ -255,8 +255,6 @@ class Resync:
                 self._steps.root.volume.is_copied_to = False
             sources.pin(root.volume)
             sources.lineage = root.volume.header.lineage
-            has_receipt = 0 < last_write(sources.lineage) <= self.failures.evidence.committed
-            sources.is_committed = has_receipt or self.control.state.clients[client].phase is Phase.READY
             above = deref(root.volume.super_root)
             sources.has_snapshots = bool(above.error) or any(_may_be_a_snapshot(entry, root) for entry in above.table())
             return root.entry()
@@ -276,8 +274,12 @@ class Resync:
             self._sources.has_snapshots |= any(_may_be_a_snapshot(entry, root) for entry in above.table())
         await checkpoint.take_up(root)
 
-    async def _copy(self, sources: Sources, live: Copies) -> SnapshotCopy | None:
+    async def _copy(self, client: int, sources: Sources, live: Copies) -> SnapshotCopy | None:
         """Copy the live tree, and stage the snapshots if there are any."""
+        session = self.control.now.client(client)
+        is_served = session.phase is Phase.READY and session.tid == leading(live).mirror_tid
+        has_receipt = 0 < last_write(sources.lineage) <= self.failures.evidence.committed
+        sources.is_committed = is_served or has_receipt
         has_space = self.reclaimer.has_space
         if self._has_met_damage or self.target in self.failures.unreadable:
             live = with_lenders(live, (await sources.pin_all()).get(leading(live).key, {}))
