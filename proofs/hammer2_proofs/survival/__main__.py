@@ -30,7 +30,7 @@ DEEP_LINKS = (*((masters, CLIENTS, MAXCLUSTER - masters) for masters in (3, 6, 7
 """The numbers of masters, clients and slaves. The deep step has the clusters of HAMMER2's largest size."""
 EXPLORED = (*(Bounds(masters, 1, bad_headers=False) for masters in range(1, 6)), Bounds(2, 1, bad_headers=True))
 DEEP_EXPLORED = (Bounds(5, 2, bad_headers=False), Bounds(3, 1, bad_headers=True))
-MOST_STATES = 50_000
+MOST_STATES = 200_000
 """For the search for a run that breaks a theorem."""
 SMALL_CLUSTER = 4
 """Nodes in such a run."""
