@@ -28,7 +28,7 @@ class ReferenceCluster:
     treats a soft member as a slave, because the original does not say how its own writes would be merged. The class is
     not thread-safe.
 
-    Example:
+    Examples:
         >>> with ReferenceCluster(masters=3) as cluster:
         ...     cluster.fail(0)
         ...     with cluster.lock() as file:

@@ -195,14 +195,18 @@ class InterleavingMachine(FiniteMachine):
     def a_resynchronized_node_equals_the_quorum(self) -> None:
         """No node in sync lacks a commit of the quorum, and nodes at one tid have the same data."""
         nodes = self.nodes
-        quorum = sorted(nodes[: self.bounds.masters], key=lambda node: node.tid)[-self.majority]
+        for one, other in combinations(nodes, 2):
+            require(one.tid != other.tid or one.data == other.data, f"one tid has {one.data!r} and {other.data!r}")
+        # A failed master has no vote: its last version may be one that it never reported, and will undo.
+        voters = [node for node in nodes[: self.bounds.masters] if node.state is not NodeState.FAILED]
+        if len(voters) < self.majority:
+            return
+        quorum = sorted(voters, key=lambda node: node.tid)[-self.majority]
         for number in self._nodes_in(NodeState.IN_SYNC):
             if nodes[number].tid < quorum.tid and not is_late(self.cluster, number):
                 # A new session gives the last version a new tid. A copy that ends meanwhile keeps the old one.
                 is_same_version = is_first_of_session(quorum.tid) and nodes[number].data == quorum.data
                 require(is_same_version, f"node {number} counts as in sync, but is behind the quorum")
-        for one, other in combinations(nodes, 2):
-            require(one.tid != other.tid or one.data == other.data, f"one tid has {one.data!r} and {other.data!r}")
 
     @invariant()
     def a_sound_quorum_serves_every_request(self) -> None:

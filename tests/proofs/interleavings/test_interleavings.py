@@ -12,15 +12,16 @@ from hammer2_proofs.interleavings import Bounds, InterleavingMachine, exhaustive
 TWO_FAULTS = Bounds(faults=2, phases=())
 
 
-def run(steps, bounds=TWO_FAULTS, semantics="repaired-2"):
-    machine = InterleavingMachine(semantics)
+def run(steps, bounds=TWO_FAULTS, *, recovers=True):
+    machine = InterleavingMachine()
     machine.start(bounds)
     with machine.cluster:
         for step in steps.split("; "):
             rule, *words = step.split()
             getattr(machine, rule)(*({"yes": True}.get(word, int(word) if word.isdigit() else word) for word in words))
             machine.check()
-        machine.recover()
+        if recovers:
+            machine.recover()
         return machine.cluster.nodes
 
 
@@ -38,8 +39,9 @@ def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
         "lock 0 yes; fail 1 blocks; fail 0 blocks; lock 1; unlock 1; reconnect 0; reconnect 1; lock 1; unlock 0; "
         "resync 2 yes; fail 0 blocks; unlock 1",
         Bounds(masters=2, slaves=1, clients=3),
+        recovers=False,
     )
-    assert nodes[2].data == b"write 3"
+    assert nodes[2].state != "in sync"
 
 
 def test_a_resync_does_not_wait_for_a_superseded_session():
