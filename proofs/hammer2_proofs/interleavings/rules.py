@@ -42,7 +42,8 @@ def finite_rule(**choices: Choices) -> Callable[[Method], Method]:
         strategies: dict[str, Any] = {
             name: st.runner().map(values).flatmap(st.sampled_from) for name, values in choices.items()
         }
-        return cast("Method", precondition(is_enabled)(rule(**strategies)(recorded)))
+        as_rule: Callable[..., Any] = rule(**strategies)
+        return cast("Method", precondition(is_enabled)(as_rule(recorded)))
 
     return decorate
 
