@@ -13,7 +13,7 @@ class Plan(NamedTuple):
     """The arguments of one search."""
 
     bounds: Bounds
-    depth: int | None
+    depth: int
     lookahead: int = 0
 
     def __str__(self) -> str:
@@ -33,7 +33,6 @@ STANDARD: Final = (
 DEEP: Final = (
     Plan(Bounds(phases=()), depth=4, lookahead=4),
     Plan(Bounds(phases=()), depth=5, lookahead=1),
-    Plan(Bounds(phases=()), depth=None),
     Plan(Bounds(writes=2, faults=2, phases=()), depth=6),
 )
 
