@@ -129,5 +129,6 @@ def _copy_to_checkpoint(engine: Engine[Inline], worked: Worked, began: float) ->
         if end is not None and host.now() >= end:
             save_progress(engine)
             worked(engine)
-            return False
+            # A full node takes no checkpoint, so its copy has ended by now. Two clients would else repeat it in turn.
+            return all(worker.is_idle for worker in engine.watchers)
     return True

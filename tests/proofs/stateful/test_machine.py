@@ -207,6 +207,21 @@ REGRESSIONS = {
             ("change", ("put", "cc", 700, 0, "bytes")),
         ),
     ),
+    "two healers take turns at a copy that cannot fit": Program(
+        setup=Setup(masters=3, slaves=0, seed=37181, layout="network", disks="one small", schedule=0),
+        steps=(
+            ("only_without", (0,)),
+            ("put_many", (0, 7, 393216, 30, None)),
+            ("change", ("snapshot", "aa", 131072, 0, "slow")),
+            ("rot", ("bb", 2, 0)),
+            ("change", ("remove", "bb", 70000, 0, "file")),
+            ("only_without", (2,)),
+            ("change", ("put", "aa", 393216, 0, "bytes")),
+            ("only_without", (None,)),
+            ("change", ("put", "cc", 700, 0, "bytes")),
+            ("heal", ()),
+        ),
+    ),
     "an aged store takes a large file": Program(
         setup=Setup(masters=3, slaves=0, seed=5589, layout="mixed", disks="aged", schedule=0),
         steps=(("change", ("put", "cc", 196608, 1, "bytes")),),
