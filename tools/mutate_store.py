@@ -23,9 +23,9 @@ import tempfile
 import types
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
-from importlib.abc import Loader, MetaPathFinder
-from importlib.machinery import ModuleSpec
+from importlib.machinery import SourceFileLoader
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -142,18 +142,19 @@ def modules() -> list[str]:
     return [".".join(path.relative_to(ROOT / "impl").with_suffix("").parts) for path in paths if path.stem[0] != "_"]
 
 
-class Mutated(MetaPathFinder, Loader):
-    """Imports one module from a mutant's source."""
+def load_in_place(mutant: Mutant) -> None:
+    """Let every later import of a module compile its mutant.
 
-    def __init__(self, mutant: Mutant) -> None:
-        self._mutant = mutant
+    A finder would not do: the one for released names comes first, and reads its modules from their files.
+    """
+    get_code = SourceFileLoader.get_code
 
-    def find_spec(self, fullname: str, *_: object) -> ModuleSpec | None:  # noqa: D102 - Python's protocol
-        return ModuleSpec(fullname, self) if fullname == self._mutant.module else None
+    def get_mutated_code(loader: SourceFileLoader, name: str) -> types.CodeType | None:
+        if name == mutant.module:
+            return compile(mutant.text, f"<{mutant.name}>", "exec", dont_inherit=True)
+        return get_code(loader, name)
 
-    def exec_module(self, module: types.ModuleType) -> None:  # noqa: D102 - Python's protocol
-        code = compile(self._mutant.text, f"<{self._mutant.name}>", "exec", dont_inherit=True)
-        exec(code, module.__dict__)  # noqa: S102 - our own text
+    patch.object(SourceFileLoader, "get_code", get_mutated_code).start()
 
 
 def all_mutants(names: Sequence[str]) -> list[Mutant]:
@@ -230,7 +231,7 @@ def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
     """Run the tests on a mutant, in a disposable process. Return pytest's exit code."""
     for name in [name for name in sys.modules if name.startswith(OURS)]:
         del sys.modules[name]
-    sys.meta_path.insert(0, Mutated(mutant))
+    load_in_place(mutant)
     vars(importlib.import_module("hammer2_oracle.selfcheck.claims.ledger"))["digest"] = (
         str  # a mutant's results are no evidence for claims
     )
