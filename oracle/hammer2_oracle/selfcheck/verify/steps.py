@@ -253,7 +253,7 @@ DEEP_STEPS: tuple[Step, ...] = (
             _module("contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
         ),
     ),
-    _extended("interleavings", 400, _module("interleavings", "--deep")),
+    _extended("interleavings", 300, _module("interleavings", "--deep")),
     _larger("collect-interleavings", 200, _module("vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("sync", "explore", "--deep")),
     Step(
