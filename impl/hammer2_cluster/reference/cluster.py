@@ -135,6 +135,7 @@ class ReferenceCluster:
         if self._state_of(node) is not NodeState.FAILED:
             raise ValueError(f"node {node} has not failed")
         self._engine.disks[node].has_power = True
+        self._engine.forget_read_errors(node)
         self._engine.failures.returned(node)
         self._engine.step()
 

@@ -95,6 +95,10 @@ class SteppedEngine(Engine[Inline]):
             if self.is_in_sync(node) or not self.disks[node].has_power:
                 resync.request = Request.NONE
 
+    def forget_read_errors(self, node: int) -> None:
+        """Clear the suspicion of damage. A read fails here only because its node crashes, which harms no block."""
+        self.failures.unreadable.pop(node, None)
+
     def _disconnect_a_failed_node(self) -> bool:
         """So far, the engine has seen at most the errors of its disk."""
         return any(self.failures.disconnected(node) for node in sorted(self.failures.away))

@@ -54,13 +54,19 @@ def test_a_copy_may_end_while_a_new_session_opens():
     assert {node.data for node in run(steps, Bounds(slaves=1))[:3]} == {b"write 2"}
 
 
-def test_a_lone_master_is_not_taken_out_for_a_repair_from_a_slave_that_lags():
+def test_a_lone_master_is_not_taken_out_for_a_repair_from_a_slave_that_lags(monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.reference.stepping.SteppedEngine.forget_read_errors", lambda *_: None)
     nodes = run(
         "fail 1 header; fail 0 promise; lock 1; reconnect 0; lock 0 yes; lock 1; unlock 1; lock 1 yes; reconnect 1; "
         "resync 1 yes; unlock 0; lock 0; fail 1 blocks; fail 0 read; unlock 1; reconnect 0; lock 0; lock 1; resync 1",
         Bounds(masters=1, slaves=1),
     )
     assert [node.state for node in nodes] == ["in sync"] * 2
+
+
+def test_two_masters_that_both_crashed_in_a_read_get_in_sync():
+    steps = "fail 0; reconnect 0; lock 0; fail 0 read; unlock 0; fail 1 read; lock 0 yes"
+    assert [node.state for node in run(steps, Bounds(masters=2))] == ["in sync"] * 2
 
 
 async def succeeds(*_):
