@@ -52,8 +52,10 @@ def cost_of(command: Sequence[str | os.PathLike[str]], runs: int = 5) -> Cost:
     """
     costs = []
     for _ in range(runs):
-        before, started = resource.getrusage(resource.RUSAGE_CHILDREN), time.monotonic()
+        before = resource.getrusage(resource.RUSAGE_CHILDREN)
+        started = time.monotonic()
         subprocess.run(command, cwd=ROOT, check=True, stdin=subprocess.DEVNULL, capture_output=True)
-        after, seconds = resource.getrusage(resource.RUSAGE_CHILDREN), time.monotonic() - started
+        after = resource.getrusage(resource.RUSAGE_CHILDREN)
+        seconds = time.monotonic() - started
         costs.append(Cost(seconds, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime))
     return Cost(min(cost.seconds for cost in costs), min(cost.cpu_seconds for cost in costs))

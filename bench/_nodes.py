@@ -5,7 +5,8 @@ import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
@@ -52,7 +53,10 @@ class Proxy:
         self._target = "127.0.0.1", int(target.rpartition(":")[2])
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.address = f"127.0.0.1:{self._listener.getsockname()[1]}"
-        self.requests, self.replies = threading.Event(), threading.Event()
+        self.requests = threading.Event()
+        self.replies = threading.Event()
+        self.delay = 0.0
+        """Seconds for which each request is held back, as on a long link."""
         self.heal()
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -74,17 +78,22 @@ class Proxy:
 
     def _connect(self, client: socket.socket) -> None:
         with client, suppress(OSError), socket.create_connection(self._target) as node:
-            back = threading.Thread(target=_forward, args=(node, client, self.replies), daemon=True)
+            back = threading.Thread(target=_forward, args=(node, client, self.replies.wait), daemon=True)
             back.start()
-            _forward(client, node, self.requests)
+            _forward(client, node, self._hold_request)
             back.join()
 
+    def _hold_request(self) -> None:
+        self.requests.wait()
+        if self.delay:
+            time.sleep(self.delay)
 
-def _forward(source: socket.socket, target: socket.socket, is_open: threading.Event) -> None:
+
+def _forward(source: socket.socket, target: socket.socket, hold: Callable[[], object]) -> None:
     with suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         while data := source.recv(1 << 16):
-            is_open.wait()
+            hold()
             target.sendall(data)
     with suppress(OSError):
         target.shutdown(socket.SHUT_RDWR)

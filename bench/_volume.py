@@ -23,7 +23,8 @@ def write_volume(path: Path, files: int, snapshots: int = 0) -> None:
 
         def block(kind: int, key: int, keybits: int, data: bytes, compression: int = 0) -> Ref:
             radix = max(10, (len(data) - 1).bit_length())
-            data, offset = data.ljust(1 << radix, b"\0"), file.tell()
+            data = data.ljust(1 << radix, b"\0")
+            offset = file.tell()
             file.write(data)
             check = xxh64_intdigest(data, XXHASH_SEED)
             fields = kind, 0x30 | compression, keybits, key, offset | radix, check
@@ -32,20 +33,21 @@ def write_volume(path: Path, files: int, snapshots: int = 0) -> None:
         def table(refs: list[Ref], slots: int) -> bytes:
             """Group the blockrefs by the leading bits of their keys, until they fit the table."""
             if len(refs) <= slots:
-                return b"".join(it for _, it in refs)
+                return b"".join(child for _, child in refs)
             keys = [key for key, _ in refs]
             spread = (min(keys) ^ max(keys)).bit_length()
             bits = spread - min(slots.bit_length() - 1, (len(refs) // 100).bit_length() + 1)
             groups: dict[int, list[Ref]] = {}
-            for it in refs:
-                groups.setdefault(it[0] >> bits << bits, []).append(it)
+            for ref in refs:
+                groups.setdefault(ref[0] >> bits << bits, []).append(ref)
             return b"".join(
-                (it[0] if len(it) == 1 else block(BlockType.INDIRECT, key, bits, table(it, 128)))[1]
-                for key, it in groups.items()
+                (group[0] if len(group) == 1 else block(BlockType.INDIRECT, key, bits, table(group, 128)))[1]
+                for key, group in groups.items()
             )
 
         def inode(key: int, inum: int, body: bytes, size: int | None = None, name: bytes = b"") -> Ref:
-            data, objtype = bytearray(512), 1 if size is None else 2
+            data = bytearray(512)
+            objtype = 1 if size is None else 2
             struct.pack_into("<BB6xQQ", data, 0x50, objtype, size == len(body), inum, size or 0)
             struct.pack_into("<H5xB8x16s96x256s", data, 0x80, len(name), 6, crc32c(name), name)
             data[3] = b"." in name
@@ -59,7 +61,8 @@ def write_volume(path: Path, files: int, snapshots: int = 0) -> None:
         for directory, first in enumerate(range(0, files, FILES_PER_DIRECTORY)):
             entries = []
             for number in range(first, min(first + FILES_PER_DIRECTORY, files)):
-                inum, content = 1025 + directory + number, b"%d\n" % number * (300 if number % 2 else 1)
+                inum = 1025 + directory + number
+                content = b"%d\n" % number * (300 if number % 2 else 1)
                 packed = lz4.block.compress(content, store_size=False)
                 stored = struct.pack("<I", len(packed)) + packed
                 body = block(BlockType.DATA, 0, 16, stored, 2)[1] if number % 2 else content
@@ -67,8 +70,8 @@ def write_volume(path: Path, files: int, snapshots: int = 0) -> None:
                 entries.append(dirent(b"f%d" % number, inum, 2))
             inum = 1024 + directory + first
             top += [inode(inum, inum, table(entries, 4)), dirent(b"d%d" % directory, inum, 1)]
-        body, names = table(top, 4), [b"DATA", *(b"DATA.%d" % it for it in range(snapshots))]
-        superroot = inode(0, 0, table([inode(name_hash(it), 1, body, name=it) for it in names], 4))[1]
+        body, names = table(top, 4), [b"DATA", *(b"DATA.%d" % number for number in range(snapshots))]
+        superroot = inode(0, 0, table([inode(name_hash(name), 1, body, name=name) for name in names], 4))[1]
         header = bytearray(struct.pack("<Q32xQI460x128s", MAGIC, SIZE, 1, superroot).ljust(2**16, b"\0"))
         for start, end, at in map(HEADER_SUMS.__getitem__, ("sect1", "sect0", "volheader")):
             header[at : at + 4] = crc32c(bytes(header[start:end]))

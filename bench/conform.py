@@ -143,7 +143,8 @@ def decisions() -> Iterator[Figure]:
 def through_cat() -> None:
     """Send the same requests through cat."""
     questions = map(question, campaigns.small(PLAN.slots))
-    encode, decode = msgspec.json.Encoder().encode, msgspec.json.Decoder(RunResolve).decode
+    encode = msgspec.json.Encoder().encode
+    decode = msgspec.json.Decoder(RunResolve).decode
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as cat:
         assert cat.stdin  # noqa: S101 - for the type checker
         assert cat.stdout  # noqa: S101 - for the type checker

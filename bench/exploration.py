@@ -151,14 +151,15 @@ def scaling(own: Run) -> Iterator[Figure]:
         command = [str(EXPLORE[0]), "explore", model, *options.split(), "--json"]
         subprocess.run([*command, "--depth", "20"], capture_output=True, check=False)  # compiles the kernels
         one, two = (run([*command, "--workers", workers], ROOT) for workers in "12")
-        first, second = json.loads(one.output), json.loads(two.output)
+        first = json.loads(one.output)
+        second = json.loads(two.output)
         states = first["states"]
         demand("two workers", (second["states"], second["transitions"]), (states, first["transitions"]))
         name = f"explore {model}, {states:,} states"
         yield Figure(f"{name}: two workers beside one, wall time", one.seconds / two.seconds, "times")
         yield Figure(f"{name}: two workers beside one, CPU time", two.cpu_seconds / one.cpu_seconds, "times")
         with ThreadPoolExecutor(2) as pool:  # the most that this machine's second core adds, with nothing shared
-            pair = max(it.seconds for it in pool.map(run, [command] * 2, [ROOT] * 2))
+            pair = max(usage.seconds for usage in pool.map(run, [command] * 2, [ROOT] * 2))
         yield Figure(f"{name}: two independent searches beside one, throughput", 2 * one.seconds / pair, "times")
         yield Figure(f"{name}: two workers beside those two, throughput", pair / 2 / two.seconds, "times", at_least=0.8)
         yield Figure(f"{name}: CPU time per state beside 3,1,5", one.cpu_seconds / states * own.rate, "times")
@@ -176,7 +177,8 @@ def installed(*programs: str) -> bool:
 def beside_spin(own: Run, directory: Path) -> Iterator[Figure]:
     """Compare speed and memory with SPIN."""
     if installed("spin", "gcc"):
-        depth_first, breadth_first = spin(directory, "dfs"), spin(directory, "bfs", "-DBFS")
+        depth_first = spin(directory, "dfs")
+        breadth_first = spin(directory, "bfs", "-DBFS")
         memory = own.mebibytes / breadth_first.mebibytes
         yield Figure("explore beside SPIN depth first, rate", own.rate / depth_first.rate, "times", at_least=5)
         yield Figure("explore beside SPIN breadth first, rate", own.rate / breadth_first.rate, "times", at_least=8)

@@ -79,7 +79,8 @@ def traffic() -> list[Figure]:
             wait_for_sync(service)
             cpu = time.process_time() - started
             reads = sum(device_of(service, n).count.reads - before[n] for n in range(3) if n != TARGET)
-            done, what = service.watchers[TARGET].progress, f"resync, {share:.0%} of {ENTRIES} entries changed"
+            done = service.watchers[TARGET].progress
+            what = f"resync, {share:.0%} of {ENTRIES} entries changed"
             figures.append(Figure(f"{what}: blocks copied", done.copied, "blocks", at_most=len(changed)))
             figures.append(Figure(f"{what}: blocks read at the source", reads, "blocks"))
             figures.append(Figure(f"{what}: CPU time", cpu, "s"))
@@ -92,14 +93,16 @@ def crash_half_way(service: Service) -> Figure:
     service.failures.disconnected(TARGET)
     service.write(0, partial(put_all, service.clients[0].filesystem, range(ENTRIES), CONTENT))
     service.failures.returned(TARGET)
-    watcher, last = service.watchers[TARGET], service.watchers[TARGET].progress
+    watcher = service.watchers[TARGET]
+    last = service.watchers[TARGET].progress
     while watcher.progress is last or watcher.progress.copied < ENTRIES // 2:
         time.sleep(0.01)
     before = watcher.progress
     service.failures.disconnected(TARGET)
     service.failures.returned(TARGET)
     wait_for_sync(service)
-    copied, what = before.copied + watcher.progress.copied, "resync, its target crashes half way"
+    copied = before.copied + watcher.progress.copied
+    what = "resync, its target crashes half way"
     at_most = 1 + CHECKPOINT_EVERY / ENTRIES
     return Figure(f"{what}: blocks copied for each that changed", copied / ENTRIES, "blocks", at_most=at_most)
 

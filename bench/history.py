@@ -40,14 +40,14 @@ def figures() -> Iterator[Figure]:
 def _formats() -> Iterator[Figure]:
     """Check one history with Jepsen's fields as JSON Lines and as EDN."""
     events = simulate(1, 50_000).events()
-    for index, it in enumerate(events):
-        it.update(time=index * 1009, index=index, **({"error": "no match"} if it["type"] == "fail" else {}))
-    text = "".join(json.dumps(it) + "\n" for it in events)
+    for index, event in enumerate(events):
+        event.update(time=index * 1009, index=index, **({"error": "no match"} if event["type"] == "fail" else {}))
+    text = "".join(json.dumps(logged) + "\n" for logged in events)
     with TemporaryDirectory() as directory:
         Path(directory, "json").write_text(text)
         Path(directory, "edn").write_text(re.sub(r'"(\w+)":?', r":\1", text).replace("null", "nil"))
         as_json, as_edn = (
-            usage_of(COMMAND, "check", "--failed-cas=compared", Path(directory, it)) for it in ("json", "edn")
+            usage_of(COMMAND, "check", "--failed-cas=compared", Path(directory, suffix)) for suffix in ("json", "edn")
         )
     yield Figure("100,000 events as JSON Lines", as_json.cpu_seconds, "CPU-s")
     yield Figure("the same as EDN, against JSON Lines", as_edn.cpu_seconds / as_json.cpu_seconds, "times", at_most=2)
@@ -63,9 +63,10 @@ def _seconds(length: int, clients: int) -> float:
 
 def _public(directory: Path) -> Iterator[Figure]:
     expected = json.loads((directory / "expected.json").read_text())
-    files, name = [directory / it for it in expected], f"{len(expected)} public histories"
+    files = [directory / name for name in expected]
+    name = f"{len(expected)} public histories"
     ours = usage_of(COMMAND, "check", "--json", *files, status=1)
-    if [it["linearizable"] for it in json.loads(ours.output)["histories"]] != list(expected.values()):
+    if [history["linearizable"] for history in json.loads(ours.output)["histories"]] != list(expected.values()):
         raise AssertionError("a public history got the wrong verdict")
     yield Figure(f"{name}: time", ours.cpu_seconds, "CPU-s", at_most=RECORDED_PORCUPINE_SECONDS)
     yield Figure(f"{name}: memory", ours.megabytes, "MB", at_most=500)

@@ -27,7 +27,7 @@ def _many_files(directory: Path) -> Iterator[Figure]:
     for name, files, snapshots in (("small", 30_000, 0), ("large", 300_000, 0), ("snapshots", 30_000, 40)):
         write_volume(directory / name, files, snapshots)
     small, large, shared = (
-        usage_of(COMMAND, "image", "fsck", directory / it) for it in ("small", "large", "snapshots")
+        usage_of(COMMAND, "image", "fsck", directory / size) for size in ("small", "large", "snapshots")
     )
     yield Figure("image fsck of 30,000 files: time", small.cpu_seconds, "CPU-s")
     yield Figure("image fsck of 30,000 files: memory", small.megabytes, "MB", at_most=100)
@@ -48,9 +48,11 @@ def _samples() -> Iterator[Figure]:
         for packed in (ROOT / "tests/oracle/image/samples").glob("*.tar.xz"):
             with tarfile.open(packed) as archive:
                 archive.extractall(directory, filter="data")
-        images = {it.stem: it for it in Path(directory).iterdir()}
-        checks = [usage_of(COMMAND, "image", "fsck", it, status=name.startswith("bad")) for name, it in images.items()]
+        images = {image.stem: image for image in Path(directory).iterdir()}
+        checks = [
+            usage_of(COMMAND, "image", "fsck", image, status=name.startswith("bad")) for name, image in images.items()
+        ]
         comparison = usage_of(COMMAND, "image", "compare", images["mx1"], images["mx2"], status=1)
     for name, runs in ((f"image fsck, worst of {len(checks)}", checks), ("image compare of two", [comparison])):
-        yield Figure(f"{name}: time", max(it.cpu_seconds for it in runs), "CPU-s", at_most=1)
-        yield Figure(f"{name}: memory", max(it.megabytes for it in runs), "MB", at_most=100)
+        yield Figure(f"{name}: time", max(usage.cpu_seconds for usage in runs), "CPU-s", at_most=1)
+        yield Figure(f"{name}: memory", max(usage.megabytes for usage in runs), "MB", at_most=100)

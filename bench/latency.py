@@ -48,7 +48,8 @@ class Etcd:
     """A client of etcd's JSON gateway, with a connection for each thread."""
 
     def __init__(self, port: int) -> None:
-        self._port, self._local = port, threading.local()
+        self._port = port
+        self._local = threading.local()
 
     def _post(self, path: str, **fields: bytes) -> bytes:
         connection = vars(self._local).pop("connection", None) or HTTPConnection("127.0.0.1", self._port, timeout=10)
@@ -83,7 +84,8 @@ def etcd(directory: Path) -> Iterator[Etcd]:
             options["initial-cluster"] = ",".join(f"{m}={urls[3 + m]}" for m in range(3))
             command = ["etcd", *(f"--{name}={value}" for name, value in options.items())]
             stack.callback(stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL)).kill)
-        client, end = Etcd(ports[0]), time.monotonic() + 30
+        client = Etcd(ports[0])
+        end = time.monotonic() + 30
         while time.monotonic() < end:
             with suppress(OSError):
                 client.put("ready", b"")
@@ -117,7 +119,8 @@ class Speed(NamedTuple):
     def of(cls, peer: Peer) -> "Speed":
         """Measure a warm store."""
         _puts(peer)
-        put, get = statistics.median(_puts(peer)), statistics.median(_milliseconds(peer.get))
+        put = statistics.median(_puts(peer))
+        get = statistics.median(_milliseconds(peer.get))
         started = time.perf_counter()
         with ThreadPoolExecutor(CLIENTS) as pool:
             [*pool.map(lambda n: peer.put(f"file{n % 100}", VALUE), range(4 * OPERATIONS))]
@@ -148,7 +151,9 @@ def _degraded(kind: str, cluster: Peer, slow: Callable[[], None], hang: Callable
 
 
 def _local(directory: Path, theirs: Speed | None) -> Iterator[Figure]:
-    write, is_slow, is_awake = FileDevice.write, threading.Event(), threading.Event()
+    write = FileDevice.write
+    is_slow = threading.Event()
+    is_awake = threading.Event()
     is_awake.set()
 
     async def degraded(device: FileDevice, offset: int, data: bytes | bytearray) -> None:
@@ -167,7 +172,8 @@ def _local(directory: Path, theirs: Speed | None) -> Iterator[Figure]:
 def _network(directory: Path, theirs: Speed | None) -> Iterator[Figure]:
     with served(directory) as nodes, hammer2_cluster.open(directory) as cluster, ThreadPoolExecutor(1) as pool:
         yield from _beside("network", Speed.of(cluster), theirs)
-        node, hangs = nodes[2].process.pid, threading.Event()
+        node = nodes[2].process.pid
+        hangs = threading.Event()
 
         def throttle() -> None:
             """Let the node run for 1 ms in 100, and finally not at all."""
@@ -212,7 +218,8 @@ def _large_put(directory: Path, data: bytes) -> float:
 
 
 def _large(directory: Path) -> Iterator[Figure]:
-    data, runs = os.urandom(LARGE_BYTES), []
+    data = os.urandom(LARGE_BYTES)
+    runs = []
     for _ in range(5):
         with tempfile.TemporaryDirectory(dir=directory) as name:
             runs.append((_plain_copies(Path(name), data), _large_put(Path(name) / "store", data)))
@@ -227,7 +234,7 @@ def _resync(directory: Path) -> Iterator[Figure]:
 
     def cpu_seconds() -> float:
         started = time.process_time()
-        if any(it.copied or not it.in_step for it in cluster.resync()):
+        if any(result.copied or not result.in_step for result in cluster.resync()):
             raise AssertionError("the nodes were not in sync")
         return time.process_time() - started
 
@@ -246,7 +253,8 @@ def _resync(directory: Path) -> Iterator[Figure]:
 def figures() -> Iterator[Figure]:
     """Measure etcd if it is installed, then local nodes and node processes on the same disk."""
     with tempfile.TemporaryDirectory() as name:
-        directory, theirs = Path(name), None
+        directory = Path(name)
+        theirs = None
         if shutil.which("etcd") is None:
             not_compared("etcd", "apt-get install etcd-server")
         else:

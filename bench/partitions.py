@@ -1,6 +1,7 @@
 """Two client processes and three node processes under SIGKILL, SIGSTOP and partitions.
 
 `python -m bench.partitions --minutes 10` checks the history for linearizability, and measures the growth of memory.
+The clients get, list, put, partly overwrite and rename four files. Client 0 waits for a quorum, and client 1 does not.
 """
 
 import json
@@ -16,6 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from random import Random
@@ -26,55 +28,38 @@ import click
 import hammer2_cluster
 from bench import ROOT, Figure
 from bench._nodes import NodeProcess, Proxy, served
-from hammer2_oracle.history import History, check_history
+from bench._workload import NAMES, perform, random_request
+from hammer2_oracle.history.budget import Budget
+from hammer2_oracle.history.group import CHANGES, GroupHistory, Outcome, Request, Result, Unexplained, first_unexplained
 
-KEYS = "abcd"
+KINDS = ("get", "list", "put", "write", "rename")
 FAULTS = ("kill client", "stop client", "kill node", "stop node", "partition", "drop requests", "drop replies")
-
-
-def serve_requests(directory: str) -> None:
-    """Act as a client: perform each operation from standard input, and print its outcome."""
-    with hammer2_cluster.open(directory, timeout=5) as cluster:
-        for line in sys.stdin:
-            f, key, value = json.loads(line)
-            outcome = "ok"
-            try:
-                if f == "write":
-                    cluster.put(key, str(value).encode().ljust(value % 7 * 1000))
-                else:
-                    value = int(cluster.get(key))
-            except hammer2_cluster.NotFoundError:
-                value = None
-            except hammer2_cluster.UnknownOutcomeError:
-                outcome = "info"
-            except (hammer2_cluster.NoQuorumError, hammer2_cluster.TimedOutError):
-                outcome = "fail"
-            print(json.dumps([outcome, value]), flush=True)
+MAX_WAITING_ROUNDS = 5
+"""A store that acknowledges nothing must not keep a run from ending."""
+SHOWN_EVENTS = 60
+"""How far the report of a violation looks back."""
 
 
 class Client:
     """A client process with its own proxy to each node. It is restarted after SIGKILL."""
 
-    def __init__(self, directory: Path, nodes: list[NodeProcess]) -> None:
-        self._directory = directory
+    def __init__(self, directory: Path, nodes: list[NodeProcess], *options: str) -> None:
+        self._command = [sys.executable, "-m", "bench._workload", str(directory), *options]
         self.proxies = [Proxy(node.address) for node in nodes]
         for n, proxy in enumerate(self.proxies):
             hammer2_cluster.attach(directory, n, proxy.address)
         self._start()
 
     def _start(self) -> None:
-        program = "import sys; from bench.partitions import serve_requests; serve_requests(sys.argv[1])"
-        self.process = subprocess.Popen(
-            [sys.executable, "-c", program, self._directory], stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT
-        )
+        self.process = subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT)
 
-    def perform(self, f: str, key: str, value: int | None) -> tuple[str, int | None]:
-        """Return the outcome of an operation, and the value read."""
+    def perform(self, request: Request) -> tuple[Outcome, Result]:
+        """Return the outcome of a request, and its result."""
         with suppress(BrokenPipeError):
-            os.write((self.process.stdin or sys.stdin).fileno(), json.dumps([f, key, value]).encode() + b"\n")
+            os.write((self.process.stdin or sys.stdin).fileno(), json.dumps(request).encode() + b"\n")
         if line := (self.process.stdout or sys.stdin).readline():
-            outcome, value = json.loads(line)
-            return outcome, value
+            outcome, result = json.loads(line)
+            return outcome, tuple(result) if isinstance(result, list) else result
         self.process.communicate()
         if self.process.returncode != -signal.SIGKILL:
             raise RuntimeError(f"a client ended with status {self.process.returncode}")
@@ -92,33 +77,49 @@ class Client:
 class Run(NamedTuple):
     """The result of a run."""
 
-    history: History
+    history: GroupHistory
     problems: list[str]
-    """Why the final resync left a node out of sync."""
+    """Why the final resync left a node out of sync, and the files that could not be read afterwards."""
     growth: float
     """Of resident memory from the middle third to the last, in MiB: the larger of client 0 and node 0."""
 
-    @property
-    def acknowledged(self) -> Counter[str]:
-        """The number of successful reads and writes."""
-        return Counter(it.f for it in self.history.operations if it.outcome == "ok")
+    def calls(self, outcome: Outcome) -> Counter[str]:
+        """Return the number of calls of each kind that had an outcome."""
+        return Counter(call.request.kind for call in self.history.calls if call.outcome == outcome)
+
+    def violation(self) -> str:
+        """Describe why the history is not linearizable, or return the empty string. Raises LimitReached."""
+        unexplained = first_unexplained(self.history.calls, Budget())
+        return "" if unexplained is None else _in_words(unexplained, self.history)
 
 
-def _inject(fault: str, chance: Random, nodes: list[NodeProcess], clients: list[Client]) -> Callable[[], None]:
+def _in_words(unexplained: Unexplained, history: GroupHistory) -> str:
+    """Show the calls before a violation, because the seed does not repeat the timing that led to it."""
+    first = unexplained.call.start - SHOWN_EVENTS
+    last = unexplained.call.end
+    events = {call.start: str(call) for call in history.calls if call.end >= first and call.start <= last}
+    events |= {fault.at: f"fault at {fault.at}: {fault.f}" for fault in history.faults if first <= fault.at <= last}
+    lines = [events[event] for event in sorted(events)]
+    lines.append(f"no order of the calls explains {unexplained.call}")
+    lines += [f"the files can have been {dict(sorted(files))}" for files in unexplained.states]
+    return "\n".join(lines)
+
+
+def _inject(fault: str, rng: Random, nodes: list[NodeProcess], clients: list[Client]) -> Callable[[], None]:
     """Start a fault, and return the function that ends it. Client 0 and node 0 are never killed, to show leaks."""
     if fault == "kill client":
         clients[1].process.kill()
         return lambda: None
     if fault == "kill node":
-        (node := chance.choice(nodes[1:])).kill()
+        (node := rng.choice(nodes[1:])).kill()
         return node.start
     if fault.startswith("stop"):
-        process = (chance.choice(clients) if fault == "stop client" else chance.choice(nodes)).process
+        process = (rng.choice(clients) if fault == "stop client" else rng.choice(nodes)).process
         process.send_signal(signal.SIGSTOP)
         return lambda: process.send_signal(signal.SIGCONT)
-    alone = chance.randrange(3)
-    cut = [clients[0].proxies[alone], *(it for n, it in enumerate(clients[1].proxies) if n != alone)]
-    cut = chance.choice([cut, cut[:1], [cut[0], clients[1].proxies[alone - 1]]])
+    alone = rng.randrange(3)
+    cut = [clients[0].proxies[alone], *(proxy for n, proxy in enumerate(clients[1].proxies) if n != alone)]
+    cut = rng.choice([cut, cut[:1], [cut[0], clients[1].proxies[alone - 1]]])
     for proxy in cut:
         if fault != "drop replies":
             proxy.requests.clear()
@@ -136,45 +137,61 @@ def _mebibytes(process: "subprocess.Popen[str] | subprocess.Popen[bytes]") -> fl
     return int(subprocess.check_output(["ps", "-o", "rss=", "-p", str(process.pid)])) / 1024
 
 
-def run(directory: Path, seconds: float, seed: int, log: Callable[[str], None] = lambda _: None) -> Run:
-    """Inject faults for so many seconds, and each kind at least once. Then repair the store, and read every key."""
-    history, stop, values, chance = History(), threading.Event(), count(1), Random(seed)  # noqa: S311 - reproducible
+def _must_go_on(history: GroupHistory, end: float) -> bool:
+    """Return whether another round of faults is due. A busy machine may need several for each kind of call."""
+    acknowledged = {call.request.kind for call in history.calls if call.outcome == "ok"}
+    lacks_a_kind = acknowledged != {*KINDS} and len(history.faults) < MAX_WAITING_ROUNDS * len(FAULTS)
+    return lacks_a_kind or time.monotonic() < end
 
-    def work(c: int) -> None:
-        mine = Random(f"{seed} {c}")  # noqa: S311 - reproducible
+
+def run(directory: Path, seconds: float, seed: int, log: Callable[[str], None] = lambda _: None) -> Run:
+    """Inject faults for so many seconds, and each kind at least once. Then repair the store, and read every file."""
+    history = GroupHistory()
+    stop = threading.Event()
+    numbers = count(1)
+    rng = Random(seed)  # noqa: S311 - reproducible
+
+    def work(index: int) -> None:
+        own_rng = Random(f"{seed} {index}")  # noqa: S311 - reproducible
         while not stop.is_set():
-            process, f, key = f"{c}.{len(history.operations)}", mine.choice(["read", "write"]), mine.choice(KEYS)
-            history.invoke(process, f, key, value := next(values) if f == "write" else None)
-            history.complete(process, *clients[c].perform(f, key, value))
+            history.record(random_request(own_rng, next(numbers)), clients[index].perform)
 
     with served(directory / "store") as nodes:
         with ExitStack() as stack:
-            clients = [stack.enter_context(closing(Client(directory / f"client{c}", nodes))) for c in range(2)]
+            clients = [
+                stack.enter_context(closing(Client(directory / "client0", nodes, "--wait-for-quorum"))),
+                stack.enter_context(closing(Client(directory / "client1", nodes))),
+            ]
             pool = stack.enter_context(ThreadPoolExecutor(2))
-            workers = [pool.submit(work, c) for c in range(2)]
+            workers = [pool.submit(work, index) for index in range(2)]
             stack.callback(stop.set)
             end = time.monotonic() + seconds
             memory: list[tuple[float, float]] = []
-            while not memory or (time.monotonic() < end and not any(it.done() for it in workers)):
-                for fault in chance.sample(FAULTS, len(FAULTS)):
+            while not memory or (_must_go_on(history, end) and not any(worker.done() for worker in workers)):
+                for fault in rng.sample(FAULTS, len(FAULTS)):
                     time.sleep(1)
                     history.fault(fault)
-                    heal = _inject(fault, chance, nodes, clients)
+                    heal = _inject(fault, rng, nodes, clients)
                     try:
-                        time.sleep(chance.choice([0.2, 1, 3]))
+                        time.sleep(rng.choice([0.2, 1, 3]))
                     finally:
                         heal()
                     memory.append((_mebibytes(clients[0].process), _mebibytes(nodes[0].process)))
-                log(f"{len(history.operations)} operations, {len(history.faults)} faults")
+                log(f"{len(history.calls)} calls, {len(history.faults)} faults")
         for worker in workers:
             worker.result()
         with hammer2_cluster.open(directory / "store") as cluster:
             problems = [node.why for node in cluster.resync() if not node.in_step]
-            for key in KEYS:
-                history.invoke("last", "read", key)
-                history.complete("last", "ok", int(cluster.get(key)) if key in cluster.names() else None)
+            for name in NAMES:
+                history.record(Request("get", name), partial(perform, cluster))
+    problems += [
+        f"the last get of {call.request.name} failed" for call in history.calls[-len(NAMES) :] if call.outcome == "fail"
+    ]
     third = len(memory) // 3
-    growth = max(statistics.mean(it[-third:]) - statistics.mean(it[third:-third]) for it in zip(*memory, strict=True))
+    growth = max(
+        statistics.mean(samples[-third:]) - statistics.mean(samples[third:-third])
+        for samples in zip(*memory, strict=True)
+    )
     return Run(history, problems, growth)
 
 
@@ -183,10 +200,18 @@ def figures(minutes: float = 1, seed: int = 0) -> Iterator[Figure]:
     with tempfile.TemporaryDirectory() as directory:
         result = run(Path(directory), 60 * minutes, seed, lambda text: print(text, file=sys.stderr))
     yield Figure("partitions: faults", len(result.history.faults), "")
-    for f in ("read", "write"):
-        yield Figure(f"partitions: acknowledged {f}s", result.acknowledged[f], "", at_least=1)
-    yield Figure("partitions: linearizable", bool(check_history(result.history).linearizable), "", at_least=1)
-    yield Figure("partitions: nodes out of sync after resync", len(result.problems), "", at_most=0)
+    yield Figure("partitions: kills", sum(fault.f.startswith("kill") for fault in result.history.faults), "")
+    for kind in KINDS:
+        yield Figure(f"partitions: acknowledged {kind}s", result.calls("ok")[kind], "", at_least=1)
+    yield Figure("partitions: calls that found no file", result.calls("missing").total(), "")
+    yield Figure("partitions: refused calls", result.calls("fail").total(), "")
+    for kind in CHANGES:
+        yield Figure(f"partitions: {kind}s with an unknown outcome", result.calls("info")[kind], "")
+    violation = result.violation()
+    for text in filter(None, [violation, *result.problems]):
+        print(text, file=sys.stderr)
+    yield Figure("partitions: linearizable", not violation, "", at_least=1)
+    yield Figure("partitions: problems after resync", len(result.problems), "", at_most=0)
     yield Figure("partitions: growth of memory", result.growth, "MiB", at_most=4)
 
 

@@ -62,7 +62,8 @@ class Tree:
 
     async def add(self) -> None:
         """Create an inode."""
-        key, item = self.chance.getrandbits(63), await self._parent()
+        key = self.chance.getrandbits(63)
+        item = await self._parent()
         await lookup(item, 0, key, key, 0)
         _, chain = await create(item, None, None, Blockref(BrefType.INODE, key=key), INODE_BYTES, 0)
         self.volume.unlock(deref(chain))
@@ -71,14 +72,16 @@ class Tree:
 
     async def find(self) -> None:
         """Read a random inode."""
-        key, item = self.chance.choice(self.keys), await self._parent()
+        key = self.chance.choice(self.keys)
+        item = await self._parent()
         chain, _ = await lookup(item, 0, key, key, Lookup.ALWAYS)
         self.volume.unlock(deref(chain))
         self.volume.unlock(stored(item))
 
     async def remove(self) -> None:
         """Delete a random inode."""
-        key, item = self.keys.pop(self.chance.randrange(len(self.keys))), await self._parent()
+        key = self.keys.pop(self.chance.randrange(len(self.keys)))
+        item = await self._parent()
         chain, _ = await lookup(item, 0, key, key, Lookup.ALWAYS)
         await delete(stored(item), deref(chain), 0)
         self.volume.unlock(deref(chain))
@@ -95,7 +98,8 @@ class Tree:
     def blocks(self, operation: Callable[[], Coroutine[Any, Any, None]]) -> tuple[float, float]:
         """Return the mean blocks read and written by an operation and the following sync."""
         use = self.device.count
-        reads, writes = use.reads, use.writes
+        reads = use.reads
+        writes = use.writes
         for _ in range(SAMPLES):
             at_once(operation())
             at_once(sync(self.volume, 0))
@@ -104,7 +108,8 @@ class Tree:
 
 def growth() -> list[Figure]:
     """Measure the blocks per operation at several sizes. A sync writes 2 to 4 for the freemap and the header."""
-    tree, figures = Tree(), []
+    tree = Tree()
+    figures = []
     for size in SIZES:
         tree.grow(size)
         for name, operation in (("look up", tree.find), ("create", tree.add), ("delete", tree.remove)):
@@ -183,7 +188,8 @@ def through_sqlite(files: Files, directory: Path) -> Speed:
 
 def speed() -> list[Figure]:
     """Measure put and get in MB/s beside SQLite, with the same files."""
-    files, figures = some_files(), []
+    files = some_files()
+    figures = []
     with tempfile.TemporaryDirectory() as directory:
         one = through_the_store(files, Path(directory), 1)
         three = through_the_store(files, Path(directory), 3)
@@ -203,7 +209,8 @@ def memory() -> list[Figure]:
     """Measure the peak memory of `store put` for a file of 96 MiB."""
     with tempfile.TemporaryDirectory() as directory:
         command = [str(Path(sys.executable).with_name("hammer2-cluster")), "store"]
-        big, store = Path(directory) / "big", Path(directory) / "store"
+        big = Path(directory) / "big"
+        store = Path(directory) / "store"
         big.write_bytes(b"h2" * (48 * MIB))
         subprocess.run([*command, "init", store, "--size", "160M"], check=True, cwd=ROOT)
         result = subprocess.run(

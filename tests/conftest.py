@@ -9,7 +9,6 @@ import signal
 import subprocess
 import sys
 import time
-from collections import Counter
 from collections.abc import Generator
 from pathlib import Path
 from types import FrameType, SimpleNamespace
@@ -19,6 +18,9 @@ from hypothesis import HealthCheck, core, settings
 from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
+from hammer2_cluster.api import connection
+from hammer2_cluster.api.quorum_wait import QuorumWait
+from hammer2_cluster.core import host
 from hammer2_oracle.selfcheck.claims import evidence, ledger
 
 
@@ -121,6 +123,16 @@ def run_seed(request: pytest.FixtureRequest) -> str:
     return seed_of(request.config)
 
 
+@pytest.fixture(autouse=True)
+def no_slow_nodes_in_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the machine's load from deciding which nodes a read avoids. Simulated time still decides that."""
+    slow_nodes = connection.slow_nodes
+    real_host = host.current()
+    monkeypatch.setattr(
+        connection, "slow_nodes", lambda *arguments: set() if host.current() is real_host else slow_nodes(*arguments)
+    )
+
+
 @pytest.fixture(scope="session")
 def quick_vectors(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A quick set of vectors of the original, shared by all processes of a run. Do not modify it."""
@@ -201,7 +213,7 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
     if (
         OUTCOMES
         and not is_worker(session.config)
-        and all(it.stat().st_mtime < STARTED for it in evidence.every_source())
+        and all(source.stat().st_mtime < STARTED for source in evidence.every_source())
     ):
         ledger.keep(ledger.TESTED, OUTCOMES, ledger.digest())
 
@@ -223,10 +235,21 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     failed = terminalreporter.getreports("failed") + terminalreporter.getreports("error")
     for test in dict.fromkeys(report.nodeid for report in failed):
         terminalreporter.write_line(reproducing(config, test))
-    for name, title in ("amount", "Random days"), ("actions", "Actions of the protocol on random days"):
-        counts = [dict(report.user_properties).get(name, {}) for report in terminalreporter.getreports("passed")]
-        if total := sum(map(Counter, counts), Counter[str]()):
-            in_words = ", ".join(f"{what} {count:,}" for what, count in total.most_common())
-            terminalreporter.write_line(f"{title}: {in_words}")
     if EXAMPLES.replayed:
         terminalreporter.write_line(REPLAYED)
+
+
+@pytest.fixture
+def in_pauses(monkeypatch):
+    """The functions to call in the next pauses of a waiting call. All must be used."""
+    actions = []
+    pause = QuorumWait.pause
+
+    def act_and_pause(wait, _seconds):
+        assert actions, "the call still waits"
+        actions.pop(0)()
+        pause(wait, 0)
+
+    monkeypatch.setattr(QuorumWait, "pause", act_and_pause)
+    yield actions
+    assert not actions

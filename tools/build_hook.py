@@ -2,7 +2,6 @@
 
 import json
 import runpy
-import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -24,7 +23,6 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
         index = Path(self._stubs.name, "marked_tests.json")
         index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")
         included[str(index)] = f"hammer2_proofs/data/{index.name}"
-        sys.path.insert(0, str(Path(self.root, "spec")))  # the tables import it, and a build installs none of ours
         for table in sorted(Path(self.root).glob("*/hammer2_*/_aliases.py")):
             package = table.parent.name
             for old, new in runpy.run_path(str(table))["MOVED"].items():

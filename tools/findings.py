@@ -81,13 +81,15 @@ def described() -> dict[str, Entry]:
 
 def pages() -> dict[str, str]:
     """Return all pages by file name."""
-    index, found = [HEAD], {}
+    index = [HEAD]
+    found = {}
     for number, entry in described().items():
-        size, seconds = efforts()[number]["size"], efforts()[number]["cpu_seconds"]
+        size = efforts()[number]["size"]
+        seconds = efforts()[number]["cpu_seconds"]
         index.append(f"| {links([number])} | {entry.title} | {', '.join(entry.claims)} | {size} | {seconds:.1f} |")
         found[f"{number}.md"] = f"{markdown(entry)}\n[All findings](README.md)\n"
     numbers = {entry.repair: number for number, entry in entries(original.KIND).items()}
-    steps = (f"{i}. {links(sorted(numbers[it] for it in group))}" for i, group in enumerate(GROUPS, 1))
+    steps = (f"{i}. {links(sorted(numbers[repair] for repair in group))}" for i, group in enumerate(GROUPS, 1))
     return {"README.md": "\n".join([*index, ORDER.format(steps="\n".join(steps)), TAIL]) + "\n", **found}
 
 
@@ -112,7 +114,7 @@ def main(*, measure: bool) -> None:
         for number in wanted:
             kept[number] = measured(number)
             click.echo(f"{number}  {kept[number]['cpu_seconds']:6.1f} CPU-seconds  {described()[number].title}")
-        EFFORT.write_text(json.dumps({it: kept[it] for it in described()}, indent=1) + "\n", encoding="utf-8")
+        EFFORT.write_text(json.dumps({key: kept[key] for key in described()}, indent=1) + "\n", encoding="utf-8")
         efforts.cache_clear()
     written = pages()
     PAGES.mkdir(parents=True, exist_ok=True)

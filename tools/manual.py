@@ -1,12 +1,15 @@
 """MkDocs hooks that build the site from pages written for a checkout.
 
-The navigation comes from docs/README.md. A link to a file outside docs/ gets a page of its own, and the command
-reference is generated from the program's help.
+The navigation comes from docs/README.md. A link to a file outside docs/ gets a page of its own.
+Run as a script, this module writes the command reference and the tables of the API reference.
 """
 
+import copy
+import inspect
 import os
 import re
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,6 +24,10 @@ from hammer2_oracle.cli import main
 ROOT: Final = Path(__file__).resolve().parent.parent
 DOCS: Final = ROOT / "docs"
 LINK: Final = re.compile(r"(?<=\]\()(?!\w+://)[^)\s#]+(?=[#)])")
+COMMANDS_PAGE: Final = DOCS / "reference" / "commands.md"
+API_PAGE: Final = DOCS / "reference" / "api.md"
+API_SECTION: Final = re.compile(r"(?:(?:\|.*\n)+\n)?(::: (\S+)\n +options:\n +members: \[([^]]*)\])")
+"""A mkdocstrings directive with its module and names, and the generated table before it."""
 SOURCE: Final = "repository/"
 
 
@@ -51,7 +58,7 @@ def as_markdown(path: Path) -> str:
     if path.suffix == ".md":
         return path.read_text(encoding="utf-8")
     if path.is_dir():
-        text = "\n".join(sorted(it.name for it in path.iterdir() if it.name != "__pycache__"))
+        text = "\n".join(sorted(entry.name for entry in path.iterdir() if entry.name != "__pycache__"))
     else:
         text = path.read_bytes().decode(errors="replace")
     language = path.suffix.removeprefix(".") if path.suffix in (".py", ".c", ".h", ".toml", ".yml") else "text"
@@ -69,7 +76,7 @@ def navigation() -> list[dict[str, Any]]:
             top.append({line.removeprefix("## "): section})
         elif item := re.match(r"- \[(.*?)\]\((.*?)\)", line):
             section.append({item[1]: page_of((DOCS / item[2]).resolve())})
-    pages = sorted(page_of(it) for it in DOCS.glob("*/*.md"))
+    pages = sorted(page_of(page) for page in DOCS.glob("*/*.md"))
     if unlisted := [page for page in pages if f"({page})" not in listed]:
         top.append({"More": unlisted})
     return top
@@ -79,7 +86,10 @@ def command_reference(command: click.Command, context: click.Context) -> Iterato
     """Yield a section with the help of a command, and one for each of its subcommands."""
     depth = max(2, len(context.command_path.split()))
     title = context.command_path.removeprefix(f"{NAME} ")
-    yield f"{'#' * depth} {title}\n\n```text\n{command.get_help(context)}\n```\n"
+    # Click keeps the spelling of --help from a command's first use, so that line would depend on earlier calls.
+    shown = copy.copy(command)
+    shown.add_help_option = False
+    yield f"{'#' * depth} {title}\n\n```text\n{shown.get_help(context)}\n```\n"
     if isinstance(command, click.Group):
         for name in command.list_commands(context):
             below = command.get_command(context, name)
@@ -99,15 +109,53 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 
 def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
-    """Point a page's links at the site's pages, and fill in the command reference."""
+    """Point a page's links at the site's pages."""
     here = page.file.src_uri
     source = ROOT / here.removeprefix(SOURCE) if here.startswith(SOURCE) else DOCS / here
     if not source.is_file():  # a listing has no links
         return markdown
-    markdown = LINK.sub(
+    return LINK.sub(
         lambda link: os.path.relpath(page_of((source.parent / link[0]).resolve()), Path(here).parent), markdown
     )
-    if "<!-- commands -->" in markdown:
-        context = click.Context(main, info_name=NAME, terminal_width=100, **main.context_settings)
-        markdown = markdown.replace("<!-- commands -->", "\n".join(command_reference(main, context)))
-    return markdown
+
+
+def commands_page() -> str:
+    """Return the command reference: the help of every command, with its options."""
+    context = click.Context(main, info_name=NAME, terminal_width=100, **main.context_settings)
+    head = "# Commands\n\n`make pages` writes this page from the output of `hammer2-cluster COMMAND --help`.\n"
+    return "\n".join([head, *command_reference(main, context)])
+
+
+def summary_of(value: object) -> str:
+    """Return the first line of the docstring of a class, function or property. Other values are constants."""
+    if not (inspect.isclass(value) or inspect.isroutine(value) or isinstance(value, property)):
+        return "A constant."
+    return (value.__doc__ or "").partition("\n")[0].replace("``", "`").replace("|", "\\|")
+
+
+def api_rows(module_name: str, names: list[str]) -> Iterator[str]:
+    """Yield a table row for each name, and for each public method and property that a class defines."""
+    module = import_module(module_name)
+    for name in names:
+        value = getattr(module, name)
+        yield f"| `{name}` | {summary_of(value)} |"
+        if inspect.isclass(value):
+            for member_name, member in vars(value).items():
+                if not member_name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
+                    yield f"| `{name}.{member_name}` | {summary_of(member)} |"
+
+
+def api_page() -> str:
+    """Return the API reference, with a current table of names before each directive."""
+
+    def section(match: re.Match[str]) -> str:
+        directive, module_name, names = match.groups()
+        rows = api_rows(module_name, re.findall(r"\w+", names))
+        return "\n".join([f"| `{module_name}` | summary |", "|---|---|", *rows, "", directive])
+
+    return API_SECTION.sub(section, API_PAGE.read_text(encoding="utf-8"))
+
+
+if __name__ == "__main__":
+    API_PAGE.write_text(api_page(), encoding="utf-8")
+    COMMANDS_PAGE.write_text(commands_page(), encoding="utf-8")

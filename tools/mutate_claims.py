@@ -40,7 +40,8 @@ class Removal(NamedTuple):
 
     def mutant(self) -> Mutant:
         """Build the mutant. Raises click.UsageError unless the old piece occurs exactly once."""
-        original, description = unchanged(self.module), f"{self.claim} without {self.without}"
+        original = unchanged(self.module)
+        description = f"{self.claim} without {self.without}"
         try:
             text = rewritten(original.text, self.old, self.new)
         except ValueError as error:
@@ -58,19 +59,21 @@ def removals(file: Path = FILE) -> list[Removal]:
 @click.option("--file", type=click.Path(exists=True, path_type=Path), default=FILE, help="Where the mutants are.")
 def main(claims: Sequence[str], file: Path) -> None:
     """Run the mutants of the named claims, or of all."""
-    chosen = {it: it.mutant() for it in removals(file) if not claims or it.claim in claims}
-    tried = {it.claim for it in chosen}
+    chosen = {removal: removal.mutant() for removal in removals(file) if not claims or removal.claim in claims}
+    tried = {removal.claim for removal in chosen}
     if unknown := sorted({*claims} - tried):
         raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
-    for module in sorted({it.module for it in chosen}):
-        if problem := problem_without_mutants(module, sorted({it.test for it in chosen if it.module == module})):
+    for module in sorted({removal.module for removal in chosen}):
+        if problem := problem_without_mutants(
+            module, sorted({removal.test for removal in chosen if removal.module == module})
+        ):
             raise click.UsageError(problem)
 
-    results = (judge(mutant, [it.test]) for it, mutant in chosen.items())
+    results = (judge(mutant, [removal.test]) for removal, mutant in chosen.items())
     score = measure(f"{len(tried)} claims", results, len(chosen))
     print(score.summary)
     unkilled = {*score.survivors, *score.inconclusive}
-    if again := dict.fromkeys(it.claim for it, mutant in chosen.items() if mutant.description in unkilled):
+    if again := dict.fromkeys(removal.claim for removal, mutant in chosen.items() if mutant.description in unkilled):
         print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(again)}")
     sys.exit(ExitStatus.UNDECIDED if score.inconclusive and not score.survivors else score.status(len(chosen), 100))
 

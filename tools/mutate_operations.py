@@ -146,7 +146,8 @@ def main(
 
     Each check has the budget of --seconds to itself.
     """
-    status, summaries = ExitStatus.AGREE, []
+    status = ExitStatus.AGREE
+    summaries = []
     for name in judges or sorted(JUDGES, reverse=True):
         judge = JUDGES[name]()
         coverage = coverage_of(judge)

@@ -54,7 +54,8 @@ EQUIVALENT: Final = {
 def mutants() -> Iterator[Mutant]:
     """Apply each operator at each place. The lines of the repaired variant are left alone."""
     for file in SOURCES:
-        lines, repaired_until = (DIRECTORY / file).read_text().splitlines(), -1
+        lines = (DIRECTORY / file).read_text().splitlines()
+        repaired_until = -1
         for i, line in enumerate(lines):
             if "if (REPAIRED &&" in line:
                 repaired_until = lines.index(f"{line.partition('if')[0]}}}", i)
@@ -68,7 +69,8 @@ def mutants() -> Iterator[Mutant]:
                     for match in re.finditer(pattern, line):
                         changed = line[: match.start()] + match.expand(replacement) + line[match.end() :]
                         change = changed.strip() if replacement != ";" else f"without {line.strip()}"
-                        name, text = f"{file}:{i + 1}: {change}", "\n".join([*lines[:i], changed, *lines[i + 1 :], ""])
+                        name = f"{file}:{i + 1}: {change}"
+                        text = "\n".join([*lines[:i], changed, *lines[i + 1 :], ""])
                         yield Mutant(name, "", i + 1, pattern, name, file, text)
 
 
@@ -105,7 +107,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         files = (*SOURCES, "example_main.c")
-        objects = {it: compiled((DIRECTORY / it).read_text(), scratch / f"{it}.o") for it in files}
+        objects = {file: compiled((DIRECTORY / file).read_text(), scratch / f"{file}.o") for file in files}
         sent = {decision: requests(decision) for decision in CASES_PER_EXAMPLE}
         right = {decision: replies(objects, sent[decision], scratch) for decision in sent}
         if None in right.values():
@@ -113,9 +115,13 @@ def main() -> None:
 
         def result_of(mutant: Mutant) -> MutantResult:
             mutated = objects | {mutant.module: compiled(mutant.text, scratch / "mutant.o")}
-            differing = (it for it in SOURCES[mutant.module] if replies(mutated, sent[it], scratch) != right[it])
+            differing = (
+                function
+                for function in SOURCES[mutant.module]
+                if replies(mutated, sent[function], scratch) != right[function]
+            )
             try:
-                return MutantResult.of(mutant, next((f"conform's cases of {it}" for it in differing), ""))
+                return MutantResult.of(mutant, next((f"conform's cases of {decision}" for decision in differing), ""))
             except TimeoutError:
                 return MutantResult(mutant, Outcome.TIMED_OUT)
 

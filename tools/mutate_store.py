@@ -199,7 +199,9 @@ class Quickest:
 
     def __init__(self, seconds: dict[str, float], measured: Path | None, running: int) -> None:
         """Write test times to ``measured``, if given, and test names to the descriptor ``running``."""
-        self._seconds, self._measured, self._running = seconds, measured, running
+        self._seconds = seconds
+        self._measured = measured
+        self._running = running
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:  # noqa: D102 - pytest's
         items.sort(key=lambda item: self._seconds.get(item.nodeid, 0.0))

@@ -43,7 +43,9 @@ class Needs(TypedDict):
 
 def numbers() -> list[str]:
     """Return the findings of the operations and of the protocol."""
-    return [number for number, it in FINDINGS.items() if it.repair not in RESOLVE_REPAIRS] + [*PROTOCOL_FINDINGS]
+    return [number for number, finding in FINDINGS.items() if finding.repair not in RESOLVE_REPAIRS] + [
+        *PROTOCOL_FINDINGS
+    ]
 
 
 def search_needs(number: str) -> Needs:
@@ -58,11 +60,13 @@ def _of_the_operations(repair: str) -> Needs:
     found = evidence(repair)
     if found is None:
         raise click.ClickException(f"{repair} is not needed any more")
-    example, every, coverage = found.counterexample, cases(PROGRAMS, WORLDS), Coverage()
+    example = found.counterexample
+    every = cases(PROGRAMS, WORLDS)
+    coverage = Coverage()
     if example.answers:
         every = [case for case in every if case.program_name == example.program]
     without = all_but(repair)
-    fail = sorted({it.rule for it in search(every, without, len(example.answers), coverage)})
+    fail = sorted({violation.rule for violation in search(every, without, len(example.answers), coverage)})
     programs = f"the program {example.program!r}" if example.answers else f"{len(PROGRAMS)} programs"
     return {"fail": fail, "seen": f"{counted(coverage.runs, 'run')} of {programs} in {len(WORLDS)} worlds"}
 
@@ -84,7 +88,8 @@ def _of_the_protocol(row: Mapping[str, Any]) -> Needs:
 def main(some: tuple[str, ...], *, check: bool) -> None:
     """Search, and store or compare."""
     stored: dict[str, Needs] = json.loads(STORED.read_text(encoding="utf-8")) if some or check else {}
-    wanted, different = some or numbers(), []
+    wanted = some or numbers()
+    different = []
     for number in wanted:
         found = search_needs(number)
         click.echo(f"{number}  {found['seen']}: {'; '.join(found['fail'])}")
@@ -95,7 +100,7 @@ def main(some: tuple[str, ...], *, check: bool) -> None:
             different.append(number)
     if check:
         rows = protocol_report.by_number(protocol_findings.load())
-        copied = [it for it in wanted if it in rows and rows[it]["standing"] == protocol_findings.STUCK]
+        copied = [rule for rule in wanted if rule in rows and rows[rule]["standing"] == protocol_findings.STUCK]
         not_run = f"; not searched, but read from their stored counterexamples: {', '.join(copied)}" if copied else ""
         searched = len(wanted) - len(copied)
         click.echo(f"needs: {searched} searched again; {', '.join(different) or 'none'} differ{not_run}")

@@ -60,7 +60,8 @@ def pages() -> dict[Path, str]:
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
         r"\d+(?=\sproperties\sof\s`cluster_check`)": sum(row.repaired == "proved" for row in votes),
     }
-    readme, current = ROOT / "README.md", PAGE.with_name("current-findings.md")
+    readme = ROOT / "README.md"
+    current = PAGE.with_name("current-findings.md")
     table = r"(?<=\| repaired \| findings \|\n\|---\|---\|---\|---\|\n)(\|.*\n)+"
     return {PAGE: page(), readme: replaced(readme, counts), current: replaced(current, {table: rows})}
 

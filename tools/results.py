@@ -28,6 +28,7 @@ The times are from [two cores](performance.md), with two steps running at once.
 
 def _row(record: Record) -> str:
     said = record.said.removeprefix(f"{record.step}: ").replace("|", "\\|")
+    said = said.replace("today's", "upstream's")  # the wording of results that were stored by 0.4.0
     result = said if record.outcome == "passed" else f"**{record.outcome}**"
     version = f"{record.version} {record.commit}".strip() or "before 0.4.0"
     return f"| `{record.step}` | {result} | {record.cpu_seconds:.0f} | {version} |"

@@ -105,10 +105,10 @@ def page() -> str:
         lines.append(f"| {link(entry.number)} | {entry.title} | {needs} | {', '.join(entry.evidence().levels)} |")
     steps = [
         f"{step}. The patch of {link(number)}: `--decision sync --semantics {semantics_after(step)}`"
-        for number, it in FINDINGS.items()
-        if (step := step_of(it))
+        for number, finding in FINDINGS.items()
+        if (step := step_of(finding))
     ]
-    design = listed(sorted(number for number, it in FINDINGS.items() if it.needs_design))
+    design = listed(sorted(number for number, finding in FINDINGS.items() if finding.needs_design))
     lines.append("")
     lines += ["#" + re.sub(r"(?m)^## .*\n\n", "", markdown(entry)) for entry in entries]
     lines.append(filled(ORDER, steps="\n".join(steps), design=design).lstrip())
@@ -130,7 +130,7 @@ def search_again() -> None:
     with lzma.open(DATA / "golden" / "sync-public.jsonl.xz") as file:
         records = [decode(line) for line in sorted(file, key=len)]
     for number, finding in FINDINGS.items():
-        click.echo(f"{number}: {next((it.id for it in records if showing(it, finding)), None)}")
+        click.echo(f"{number}: {next((record.id for record in records if showing(record, finding)), None)}")
 
 
 @click.command()

@@ -49,7 +49,8 @@ class Etcd:
             [*REMOVE_ON_EXIT, self._directory], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, start_new_session=True
         )
         ports = free_ports(2 * MEMBERS)
-        self._client_ports, self._peer_ports = ports[:MEMBERS], ports[MEMBERS:]
+        self._client_ports = ports[:MEMBERS]
+        self._peer_ports = ports[MEMBERS:]
         self._network = Network(self._peer_ports)
         self._running: dict[int, subprocess.Popen[bytes]] = {}
         for node in range(MEMBERS):

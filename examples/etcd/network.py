@@ -21,7 +21,7 @@ class Network:
         self._cut: set[tuple[int | None, int | None]] = set()
         self._changed = threading.Condition()
         listeners = [socket.create_server((HOST, 0)) for _ in targets]
-        self.ports: list[int] = [it.getsockname()[1] for it in listeners]
+        self.ports: list[int] = [listener.getsockname()[1] for listener in listeners]
         for node, listener in enumerate(listeners):
             threading.Thread(target=self._accept, args=(listener, node), daemon=True).start()
 

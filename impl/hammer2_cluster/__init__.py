@@ -3,10 +3,10 @@
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from hammer2_cluster._aliases import MOVED, RENAMED
+from hammer2_cluster._aliases import MOVED, RENAMED, SPLIT
 from hammer2_spec._compat import install_aliases
 
-install_aliases(__name__, MOVED, RENAMED)
+install_aliases(__name__, MOVED, RENAMED, SPLIT)
 
 __all__ = [
     "Cluster",

@@ -1,33 +1,78 @@
-"""Released names and their present locations. hammer2_spec/_compat.py describes the notation."""
+"""Released names and their present locations. hammer2_spec/_compat.py makes the old names work."""
 
-from hammer2_spec._compat import moves
-
-MOVED = moves({
-    "": "store.local",
-    "core": "chain_layer confirmed=slow_contracts objects outcomes patience=retry program runner waiting",
-    "decision": "checked decisions=registry resolve",
-    "filesystem": "store.directory store.file_data store.filesystem store.fsck store.pfs",
-    "hammer2_proofs.operations": "model=chain_model",
-    "hammer2_spec": "_compat",
-    "operations": "accessors as_of contracts data life_cycle locking lookups modifying snapshot standing=membership "
-    "topology",
-    "replication": "checkpoint comparison control difference=tree_diff failures replacements "
-    "replication.buffered=_released_writer resync room=reclaim sessions synchronization=resync_worker",
-    "runners": "front_end loading node nodes simulated straight=sequential threaded",
-    "store": "journal=write_digest lock_order promises",
-})  # fmt: skip
+MOVED = {
+    "_compat": "hammer2_spec._compat",
+    "accessors": "operations.accessors",
+    "as_of": "operations.as_of",
+    "chain_layer": "core.chain_layer",
+    "checked": "decision.checked",
+    "checkpoint": "replication.checkpoint",
+    "comparison": "replication.comparison",
+    "confirmed": "core.slow_contracts",
+    "contracts": "operations.contracts",
+    "control": "replication.control",
+    "data": "operations.data",
+    "decisions": "decision.registry",
+    "difference": "replication.tree_diff",
+    "failures": "replication.failures",
+    "front_end": "runners.front_end",
+    "journal": "store.write_digest",
+    "life_cycle": "operations.life_cycle",
+    "loading": "runners.loading",
+    "lock_order": "store.lock_order",
+    "locking": "operations.locking",
+    "lookups": "operations.lookups",
+    "model": "hammer2_proofs.operations.chain_model",
+    "modifying": "operations.modifying",
+    "node": "runners.node",
+    "nodes": "runners.nodes",
+    "objects": "core.objects",
+    "outcomes": "core.outcomes",
+    "patience": "core.retry",
+    "program": "core.program",
+    "promises": "store.promises",
+    "replacements": "replication.replacements",
+    "replication.buffered": "replication._released_writer",
+    "resolve": "decision.resolve",
+    "resync": "replication.resync",
+    "room": "replication.reclaim",
+    "runner": "core.runner",
+    "sessions": "replication.sessions",
+    "simulated": "runners.simulated",
+    "snapshot": "operations.snapshot",
+    "standing": "operations.membership",
+    "store.directory": "filesystem.directory",
+    "store.file_data": "filesystem.file_data",
+    "store.filesystem": "filesystem.filesystem",
+    "store.fsck": "filesystem.fsck",
+    "store.local": "local",
+    "store.pfs": "filesystem.pfs",
+    "straight": "runners.sequential",
+    "synchronization": "replication.resync_worker",
+    "threaded": "runners.threaded",
+    "topology": "operations.topology",
+    "waiting": "core.waiting",
+}
+"""The present name of each released module or package."""
 
 RENAMED = {
-    "api.directory": "+api.store_files",
-    "api.health": "+core.timing",
-    "api.line": "+api.fair_lock",
-    "api.notes": "kept=injected_failures",
-    "api.timed_device": "+core.timing",
-    "device.queued": "+core.timing",
-    "network.messages": "+core.timing",
-    "network.node": "+core.timing",
-    "network.remote": "+core.timing",
-    "network.turns": "+core.timing",
-    "replication.control": "+replication.numbering +replication.writer_queue",
-    "replication.sessions": "+replication.session_context +replication.turn_taking",
+    "api.notes": {
+        "kept": "injected_failures",
+    },
 }
+"""For each module, the present name of each released function, class or constant."""
+
+SPLIT = {
+    "api.directory": ["api.store_files"],
+    "api.health": ["core.timing"],
+    "api.line": ["api.fair_lock"],
+    "api.timed_device": ["core.timing"],
+    "device.queued": ["core.timing"],
+    "network.messages": ["core.timing"],
+    "network.node": ["core.timing"],
+    "network.remote": ["core.timing"],
+    "network.turns": ["core.timing"],
+    "replication.control": ["replication.numbering", "replication.writer_queue"],
+    "replication.sessions": ["replication.session_context", "replication.turn_taking"],
+}
+"""For each module, the modules that now define some of its released names."""

@@ -53,6 +53,12 @@ class NodeStatus(NamedTuple):
     """Why the node takes no part, or the empty string."""
 
 
+def labels_in(view: View) -> list[bytes]:
+    """Return the labels of all PFSs except the live one."""
+    others = [at_once(view.replicas.name(view.roots[key])) for key in view.catalog.foreign]
+    return sorted([*view.labels(), *others])
+
+
 class Store:
     """The nodes of a cluster, with a sequential runner."""
 
@@ -196,8 +202,7 @@ class Store:
             view = self.view()
         except UnavailableError:
             return []
-        others = [at_once(view.replicas.name(view.roots[key])) for key in view.catalog.foreign]
-        return sorted([*view.labels(), *others])
+        return labels_in(view)
 
     def status(self, label: bytes = LABEL) -> list[NodeStatus]:
         """Return the state of every node."""

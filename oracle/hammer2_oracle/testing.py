@@ -164,7 +164,8 @@ class DecisionMachine(RuleBasedStateMachine):
         got = self.decide(configuration)
         assert got == expected, differing(configuration, self.semantics, expected, got)  # noqa: S101 - a test
         if got.outcome == Outcome.OK:
-            self.focus, self.flags = got.focus, got.flags
+            self.focus = got.focus
+            self.flags = got.flags
 
 
 def differing(configuration: Configuration, chosen: Semantics, expected: Verdict, got: Verdict) -> str:

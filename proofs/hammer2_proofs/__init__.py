@@ -4,9 +4,9 @@ The public modules are ``interleavings``, the state machine of the cluster layer
 obligations. They are not imported here, because they are slow to load.
 """
 
-from hammer2_proofs._aliases import MOVED, RENAMED
+from hammer2_proofs._aliases import MOVED, RENAMED, SPLIT
 from hammer2_spec._compat import install_aliases
 
-install_aliases(__name__, MOVED, RENAMED)
+install_aliases(__name__, MOVED, RENAMED, SPLIT)
 
 __all__ = ["interleavings", "proving"]

@@ -37,7 +37,7 @@ from hammer2_proofs.support.status import ExitStatus
 SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])
 STEPS: Final = ClusterMachine.rules_per_run
 """Rules per run of the state machine."""
-MOST_SECONDS: Final = 3600
+MAX_SECONDS: Final = 3600
 """The limit of CPU time per mutant."""
 LOOP_SECONDS = 20.0
 """CPU time for one step of a schedule, or one run of the state machine, after which the code is taken to loop."""
@@ -147,9 +147,9 @@ def main(functions: Sequence[str], seconds: float, budget: float | None, runs: i
         found, reason = Hunt("", "", 0, 0.0), survivors[place]
         try:
             if place in mutants:
-                found = in_subprocess(partial(hunt, mutants[place], seconds, runs, first), MOST_SECONDS)
+                found = in_subprocess(partial(hunt, mutants[place], seconds, runs, first), MAX_SECONDS)
         except Died as died:
-            found = Hunt("", str(died), 0, died.cpu_seconds, UNFINISHED[outcome_of(died, MOST_SECONDS)])
+            found = Hunt("", str(died), 0, died.cpu_seconds, UNFINISHED[outcome_of(died, MAX_SECONDS)])
         verdict = verdict_on(found, reason) if place in mutants else "gone"
         verdicts[verdict] += 1
         spent = f"{found.schedules:6,} schedules {found.seconds:6.1f} CPU-s"

@@ -72,12 +72,12 @@ def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED, *, l
     if not families or not families <= set(FAMILIES):
         families = set(FAMILIES)
     found: list[Obligation] = []
-    for family in (it for it in FAMILIES if it in families):
+    for family in (family for family in FAMILIES if family in families):
         made = list(named(family))
         if whole and len(made) < LEAST.get(family, 0):
             raise ValueError(f"{family} has lost obligations: {len(made)}, where there were {LEAST[family]}")
-        found += [it for it in made if wanted(it.name)]
-    [(name, times)] = Counter(it.name for it in found).most_common(1) or [("", 0)]
+        found += [obligation for obligation in made if wanted(obligation.name)]
+    [(name, times)] = Counter(obligation.name for obligation in found).most_common(1) or [("", 0)]
     if times > 1:
         raise ValueError(f"{times} obligations have one name: {name}")
     for name in names:

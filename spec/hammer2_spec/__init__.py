@@ -3,13 +3,13 @@
 This module exports the types of the 2015 decision. ``hammer2_spec.vote`` has those of current HAMMER2.
 """
 
-from hammer2_spec._aliases import MOVED
+from hammer2_spec._aliases import MOVED, RENAMED
 from hammer2_spec._compat import install_aliases
 from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, REPAIRED_2, SEED, Semantics
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
 
-install_aliases(__name__, MOVED)
+install_aliases(__name__, MOVED, RENAMED)
 
 __all__ = [
     "ABSENT",

@@ -1,7 +1,17 @@
-"""Released names and their present locations. hammer2_spec/_compat.py describes the notation."""
+"""Released names and their present locations. hammer2_spec/_compat.py makes the old names work."""
 
-from hammer2_spec._compat import moves
+MOVED = {
+    "configuration": "decision.configuration",
+    "master_count": "decision.master_count",
+    "notation": "decision.notation",
+    "properties": "decision.properties",
+    "resolve": "decision.resolve",
+}
+"""The present name of each released module or package."""
 
-MOVED = moves({
-    "decision": "configuration master_count notation properties resolve",
-})  # fmt: skip
+RENAMED = {
+    "protocol.ranks": {
+        "MOST_SPREAD": "MAX_SPREAD",
+    },
+}
+"""For each module, the present name of each released function, class or constant."""

@@ -1,9 +1,8 @@
 """Keep released modules and names working after they have moved or been renamed.
 
-Each package has two tables in ``_aliases.py``. Both map a present location to words that are separated by spaces.
-
-- MOVED: for a package, the released modules and packages that are now in it, as ``name`` or ``old=new``.
-- RENAMED: for a module, its released names as ``old=new``, and ``+module`` for a module that has taken some over.
+Each package has up to three tables in ``_aliases.py``: MOVED, RENAMED and SPLIT. An import hook applies them, so an old
+name costs nothing until its module is imported. An old module name gives the same module object as the present one.
+With two copies, their classes would differ, and ``isinstance`` and ``except`` would fail between them.
 """
 
 import sys
@@ -16,7 +15,10 @@ from typing import Any, Final
 
 ALIASES: Final[dict[str, str]] = {}
 """Present module name by released name, for the packages imported so far. Submodules follow their package."""
-RENAMED: Final[dict[str, list[str]]] = {}
+RENAMED: Final[dict[str, Mapping[str, str]]] = {}
+"""For each module, the present name of each released name."""
+SPLIT: Final[dict[str, list[str]]] = {}
+"""For each module, the modules in which to look for a name that it no longer has."""
 
 
 def present_name(module: str) -> str:
@@ -31,24 +33,26 @@ class _NamesLoader(SourceFileLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
-        words, package = RENAMED[self.name], self.name.partition(".")[0]
-        for old, _, new in (word.partition("=") for word in words if "=" in word):
+        for old, new in RENAMED.get(self.name, {}).items():
             setattr(module, old, getattr(module, new))
 
-        def find(name: str) -> object:
-            for word in () if name.startswith("_") else words:
-                if word.startswith("+") and name in (names := vars(import_module(f"{package}.{word[1:]}"))):
-                    return names[name]
+        def find_moved(name: str) -> object:
+            if not name.startswith("_"):
+                for successor in SPLIT.get(self.name, ()):
+                    names = vars(import_module(successor))
+                    if name in names:
+                        return names[name]
             raise AttributeError(f"module {self.name!r} has no attribute {name!r}")
 
-        vars(module).setdefault("__getattr__", find)
+        vars(module).setdefault("__getattr__", find_moved)
 
 
 class _AliasImporter:
     """Finder and loader that resolves an old name to the same module object as the new name."""
 
     def find_spec(self, fullname: str, path: Sequence[str] | None = None, *_: object) -> ModuleSpec | None:
-        if fullname in RENAMED and (spec := PathFinder.find_spec(fullname, path)):
+        has_released_names = fullname in RENAMED or fullname in SPLIT
+        if has_released_names and (spec := PathFinder.find_spec(fullname, path)):
             spec.loader = _NamesLoader(fullname, str(spec.origin))
             return spec
         if (name := present_name(fullname)) == fullname or (target := find_spec(name)) is None:
@@ -69,17 +73,22 @@ class _AliasImporter:
         return code
 
 
-def moves(table: Mapping[str, str]) -> dict[str, str]:
-    """Expand a table to the present name of each released module."""
-    words = [(home, *word.partition("=")) for home, text in table.items() for word in text.split()]
-    return {old: f"{home}.{new or old.rpartition('.')[2]}".lstrip(".") for home, old, _, new in words}
+def install_aliases(
+    package: str,
+    moved: Mapping[str, str],
+    renamed: Mapping[str, Mapping[str, str]] | None = None,
+    split: Mapping[str, Sequence[str]] | None = None,
+) -> None:
+    """Register the tables of a package's ``_aliases.py``.
 
-
-def install_aliases(package: str, moved: Mapping[str, str], renamed: Mapping[str, str] | None = None) -> None:
-    """Register a package's tables, whose names are relative to it unless they name another package."""
+    Module names are relative to ``package``. Only a value of ``moved`` may name another package, by its full name.
+    """
     if not ALIASES:
         # First, or the path finder would load a second copy of each module of a moved package.
         sys.meta_path.insert(0, _AliasImporter())
     for old, new in moved.items():
         ALIASES[f"{package}.{old}"] = new if new.startswith("hammer2_") else f"{package}.{new}"
-    RENAMED.update({f"{package}.{module}": text.split() for module, text in (renamed or {}).items()})
+    for module, names in (renamed or {}).items():
+        RENAMED[f"{package}.{module}"] = names
+    for module, successors in (split or {}).items():
+        SPLIT[f"{package}.{module}"] = [f"{package}.{successor}" for successor in successors]

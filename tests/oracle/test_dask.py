@@ -32,7 +32,8 @@ LOOPBACK = ["--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127
 class Dask(ExitStack):
     def __init__(self, directory):
         super().__init__()
-        self.directory, self.workers = directory, []
+        self.directory = directory
+        self.workers = []
 
     def start(self, *arguments, ready, **environment):
         log = self.directory / f"{arguments[0]}{len(self.workers)}.log"
@@ -70,7 +71,8 @@ def dask(tmp_path):
 
 def test_results_equal_local_ones(dask):
     line = "explore calibration --tids 3 --json"
-    remote, local = json.loads(dask.run(line).stdout), json.loads(CliRunner().invoke(main, line).stdout)
+    remote = json.loads(dask.run(line).stdout)
+    local = json.loads(CliRunner().invoke(main, line).stdout)
     for key in ("states", "transitions", "depth", "hash", "actions", "witnesses", "complete"):
         assert remote[key] == local[key]
     assert (remote["workers"], remote["exchanged_bytes"] > 0) == (2, True)
@@ -104,7 +106,7 @@ def run_steps_that_kill_their_workers(cluster):
 
 def test_a_step_is_retried_on_another_worker_and_undecided_without_one(dask):
     dask.call(run_steps_that_kill_their_workers)
-    assert [it.wait() for it in dask.workers] == [-9, -9]
+    assert [worker.wait() for worker in dask.workers] == [-9, -9]
 
 
 def test_a_worker_with_other_code_is_named(dask, tmp_path):

@@ -20,8 +20,12 @@ BEHAVIOUR, *CAPABILITIES = sys.argv[1:]
 
 class Cluster:
     def __init__(self, nodes, pfs_nmasters):
-        self.count, self.masters = len(nodes), range(pfs_nmasters)
-        self.down, self.files, self.delayed, self.timeouts = set(), {}, [], 0
+        self.count = len(nodes)
+        self.masters = range(pfs_nmasters)
+        self.down = set()
+        self.files = {}
+        self.delayed = []
+        self.timeouts = 0
 
     def _require_majority(self):
         if sum(n not in self.down for n in self.masters) <= len(self.masters) // 2:

@@ -25,7 +25,7 @@ for message in map(json.loads, sys.stdin):
             print("hangs", file=file, flush=True)
             time.sleep(900)
     elif fault == "wrong":
-        results = [{"o": "ok", "F": None, "e": 0, "g": it["f"]} for it in message["resolve"]]
+        results = [{"o": "ok", "F": None, "e": 0, "g": configuration["f"]} for configuration in message["resolve"]]
         reply = {"run": message["run"], "result": results}
     else:
         reply = {"run": message["run"], "skipped": "not\x1b[2J yet\nFORGED"}

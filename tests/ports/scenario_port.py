@@ -67,7 +67,8 @@ class Medium(MemoryDevice):
         self._unsynced.clear()
 
     def disconnect(self) -> None:
-        self.connected, self.should_disconnect = False, lambda: False
+        self.connected = False
+        self.should_disconnect = lambda: False
         while self._unsynced and not self.keeps_unsynced:
             offset, before = self._unsynced.pop()
             if self._rng.random() < 0.5:  # else it had reached the medium
@@ -80,7 +81,8 @@ async def nothing() -> None:
 
 class SimulatedCluster:
     def __init__(self, nodes: list[str], pfs_nmasters: int) -> None:
-        masters, self.rng = nodes.count("master"), random.Random(7)
+        masters = nodes.count("master")
+        self.rng = random.Random(7)
         if pfs_nmasters != masters:
             raise NotImplementedError("the number of masters must equal pfs_nmasters")
         slaves = len(nodes) - masters
@@ -117,7 +119,8 @@ class SimulatedCluster:
         self._perform(partial(self.cluster.put, client, name.encode(), content.encode()), client)
 
     def remove(self, name: str, client: int = 0) -> None:
-        session, filesystem = self.cluster.sessions[client], self.cluster.filesystems[client]
+        session = self.cluster.sessions[client]
+        filesystem = self.cluster.filesystems[client]
         with suppress(NotFoundError):
             self._perform(lambda: session.write(lambda: filesystem.remove(name.encode())), client)
 
@@ -128,7 +131,8 @@ class SimulatedCluster:
             return None
 
     def fail(self, node: int, at: str = "now", *, crashes: bool = False) -> None:
-        medium, control = self.media[node], self.cluster.control
+        medium = self.media[node]
+        control = self.cluster.control
 
         def is_unflushed() -> bool:
             state = control.state.nodes[node]
@@ -145,8 +149,10 @@ class SimulatedCluster:
         self.fail(node, at, crashes=True)
 
     def reconnect(self, node: int) -> None:
-        medium, was_connected = self.media[node], self.media[node].connected
-        medium.connected, medium.should_disconnect = True, lambda: False
+        medium = self.media[node]
+        was_connected = self.media[node].connected
+        medium.connected = True
+        medium.should_disconnect = lambda: False
         if was_connected:
             return
         if AUTOMATIC_RESYNC:

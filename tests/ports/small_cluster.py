@@ -61,7 +61,8 @@ class Node:
         if HOW == "early":
             self.media, self.before = self.before, version  # the flush lags by one version
         else:
-            self.before, self.media = self.media, version
+            self.before = self.media
+            self.media = version
         self.is_empty = False
         return True
 
@@ -150,19 +151,20 @@ class Cluster:
     def crash(self, node: int, at: str = "now") -> None:
         self.fail(node, at)
         if HOW == "lost-on-crash" and at == "now":
-            it = self.nodes[node]
-            it.media = it.memory = Version(it.media.tid, it.before.files)
+            state = self.nodes[node]
+            state.media = state.memory = Version(state.media.tid, state.before.files)
 
     def reconnect(self, node: int) -> None:
-        it = self.nodes[node]
-        it.connected, it.fails_at = True, ""
+        state = self.nodes[node]
+        state.connected = True
+        state.fails_at = ""
         last = max((other.media.tid for other in self._masters(in_sync=True)), default=-1)
-        if HOW == "votes-at-once" or (HOW == "reused-tid" and it.media.tid == last):
-            it.in_sync = True
+        if HOW == "votes-at-once" or (HOW == "reused-tid" and state.media.tid == last):
+            state.in_sync = True
 
     def replace(self, node: int) -> None:
-        it = Node(self.nodes[node].is_master, is_empty=True, in_sync=HOW == "empty-in-sync")
-        self.nodes[node] = it
+        state = Node(self.nodes[node].is_master, is_empty=True, in_sync=HOW == "empty-in-sync")
+        self.nodes[node] = state
 
     def resync(self) -> None:
         source = self._members()[0].media

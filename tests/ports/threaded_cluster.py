@@ -87,7 +87,7 @@ class Cluster:
         async def read():
             with suppress(NotFoundError):
                 return b"".join(
-                    [it async for it in self.service.clients[client].filesystem.read(name.encode())]
+                    [chunk async for chunk in self.service.clients[client].filesystem.read(name.encode())]
                 ).decode()
             return None
 

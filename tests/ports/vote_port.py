@@ -11,7 +11,7 @@ from hammer2_spec.vote.repairs import parse
 
 
 def outputs(question, kind):
-    return [output_of(it) for it in answer(msgspec.convert(question, kind).case(), parse(sys.argv[1]))]
+    return [output_of(result) for result in answer(msgspec.convert(question, kind).case(), parse(sys.argv[1]))]
 
 
 for request in map(json.loads, sys.stdin):
@@ -19,6 +19,6 @@ for request in map(json.loads, sys.stdin):
         who = {"protocol": 1, "name": "reference", "language": "Python", "version": "1", "semantics": "upstream"}
         print(json.dumps({"started": who | {"parts": ["check", "collect"]}}), flush=True)
     elif "run" in request:
-        results = [outputs(it, CheckInput)[0] for it in request.get("check", ())]
-        results += [outputs(it, CollectInput) for it in request.get("collect", ())]
+        results = [outputs(question, CheckInput)[0] for question in request.get("check", ())]
+        results += [outputs(question, CollectInput) for question in request.get("collect", ())]
         print(json.dumps({"run": request["run"], "result": results}), flush=True)

@@ -159,7 +159,7 @@ def test_every_verify_step_is_listed_and_documented() -> None:
     assert {step.name: " ".join(step.command) for step in STEPS}.items() >= COMMANDS.items()
     deep_parts = [" ".join(part.command) for step in DEEP_STEPS for part in step.parts]
     assert [check for check in DEEP_CHECKS if not any(re.search(check, part) for part in deep_parts)] == []
-    assert [it.name for it in COMPLETE] == [
+    assert [step.name for step in COMPLETE] == [
         "one-write",
         "two-clients-on-two-nodes",
         "a-node-is-away",
@@ -288,7 +288,7 @@ def test_every_property_is_proved_for_eight_slots() -> None:
 def test_the_naive_reference_imports_only_data_definitions() -> None:
     tree = ast.parse(Path(str(naive.__file__)).read_text())
     modules = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
-    assert {it for it in modules if it and it.startswith("hammer2")} == {
+    assert {module for module in modules if module and module.startswith("hammer2")} == {
         "hammer2_spec.decision.configuration", "hammer2_spec.semantics", "hammer2_spec.vocabulary",
     }  # fmt: skip
     assert not any(isinstance(node, ast.Import) for node in ast.walk(tree))

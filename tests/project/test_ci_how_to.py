@@ -83,7 +83,8 @@ def test_the_nightly_commands_save_a_record_and_the_divergences(workspace: Path)
 @pytest.mark.slow
 def test_the_pytest_adapter_saves_its_failing_example(tmp_path: Path) -> None:
     [block] = re.findall(r"(?ms)^    # test_my_port\.py\n(.*?)^(?=\S)", HOW_TO.read_text())
-    decision, quickly = "Verdict(*Verdict(Outcome.OK, None, 77, 0))", "phases=[Phase.reuse, Phase.generate], database="
+    decision = "Verdict(*Verdict(Outcome.OK, None, 77, 0))"
+    quickly = "phases=[Phase.reuse, Phase.generate], database="
     text = textwrap.dedent(block).replace("...  # call your port", decision).replace("database=", quickly)
     assert decision in text
     assert quickly in text
@@ -92,7 +93,7 @@ def test_the_pytest_adapter_saves_its_failing_example(tmp_path: Path) -> None:
     words = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "test_my_port.py"]
     found = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "1 failed" in found.stdout, found.stdout
-    assert any(it.is_file() for it in (tmp_path / "kept" / "examples").rglob("*"))
+    assert any(path.is_file() for path in (tmp_path / "kept" / "examples").rglob("*"))
     again = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "1 failed" in again.stdout, again.stdout
 
@@ -101,7 +102,7 @@ def test_the_command_for_logs_fails_if_one_of_them_is_illegal(workspace: Path) -
     *_, judge = commands()
     (workspace / "logs").mkdir()
     for name, actions in (("monday", ["Begin"]), ("tuesday", ["Begin", "Acknowledge"])):
-        trace = ProtocolTrace(name, Cluster(masters=3, writes=8), [Event(it, [0]) for it in actions])
+        trace = ProtocolTrace(name, Cluster(masters=3, writes=8), [Event(action, [0]) for action in actions])
         (workspace / "logs" / f"{name}.jsonl").write_bytes(msgspec.json.encode(trace) + b"\n")
     lines = [(workspace / "logs" / "monday.jsonl").read_bytes().strip()]
     part = Part("protocol-accept.jsonl", "protocol trace", accept=True, lines=lines, coverage={})

@@ -82,6 +82,7 @@ def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:
     of_the_client = {name for name in others if name.startswith(("api.", "device.queued."))}  # they need threads
     assert len(others - coroutines - of_whole_trees - of_the_client) < len(listed().keys() - others) / 2
     assert {name for name in others - coroutines if name.startswith(("operations.", "store.", "filesystem."))} == {
+        "filesystem.voted.source_of",  # its collections have no bound
         "operations.accessors.setmethod_check",
         "operations.data.load_async",
         "operations.locking.resolve",
@@ -94,7 +95,8 @@ INTEGERS = st.integers(-(2**33), 2**33)
 @settings(max_examples=30)
 @given(INTEGERS, INTEGERS, st.integers(0, 8))
 def test_flag_words_compute_as_integers_do(a: int, b: int, n: int) -> None:
-    word, other = symbolic_clusters.constant(a), symbolic_clusters.constant(b)
+    word = symbolic_clusters.constant(a)
+    other = symbolic_clusters.constant(b)
     for computed, expected in [
         (word, a), (~word, ~a), (word << n, a << n),
         (word & other, a & b), (word & b, a & b), (a & other, a & b),

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+import manual
 import operations_table
 import properties
 import results
@@ -104,6 +105,11 @@ def test_the_first_tutorial_shows_what_the_commands_print(tmp_path):
     check_shell_examples("docs/tutorial/first-steps.md", tmp_path)
 
 
+def test_the_api_and_command_references_are_current():
+    assert manual.API_PAGE.read_text() == manual.api_page(), "make pages"
+    assert manual.COMMANDS_PAGE.read_text() == manual.commands_page(), "make pages"
+
+
 def test_the_table_of_operations_is_current():
     assert operations_table.PAGE.read_text() == operations_table.page(), "make pages"
 
@@ -154,7 +160,7 @@ def test_every_state_count_of_the_protocol_is_a_stored_one():
     stored |= {json.loads(line).get("states") for line in findings.STORED.read_text().splitlines()}
     quoted = re.findall(r"\d+(?:,\d{3})+", (ROOT / "docs/reference/protocol-results.md").read_text())
     assert quoted
-    assert [it for it in quoted if int(it.replace(",", "")) not in stored] == []
+    assert [number for number in quoted if int(number.replace(",", "")) not in stored] == []
 
 
 def test_each_release_in_the_changelog_stays_short():
@@ -176,7 +182,7 @@ def test_the_readme_quotes_the_source_that_it_links_to():
 @pytest.mark.slow
 def test_the_site_builds_strictly_and_its_search_covers_the_generated_reference(tmp_path):
     subprocess.run([sys.executable, "-m", "mkdocs", "build", "--site-dir", tmp_path], cwd=ROOT, check=True)
-    indexed = {it["location"] for it in json.loads((tmp_path / "search/search_index.json").read_text())["docs"]}
+    indexed = {entry["location"] for entry in json.loads((tmp_path / "search/search_index.json").read_text())["docs"]}
     assert {f"reference/commands/#{name}" for name in (*COMMANDS, "store-put")} <= indexed
     assert {"reference/api/#hammer2_cluster.Cluster.put", "reference/findings/F03/"} <= indexed
     assert "def resolve" in re.sub("<.*?>", "", (tmp_path / SOURCE_PAGE).read_text())

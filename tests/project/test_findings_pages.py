@@ -44,7 +44,7 @@ def test_every_page_has_all_parts() -> None:
     for number, text in ((name.removesuffix(".md"), text) for name, text in pages().items() if name != "README.md"):
         found = [line.removeprefix("## ") for line in text.splitlines() if line.startswith("## ")]
         assert found[:2] == ["Claims", "Defect"], number
-        assert any(it.startswith("Counterexample") for it in found)
+        assert any(line.startswith("Counterexample") for line in found)
         assert "Repair" in found, number
         assert ("Affected properties" in found) == (not number.startswith("V")), "a V is such a property"
         assert found[-1] == "Reproduce", number
@@ -93,7 +93,8 @@ def test_every_finding_has_a_stored_search_effort() -> None:
 
 @pytest.mark.parametrize("number", ["F05", "F20", "P08", "P16", "P24", "V05"])
 def test_the_search_reproduces_the_stored_effort(number: str) -> None:
-    kept, found = dict(efforts()[number]), find_again(number)._asdict()
+    kept = dict(efforts()[number])
+    found = find_again(number)._asdict()
     assert kept.pop("cpu_seconds") > 0
     assert found == kept
 

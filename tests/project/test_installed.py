@@ -42,8 +42,8 @@ OTHER_SYSTEM = "import os, sys; sys.modules.update(numba=None, llvmlite=None, cv
 def install(source, target):
     options = ["--no-deps", "--no-build-isolation", "--no-index", "--no-compile", "--target", target]
     subprocess.run([sys.executable, "-m", "pip", "-qq", "install", *options, source], check=True)
-    files = (it for it in target.glob("hammer2_*/**/*") if it.is_file() and "dist-info" not in str(it))
-    return {it.relative_to(target): it.read_bytes() for it in files}
+    files = (path for path in target.glob("hammer2_*/**/*") if path.is_file() and "dist-info" not in str(path))
+    return {path.relative_to(target): path.read_bytes() for path in files}
 
 
 @pytest.fixture(scope="module")
@@ -92,7 +92,9 @@ def test_every_stub_imports_a_module_of_the_wheel(built):
     files = built[1]
     targets = {text.split()[1].decode().replace(".", "/") for name, text in files.items() if name.suffix == ".pyi"}
     assert "hammer2_spec/_compat" in targets  # a module that moved to another package
-    assert [it for it in targets if not {Path(f"{it}.py"), Path(it, "__init__.py")} & files.keys()] == []
+    assert [
+        target for target in targets if not {Path(f"{target}.py"), Path(target, "__init__.py")} & files.keys()
+    ] == []
 
 
 def test_every_command_is_tried():

@@ -15,7 +15,7 @@ from mutate_claims import removals
 
 def test_every_claim_about_the_front_end_failures_and_resync_has_a_mutant() -> None:
     wanted = {f"C{n:02}" for n in (*range(2, 9), 23, 31, 32, 33, *range(70, 98))} & CLAIMS.keys()
-    assert {it.claim for it in removals()} == wanted
+    assert {removal.claim for removal in removals()} == wanted
 
 
 def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
@@ -38,7 +38,7 @@ def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
 def test_a_mutant_is_killed_only_if_its_test_runs_and_fails(
     changes: dict[str, str], status: int, said: str, tmp_path: Path
 ) -> None:
-    [entry] = [it._asdict() | changes for it in removals() if it.claim == "C71"]
+    [entry] = [removal._asdict() | changes for removal in removals() if removal.claim == "C71"]
     file = tmp_path / "mutants.toml"
     file.write_text("\n".join(["[[mutant]]", *(f"{name} = {json.dumps(value)}" for name, value in entry.items())]))
     command = [sys.executable, mutate_claims.__file__, "--file", str(file)]

@@ -34,8 +34,15 @@ IMPORT_NAMES = {
     "python-sat": "pysat",
     "pyzmq": "zmq",
 }
-DECLARED = {IMPORT_NAMES.get(it.name, it.name) for it in map(Requirement, PYPROJECT["project"]["dependencies"])}
-DECLARED |= {Requirement(it).name for extra in PYPROJECT["project"]["optional-dependencies"].values() for it in extra}
+DECLARED = {
+    IMPORT_NAMES.get(requirement.name, requirement.name)
+    for requirement in map(Requirement, PYPROJECT["project"]["dependencies"])
+}
+DECLARED |= {
+    Requirement(requirement).name
+    for extra in PYPROJECT["project"]["optional-dependencies"].values()
+    for requirement in extra
+}
 MAY_IMPORT = {
     "hammer2_spec": set[str](),
     "hammer2_cluster": {"hammer2_spec", "fastcrc", "icontract", "msgspec", "zmq"},

@@ -18,12 +18,14 @@ LISTED = {
 def test_a_public_module_exports_what_the_reference_lists(name):
     module = import_module(name)
     assert sorted(module.__all__) == sorted(LISTED[name])
-    assert all(hasattr(module, it) for it in LISTED[name])
+    assert all(hasattr(module, member) for member in LISTED[name])
 
 
 @pytest.mark.parametrize("package", ["hammer2_proofs", "hammer2_oracle"])
 def test_a_package_names_its_public_modules(package):
-    assert {*import_module(package).__all__} == {it.split(".")[1] for it in LISTED if it.startswith(f"{package}.")}
+    assert {*import_module(package).__all__} == {
+        module.split(".")[1] for module in LISTED if module.startswith(f"{package}.")
+    }
 
 
 def test_the_reference_opens_with_the_reference_cluster():
@@ -34,4 +36,6 @@ def test_the_manual_imports_only_public_names():
     text = "\n".join(page.read_text() for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")))
     imports = re.findall(r"from (hammer2_(?:spec|cluster|proofs|oracle)[\w.]*) import ([\w, ]+)", text)
     assert imports
-    assert [(it, name) for it, names in imports for name in names.split(", ") if name not in LISTED.get(it, ())] == []
+    assert [
+        (module, name) for module, names in imports for name in names.split(", ") if name not in LISTED.get(module, ())
+    ] == []

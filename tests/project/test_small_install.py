@@ -68,19 +68,24 @@ def small(tmp_path):
 def test_each_dependency_is_in_the_small_install_or_named_when_it_is_missing():
     full = PYPROJECT["project"]["dependencies"]
     assert set(SMALL) <= set(full)
-    assert {Requirement(it).name for it in full if it not in SMALL} == set(FULL_INSTALL_ONLY.values())
+    assert {Requirement(requirement).name for requirement in full if requirement not in SMALL} == set(
+        FULL_INSTALL_ONLY.values()
+    )
 
 
 def test_the_small_install_stays_within_its_size():
-    files = {it for root in ("spec", "impl", "proofs", "oracle", "data") for it in (ROOT / root).rglob("*")}
-    pending = [Requirement(it) for it in SMALL]
+    files = {path for root in ("spec", "impl", "proofs", "oracle", "data") for path in (ROOT / root).rglob("*")}
+    pending = [Requirement(requirement) for requirement in SMALL]
     while pending:
         requirement = pending.pop()
         if requirement.marker is None or requirement.marker.evaluate({"extra": ""}):
-            files |= {it.locate() for it in metadata.files(requirement.name)}
+            files |= {file.locate() for file in metadata.files(requirement.name)}
             pending += map(Requirement, metadata.requires(requirement.name) or ())
-    sources = [it for it in files if it.is_file() and "__pycache__" not in it.parts]
-    assert sum(it.stat().st_size * (BYTECODE_FACTOR if it.suffix == ".py" else 1) for it in sources) < LIMIT_BYTES
+    sources = [file for file in files if file.is_file() and "__pycache__" not in file.parts]
+    assert (
+        sum(source.stat().st_size * (BYTECODE_FACTOR if source.suffix == ".py" else 1) for source in sources)
+        < LIMIT_BYTES
+    )
 
 
 @pytest.mark.slow

@@ -19,7 +19,8 @@ COUNT = re.compile(r"\b\d{1,3}(?:,\d{3})*(?= (?:decisions|agreed|differed)\b)")
 
 def script(text: str) -> tuple[str, str]:
     """The tutorial as a shell script, and what it should print."""
-    commands, expected = [], []
+    commands = []
+    expected = []
     for file, indented in BLOCK.findall(text):
         block = re.sub("^    ", "", indented, flags=re.MULTILINE)
         if not block.startswith("$ "):

@@ -10,7 +10,7 @@ from hammer2_cluster.core.objects import Cluster
 from hammer2_oracle.selfcheck.claims.evidence import every_source
 from hammer2_proofs.support.paths import PACKAGES
 from hammer2_proofs.support.source_hash import syntax_of
-from hammer2_spec._compat import ALIASES, RENAMED
+from hammer2_spec._compat import ALIASES, RENAMED, SPLIT
 
 
 def test_an_old_path_is_the_same_module_as_the_new_one():
@@ -31,13 +31,16 @@ def test_an_old_path_runs_as_a_script():
 
 def test_our_own_code_uses_no_old_path():
     old = re.compile(rf"({'|'.join(map(re.escape, ALIASES))})\b")
-    files = [it for it in every_source() if it.suffix == ".py"]
-    assert [(it, name) for it in files for name, _ in syntax_of(it.read_bytes()).imports if old.match(name)] == []
+    files = [path for path in every_source() if path.suffix == ".py"]
+    assert [(path, name) for path in files for name, _ in syntax_of(path.read_bytes()).imports if old.match(name)] == []
 
 
 def test_an_old_module_can_be_imported_from_its_old_package():
     imports = [f"from {old.rpartition('.')[0]} import {old.rpartition('.')[2]}" for old in ALIASES]
-    imports += [f"from hammer2_oracle.{it}" for it in ("commands import conform_run", "store.directory import opened")]
+    imports += [
+        f"from hammer2_oracle.{statement}"
+        for statement in ("commands import conform_run", "store.directory import opened")
+    ]
     subprocess.run([sys.executable, "-c", "\n".join(imports)], check=True)
 
 
@@ -45,5 +48,5 @@ def test_a_released_name_is_the_same_object_and_an_unknown_one_is_an_error():
     module = import_module("hammer2_oracle.conform.ghost")
     assert module.Ghost is module.ScenarioChecker
     assert import_module("hammer2_oracle.verify.steps") is import_module("hammer2_oracle.selfcheck.verify.steps")
-    for name in RENAMED:
+    for name in RENAMED | SPLIT:
         assert not hasattr(import_module(name), "no_such_name")

@@ -14,7 +14,9 @@ from tests.support.store_kit import SIZE, Files, make, memory, put, reopen
 
 def one_change(store: Store, filesystem: Filesystem, files: Files, chance: random.Random) -> None:
     """Apply a random change to both the store and ``files``, or to neither if the store is full."""
-    what, name, old = chance.choice("ppwdr"), b"f%d" % chance.randrange(24), chance.choice(sorted(files) or [b""])
+    what = chance.choice("ppwdr")
+    name = b"f%d" % chance.randrange(24)
+    old = chance.choice(sorted(files) or [b""])
     data = chance.randbytes(chance.choice([0, 40, 512, 513, 3000, 12_000]))
     with suppress(NoSpaceError):
         if what == "p" or not files:
@@ -39,7 +41,9 @@ def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(
     make(devices, radixes=[10, 11, 12][:nodes]).close()
     journal = SharedJournal(devices)
     store = reopen(journal.devices)
-    filesystem, chance, files = store.mount(), random.Random(nodes), Files()
+    filesystem = store.mount()
+    chance = random.Random(nodes)
+    files = Files()
     flushed: list[tuple[int, Files]] = [(0, {})]
     for _ in range(10):
         one_change(store, filesystem, files, chance)

@@ -23,12 +23,15 @@ def released(request):
 def accepts(function, released):
     """Return whether all calls valid for the released (name, positional, required) parameters are still valid."""
     present = inspect.signature(function).parameters.values()
-    named = [it for it in present if it.kind not in (it.VAR_POSITIONAL, it.VAR_KEYWORD)]
+    named = [
+        parameter for parameter in present if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+    ]
     order = [name for name, positional, _ in released if positional]
     return (
-        [it.name for it in named if it.kind is not it.KEYWORD_ONLY][: len(order)] == order
-        and {name for name, _, _ in released} <= {it.name for it in named}
-        and {it.name for it in named if it.default is it.empty} <= {name for name, _, required in released if required}
+        [parameter.name for parameter in named if parameter.kind is not parameter.KEYWORD_ONLY][: len(order)] == order
+        and {name for name, _, _ in released} <= {parameter.name for parameter in named}
+        and {parameter.name for parameter in named if parameter.default is parameter.empty}
+        <= {name for name, _, required in released if required}
     )
 
 

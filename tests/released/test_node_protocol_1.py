@@ -35,12 +35,15 @@ def is_version_1(frame):
 
 @pytest.mark.parametrize("number", range(3))
 def test_a_released_client_gets_the_released_answers(release, number):
-    tokens, stamps, replayed = {b"": b""}, {}, set()
+    tokens = {b"": b""}
+    stamps = {}
+    replayed = set()
     with closing(ServedNode(FileDevice(release / "images" / f"{number}.img"), lambda: 0)) as node:
         for frame, recorded in recording(release, number):
             if not is_version_1(frame):
                 continue
-            request, expected = decode(frame), decode(recorded)
+            request = decode(frame)
+            expected = decode(recorded)
             question = request["question"]
             if "token" in question:
                 question["token"] = tokens.get(question["token"], question["token"])
@@ -67,10 +70,13 @@ def shapes(message):
 
 
 def test_a_client_speaks_to_released_nodes_only_as_the_released_client_did(release, monkeypatch):
-    exchanges = [it for node in range(3) for it in recording(release, node) if it[0] != NOT_MESSAGEPACK]
+    exchanges = [
+        exchange for node in range(3) for exchange in recording(release, node) if exchange[0] != NOT_MESSAGEPACK
+    ]
     known = {shape for frame, _ in exchanges if is_version_1(frame) for shape in shapes(decode(frame))}
     refusal = next(decode(reply) for frame, reply in exchanges if not is_version_1(frame))
-    handle, sent = ServedNode.handle, set()
+    handle = ServedNode.handle
+    sent = set()
 
     def handle_as_released(node, frame):
         if not is_version_1(frame):
@@ -87,6 +93,6 @@ def test_a_client_speaks_to_released_nodes_only_as_the_released_client_did(relea
         with h2.open(release / "client") as cluster:
             cluster.put("large", b"x" * 140_000)
             assert (cluster.get("first"), cluster.get("large")) == (b"1", b"x" * 140_000)
-            assert all(it.in_step for it in cluster.replace(2))
+            assert all(result.in_step for result in cluster.replace(2))
             assert cluster.status().healthy
     assert sent == known

@@ -33,7 +33,10 @@ def recording(release, node):
 
 @pytest.mark.parametrize(("number", "questions"), [(0, set()), (1, {"Note"}), (2, {"Replace"})])
 def test_released_clients_get_the_released_answers(release, number, questions):
-    tokens, stamps, replayed, clock = {b"": b""}, {}, set(), [0]
+    tokens = {b"": b""}
+    stamps = {}
+    replayed = set()
+    clock = [0]
     with closing(ServedNode(FileDevice(release / "images" / f"{number}.img"), lambda: clock[-1])) as node:
         for seconds, request, expected in recording(release, number):
             clock.append(seconds)
@@ -54,7 +57,8 @@ def test_released_clients_get_the_released_answers(release, number, questions):
 
 def test_a_client_sends_only_the_messages_that_released_nodes_know(release, monkeypatch):
     known = {shape for node in range(3) for _, request, _ in recording(release, node) for shape in shapes(request)}
-    handle, sent = ServedNode.handle, set()
+    handle = ServedNode.handle
+    sent = set()
 
     def handle_and_note(node, frame):
         sent.update(shapes(decode(frame)))

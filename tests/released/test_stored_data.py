@@ -27,7 +27,7 @@ def unpack(name, directory, release=RELEASE.name):
 
 
 def contents(store, *options):
-    names = [it["name"] for it in json.loads(run("store", "ls", store, "--json", *options))["files"]]
+    names = [file["name"] for file in json.loads(run("store", "ls", store, "--json", *options))["files"]]
     return {name: run("store", "get", store, name, *options) for name in names}
 
 
@@ -35,7 +35,8 @@ def contents(store, *options):
 @pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c"])
 def test_the_store_opens_whole(tmp_path, release, modified):
     unpack("store", tmp_path, release)
-    store, slash = tmp_path / "s", tmp_path / "slash"
+    store = tmp_path / "s"
+    slash = tmp_path / "slash"
     live, snapshot = (
         {file.name: file.read_bytes() for file in (tmp_path / name).iterdir()} | {"a/../b//": slash.read_bytes()}
         for name in ("now", "snap")

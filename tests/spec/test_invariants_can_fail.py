@@ -442,7 +442,7 @@ def test_all_invariants_hold_in_an_idle_cluster() -> None:
 def test_goals_can_be_missed_and_witnesses_are_false_initially() -> None:
     assert {*NOT_YET} == {one.goal for one in models() if one.goal}
     for goal, states in NOT_YET.items():
-        assert [it for it in states if goal(*it)] == [], goal.__name__
+        assert [reached for reached in states if goal(*reached)] == [], goal.__name__
     for one in models():
         for witness in one.witnesses:
             assert not any(witness(one.setup, state) for state in one.initial), witness.__name__

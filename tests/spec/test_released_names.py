@@ -9,7 +9,7 @@ from hammer2_spec.transition_system import for_display, stable_name
 
 @pytest.mark.parametrize(("present", "released"), RELEASED_NAMES.items())
 def test_renamed_predicate_keeps_its_released_name(present: str, released: str) -> None:
-    modules = [it for it in (goals, inductive, invariants, tree, witnesses) if present in vars(it)]
+    modules = [module for module in (goals, inductive, invariants, tree, witnesses) if present in vars(module)]
     assert modules
     for module in modules:
         predicate = getattr(module, released)

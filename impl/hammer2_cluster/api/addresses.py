@@ -10,6 +10,7 @@ import msgspec
 from hammer2_cluster.api.errors import StoreError
 from hammer2_cluster.api.timed_device import Timeouts
 from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.device.device import DeviceError, ShortageError
 from hammer2_cluster.device.file import FileDevice, copy_access, read_small_file, sync_directory, sync_file
 from hammer2_cluster.network.address import Address, key_files, load_keys
@@ -35,7 +36,7 @@ class _Entry(msgspec.Struct, forbid_unknown_fields=True):
 def _read(path: Path) -> _Entry:
     try:
         return msgspec.json.decode(read_small_file(path, _MAX_FILE_BYTES).decode("utf-8-sig"), type=_Entry)
-    except (OSError, ValueError, msgspec.DecodeError) as error:
+    except ordinary(OSError, ValueError, msgspec.DecodeError) as error:
         raise DeviceError(f"{path}: {getattr(error, 'strerror', error)}; attach the node again") from None
 
 
@@ -51,7 +52,7 @@ def settings_of(path: Path) -> tuple[object, ...]:
         return msgspec.structs.astuple(entry), *versions
     except ShortageError:
         raise
-    except (DeviceError, OSError, ValueError):
+    except ordinary(DeviceError, OSError, ValueError):
         return ()
 
 
@@ -73,7 +74,7 @@ def _connect(entry: _Entry, directory: Path, node: int | None, observing: bool, 
     try:
         address, cluster = Address.parse(entry.address), bytes.fromhex(entry.cluster)
         keys = load_keys(None if entry.keys is None else directory / entry.keys, "client", address)
-    except ValueError as error:
+    except ordinary(ValueError) as error:
         raise DeviceError(str(error)) from None
     link = host.current().link(str(address), timeouts.answer, socket_link)
     waits = _waits(timeouts.answer * (_OBSERVER_SHARE if observing else 1))
@@ -124,9 +125,9 @@ def attach(directory: Path, node: int, address: str, keys: Path | None) -> None:
             sync_file(file.fileno())
         path.with_suffix(".part").replace(path)
         sync_directory(directory)
-    except OSError as error:
+    except ordinary(OSError) as error:
         raise StoreError(f"{error.filename or directory}: {error.strerror}") from None
-    except (DeviceError, UnicodeError) as error:
+    except ordinary(DeviceError, UnicodeError) as error:
         raise StoreError(str(error)) from None
 
 
@@ -135,7 +136,7 @@ def detach(directory: Path, node: int) -> None:
     try:
         (directory / f"{node}.node").unlink()
         sync_directory(directory)
-    except FileNotFoundError:
+    except ordinary(FileNotFoundError):
         raise StoreError(f"{directory}: node {node} has no address") from None
-    except OSError as error:
+    except ordinary(OSError) as error:
         raise StoreError(f"{directory}: {error.strerror}") from None

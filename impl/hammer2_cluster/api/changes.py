@@ -17,10 +17,17 @@ from hammer2_cluster.api.space import compact_nodes, drop_deleted_snapshots, wit
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.filesystem.directory import shown
-from hammer2_cluster.filesystem.file_data import TABLE_RESERVE_BYTES, must_fit, room_for_tables
+from hammer2_cluster.filesystem.file_data import (
+    BLOCK_BYTES,
+    TABLE_RESERVE_BYTES,
+    must_fit,
+    room_for_tables,
+    space_to_write,
+)
 from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.filesystem.replicas import leading
+from hammer2_cluster.filesystem.replicas import Copies, leading
 from hammer2_cluster.filesystem.view import View
+from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
 from hammer2_spec.protocol.state import majority
 
 
@@ -103,6 +110,65 @@ def _require_room(connection: Connection, size: int) -> None:
             refusals.append(error)
     if setup.masters - len(refusals) < majority(setup):
         raise refusals[0]
+
+
+async def _no_change(_: Filesystem) -> None:
+    """It is committed all the same, because every acknowledged call settles the unknown outcomes before it."""
+
+
+def commit_rename(old: bytes, new: bytes, connection: Connection) -> None:
+    """Rename a file, and remove any file that has the new name. Raises NotFoundError, DamagedError, NoSpaceError."""
+
+    def plan(view: View) -> Change:
+        file = view.find(old)
+        if old == new:
+            return _no_change
+        view.size_of(file)  # a lost inode is the file's damage, and must not look like a lost quorum
+        try:
+            replaced_key = leading(view.find(new)).key
+        except NotFoundError:
+            replaced_key = None
+        _require_room(connection, 0)
+
+        async def change(filesystem: Filesystem) -> None:
+            if replaced_key is not None:
+                await filesystem.replace_entry(replaced_key)
+            await filesystem.rename(old, new)
+
+        return change
+
+    commit_planned(connection, plan)
+
+
+def commit_write(name: bytes, offset: int, data: bytes, connection: Connection) -> None:
+    """Overwrite or extend a file. Raises NotFoundError, DamagedError, NoSpaceError."""
+
+    def plan(view: View) -> Change:
+        file = view.find(name)
+        if not data:
+            return _no_change
+        end = offset + len(data)
+        if end > MAX_VOLUME_BYTES:
+            raise NoSpaceError(f"a file has at most {MAX_VOLUME_BYTES} bytes, and the data would end behind that")
+        size = max(view.size_of(file), end)
+        _require_room(connection, space_to_write(offset, len(data), size))
+        start, blocks = _as_whole_blocks(view, file, size, offset, data)
+        return lambda filesystem: filesystem.write(name, start, blocks)
+
+    commit_planned(connection, plan)
+
+
+def _as_whole_blocks(view: View, file: Copies, size: int, offset: int, data: bytes) -> tuple[int, bytes]:
+    """Return the offset and the new content of the blocks that a write touches. ``size`` is the file's new size.
+
+    The bytes that stay come from any good copy. The commit then reads no block, so a damaged copy costs it no node.
+    """
+    end = offset + len(data)
+    start_of_blocks = offset - offset % BLOCK_BYTES
+    end_of_blocks = min(size, end + -end % BLOCK_BYTES)
+    before = view.part_of(file, start_of_blocks, offset)
+    after = view.part_of(file, end, end_of_blocks)
+    return start_of_blocks, before + data + after
 
 
 def commit_snapshot(label: bytes, connection: Connection) -> None:

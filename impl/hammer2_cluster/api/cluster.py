@@ -11,23 +11,27 @@ from hammer2_cluster.api.changes import (
     commit_deletion,
     commit_group,
     commit_removal,
+    commit_rename,
     commit_snapshot,
+    commit_write,
 )
 from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.content import Content, File, measured
+from hammer2_cluster.api.content import Content, files_of
 from hammer2_cluster.api.download import Download
 from hammer2_cluster.api.dropped import close_when_dropped
 from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.health import Status, observed
+from hammer2_cluster.api.health import Status, look_at
 from hammer2_cluster.api.nodes import Mode
 from hammer2_cluster.api.operation import Operation, SharedConnection
 from hammer2_cluster.api.pacing import AutoResync
+from hammer2_cluster.api.quorum_wait import QuorumWait
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
 from hammer2_cluster.api.timed_device import check_timeout
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline, check_deadline
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.filesystem.directory import check_name, shown
 from hammer2_cluster.filesystem.file_data import BLOCK_BYTES
 from hammer2_cluster.filesystem.view import View
@@ -47,14 +51,22 @@ class Cluster(Reader):
     the wait for other threads, and defaults to the cluster's. All failures of the store are ClusterErrors.
     """
 
-    def __init__(self, connection: Connection, *, timeout: float | None = None, auto_resync: bool = True) -> None:
-        """Take over a connection. With ``auto_resync``, nodes catch up after each write, and in the background."""
+    def __init__(
+        self,
+        connection: Connection,
+        *,
+        timeout: float | None = None,
+        auto_resync: bool = True,
+        wait_for_quorum: bool = False,
+    ) -> None:
+        """Take over a connection. See ``open`` for the options."""
         shared = SharedConnection(connection)
         self._connection: Final = connection
         self._timeout: Final = math.inf if timeout is None else timeout
         self._shared: Final = shared
         self._auto_resync: Final = AutoResync(connection) if auto_resync else None
         self._closing: Final = host.current().event()
+        connection.quorum_wait = QuorumWait(self._closing) if wait_for_quorum else None
         # Neither the finalizer nor the healer may refer to the cluster, or a dropped one would never be collected.
         close = partial(_close, shared, self._closing)
         self._cancel_finalizer: Final = close_when_dropped(self, close) if connection.media.is_shared else None
@@ -89,16 +101,28 @@ class Cluster(Reader):
         self._shared.require_own()
         return Deadline.after(float(self._timeout if timeout is None else timeout))
 
+    def _with_quorum(self, attempt: Callable[[], Result]) -> Result:
+        """Call a function that runs a new operation. A cluster that waits calls it until there is a quorum."""
+        if (wait := self._connection.quorum_wait) is None:
+            return attempt()
+        return wait.repeat(attempt, prepare=self._retry_nodes)
+
+    def _retry_nodes(self) -> None:
+        Operation(self._shared).read(lambda _: self._connection.nodes.retry())
+
     # ---- reading
 
     def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
-        return self._deadline(timeout).run(
-            lambda: Operation(self._shared).read(lambda _: look(self._connection.view()))
-        )
+        def attempt() -> Result:
+            return Operation(self._shared).read(lambda _: self._connection.read(look))
+
+        return self._deadline(timeout).run(lambda: self._with_quorum(attempt))
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
+        download = Download(name, label, write)  # one for all attempts, so that no piece is delivered twice
+
         def copy() -> None:
-            for piece in Operation(self._shared).read(Download(name, label, write).run):
+            for piece in self._with_quorum(lambda: Operation(self._shared).read(download.run)):
                 write(piece)
 
         self._deadline(timeout).run(copy)
@@ -110,8 +134,7 @@ class Cluster(Reader):
         if not is_busy:
             self._connection.nodes.drain()
         may_commit = is_busy or self._connection.nodes.has_remote_nodes
-        with observed(self._connection.media, pause=timing.COMMIT_SECONDS if may_commit else 0) as (_, status):
-            return status
+        return look_at(self._connection.media, pause=timing.COMMIT_SECONDS if may_commit else 0).status
 
     # ---- writing
 
@@ -133,7 +156,9 @@ class Cluster(Reader):
     ) -> None:
         """Store up to 1,000 files in one commit: all of them, or none. Each is given as for ``put``.
 
-        Raises ValueError if there are more, or if two keys are the same name.
+        An object that is given for several names is read once, and all of them get its content.
+
+        Raises ValueError if there are more, if two keys are the same name, or if two files read one pipe.
         """
         if not isinstance(files, Mapping):
             raise TypeError(f"the files are a mapping from names to contents, not {type(files).__name__}")
@@ -153,7 +178,7 @@ class Cluster(Reader):
         for name in contents:
             check_name(name)
         with ExitStack() as stack:
-            files = [File(name, *stack.enter_context(measured(data, progress))) for name, data in contents.items()]
+            files = files_of(contents, progress, stack)
             check_deadline()  # a source may have been slow
             may_join = (
                 progress is None
@@ -161,7 +186,7 @@ class Cluster(Reader):
                 and sum(file.size for file in files) <= fair_lock.GROUP_FILE_BYTES
                 and not host.current().gets_signals()  # Ctrl-C would leave the other puts in doubt
             )
-            Operation(self._shared, files=files, may_join=may_join).put(self._commit_puts)
+            self._with_quorum(lambda: Operation(self._shared, files=files, may_join=may_join).put(self._commit_puts))
 
     def _commit_puts(self, operation: Operation) -> None:
         files = commit_group(self._connection, self._shared.lock, operation.ticket)
@@ -172,14 +197,49 @@ class Cluster(Reader):
             self._auto_resync.after_write(blocks)
 
     def _run(self, timeout: float | None, work: Callable[[Operation], Result], mode: Mode = Mode.USUAL) -> Result:
-        return self._deadline(timeout).run(lambda: Operation(self._shared, mode).write(work))
+        def attempt() -> Result:
+            return Operation(self._shared, mode).write(work)
 
-    def _change(self, timeout: float | None, commit: Callable[[Connection], None]) -> None:
+        return self._deadline(timeout).run(lambda: self._with_quorum(attempt))
+
+    def _change(self, timeout: float | None, commit: Callable[[Connection], None], blocks: int = 0) -> None:
         def work(_: Operation) -> None:
             commit(self._connection)
-            self._catch_up()
+            self._catch_up(blocks)
 
         self._run(timeout, work)
+
+    def write(
+        self, name: Name, offset: int, data: bytes | bytearray | memoryview, *, timeout: float | None = None
+    ) -> None:
+        """Overwrite a part of a file atomically, and extend the file if the data ends behind it.
+
+        offset: in bytes. A gap behind the old end reads as zeros.
+        data: if it is empty, the file stays as it is.
+
+        Raises NotFoundError, ValueError for a negative offset, NoSpaceError also for an end beyond 8 GiB, and
+        DamagedError if the file's inode, its table or a block that is only partly overwritten has no good copy.
+        """
+        if not isinstance(offset, int):
+            raise TypeError(f"an offset is an int, not {type(offset).__name__}")
+        if offset < 0:
+            raise ValueError(f"an offset is 0 or more, not {offset}")
+        try:
+            content = bytes(memoryview(data))
+        except ordinary(TypeError):
+            raise TypeError(f"the data is bytes, or an object like them, not {type(data).__name__}") from None
+        commit = partial(commit_write, encoded(name), offset, content)
+        self._change(timeout, commit, blocks=1 + len(content) // BLOCK_BYTES)
+
+    def rename(self, old: Name, new: Name, *, timeout: float | None = None) -> None:
+        """Give the file ``old`` the name ``new``, atomically replacing any file there, even a damaged one.
+
+        If the names are the same, the file stays as it is.
+
+        Raises NotFoundError, NoSpaceError, and DamagedError if the inode of ``old`` has no good copy.
+        """
+        check_name(encoded(new))
+        self._change(timeout, partial(commit_rename, encoded(old), encoded(new)))
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one."""
@@ -205,10 +265,14 @@ class Cluster(Reader):
         self, node: int, *, size: int | None = None, timeout: float | None = None, progress: Progress | None = None
     ) -> list[NodeReport]:
         """Give a node a new image and fill it. The old image is kept until the new one is complete."""
+        has_new_image = False
 
         def work(turn: Operation) -> list[NodeReport]:
+            nonlocal has_new_image
             repair = Repair(self._connection, progress, turn=turn)
-            repair.replace(node, size)
+            if not has_new_image:  # after a wait for a quorum, only the filling is left
+                repair.replace(node, size)
+                has_new_image = True
             return repair.resync()
 
         return self._run(timeout, work, Mode.PATIENT)

@@ -3,7 +3,9 @@
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from enum import Enum, auto
-from typing import Final, TypeVar
+from functools import partial
+from typing import Final, NamedTuple, TypeVar
+from weakref import ReferenceType, ref
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.diagnosis import Diagnosis, agreed_version
@@ -11,14 +13,19 @@ from hammer2_cluster.api.errors import ClusterError, NoQuorumError, NoSpaceError
 from hammer2_cluster.api.media import Media
 from hammer2_cluster.api.node_health import Problem
 from hammer2_cluster.api.nodes import Mode, NodeSet
+from hammer2_cluster.api.quorum_wait import QuorumWait
 from hammer2_cluster.core.deadline import always, check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import Device, DeviceError
+from hammer2_cluster.device.response_times import slow_nodes
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.view import View
+from hammer2_cluster.filesystem.voted import Vote, VotedReader
 from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.reading import vote_on_root
 from hammer2_cluster.replication.scrub import Verified, scrub
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.runners.inline import Inline
@@ -58,6 +65,14 @@ class _NotWrittenError(QuorumLostError):
     """A commit has failed, and is known to have no effect."""
 
 
+class _LastVote(NamedTuple):
+    """A vote, which stands while the engine, the version and its holders stay the same."""
+
+    engine: ReferenceType[Engine[Inline]]
+    holders: set[int]
+    vote: Vote
+
+
 async def _nothing() -> None:
     """A read that only passes the session's check that the version cannot be lost."""
 
@@ -73,11 +88,14 @@ class Connection:
         self.read_only: Final = read_only
         self.patience = FAIL
         """Bounds the wait for locks in simulated ticks, if the engine has other clients."""
+        self.quorum_wait: QuorumWait | None = None
+        """Set if operations wait for a lost quorum to return."""
         self.nodes: Final = NodeSet(media, semantics, read_only=read_only, clients=clients)
         self.diagnosis: Final = Diagnosis(self.nodes)
         self.warnings: Final = self.diagnosis.warnings
         self._holders: set[int] = set()
         """The nodes that had the version of the operation's last view."""
+        self._last_vote: _LastVote | None = None
         try:
             self.nodes.open()
             if not self.nodes.has_remote_nodes:
@@ -131,24 +149,55 @@ class Connection:
 
     # ---- reading
 
+    def read(self, look: Callable[[View], Result]) -> Result:
+        """Call a function with the last committed version, as a user reads it. It may be called twice."""
+        reader = self.reader()
+        return reader.read(self.volumes(reader.vote.tid), look)
+
+    def reader(self) -> VotedReader:
+        """Return the choice of nodes for reading the last committed version. Raises UnavailableError."""
+        vote = self._with_quorum(self._agree_on_vote)
+        times = {node: queue.response_times for node, queue in self.nodes.queues.items() if not queue.problem}
+        return VotedReader(vote, partial(slow_nodes, times, vote.accepted), check_deadline)
+
+    def _agree_on_vote(self) -> Vote:
+        tid = self._agree_on_version(self._vote_on_new_version)
+        vote = deref(self._last_vote).vote
+        if vote.tid != tid:
+            raise QuorumLostError("a node failed during the vote")
+        return vote
+
+    async def _vote_on_new_version(self) -> None:
+        """Lock and resolve the root, unless the last vote still stands."""
+        engine = self.engine
+        tid = self._note_version()
+        last = self._last_vote
+        if last is None or (last.engine(), last.vote.tid, last.holders) != (engine, tid, self._holders):
+            client = engine.clients[0]
+            self._last_vote = _LastVote(ref(engine), self._holders, await vote_on_root(client.on, client.root))
+
     def view(self) -> View:
-        """Return the last committed version. Raises UnavailableError."""
-        tid = self._with_quorum(self._agree_on_version)
-        nodes = self.engine.control.now.nodes()
-        self._holders = {n for n, node in enumerate(nodes) if node.connected and node.durable_tid == tid}
+        """Return the last committed version on all nodes, to plan a change or a repair. Raises UnavailableError."""
+        tid = self._with_quorum(lambda: self._agree_on_version(_nothing))
         return View(self.volumes(tid), tid, check_deadline)
 
-    def _agree_on_version(self) -> int:
+    def _agree_on_version(self, look: Callable[[], Awaitable[None]]) -> int:
         engine = self.engine
         try:
-            engine.read(0, _nothing, self.patience)
+            engine.read(0, look, self.patience)
         except QuorumLostError:  # no session can open, but a majority may still be readable
             self.diagnosis.take_notes()
             self.nodes.unmount()
-            self.engine.read_without_newest(0, _nothing, self.patience)
-        if (version := agreed_version(self.engine)) is None:
+            self.engine.read_without_newest(0, look, self.patience)
+        return self._note_version()
+
+    def _note_version(self) -> int:
+        """Return the tid of the version that a quorum holds, and remember its holders."""
+        if (tid := agreed_version(self.engine)) is None:
             raise QuorumLostError("a node failed during the read")  # a queued write can fail at any time
-        return version
+        nodes = self.engine.control.now.nodes()
+        self._holders = {n for n, node in enumerate(nodes) if node.connected and node.durable_tid == tid}
+        return tid
 
     def volumes(self, tid: int) -> dict[int, Volume]:
         """Return the members' volumes. Those that have failed are read as of their media."""
@@ -219,9 +268,11 @@ class Connection:
                 if isinstance(error, Unwritten):
                     raise _NotWrittenError(cause) from None
                 raise
-        except KeyboardInterrupt:
-            in_doubt = "during the commit: the change takes effect as a whole, or not at all"
-            raise KeyboardInterrupt("nothing was changed" if made_as is None else in_doubt) from None
+        except KeyboardInterrupt as interrupt:
+            if type(interrupt) is KeyboardInterrupt and not interrupt.args:  # otherwise it is a handler's own
+                in_doubt = "during the commit: the change takes effect as a whole, or not at all"
+                interrupt.args = ("nothing was changed" if made_as is None else in_doubt,)
+            raise
 
     def _has_taken_effect(self, tid: int, cause: str) -> bool:
         """Settle a commit without a majority, with all nodes that can write. Raises UnknownOutcomeError.
@@ -235,10 +286,28 @@ class Connection:
             self.nodes.readmit_all(but=self.diagnosis.health().nodes_with(Problem.UNWRITABLE))
             self.nodes.unmount()
             self.nodes.set_mode(Mode.PATIENT)  # until the end of ``_with_quorum``
-            recovered = self._recover_last_write()
+            recovered = self._await_last_write()
             if recovered <= tid:  # otherwise another client has written since
                 return recovered == tid
         raise UnknownOutcomeError(f"unknown outcome, the change may still take effect: {cause}") from None
+
+    def _await_last_write(self) -> int:
+        """Recover the last write, after a wait for a quorum if operations wait. Raises ClusterError."""
+        try:
+            return self._recover_last_write()
+        except QuorumLostError:
+            if self.quorum_wait is None:
+                raise
+
+        def attempt() -> int:
+            try:
+                return self._with_quorum(self._recover_last_write)
+            except NoQuorumError:
+                self.nodes.unmount()
+                self.nodes.unlock()  # another client may need these nodes for its quorum
+                raise
+
+        return self.quorum_wait.repeat(attempt, prepare=self.nodes.retry)
 
     def _recover_last_write(self) -> int:
         """Open a session, and return the tid of the last write in the version that it has committed."""

@@ -16,6 +16,7 @@ from hammer2_cluster.api.media import Media, Opened
 from hammer2_cluster.api.store_files import IMAGE, images
 from hammer2_cluster.api.timed_device import TimedDevice, Timeouts, is_seconds
 from hammer2_cluster.core import timing
+from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import (
     BusyError,
@@ -88,13 +89,13 @@ def _settings_of(path: Path | None) -> Hashable:
         return settings_of(path)
     try:
         status = path.stat()
-    except OSError:
+    except ordinary(OSError):
         return None
     return status.st_mode, status.st_size
 
 
 def _is_read_only(path: Path) -> bool:
-    return bool(IMAGE.fullmatch(path.name)) and not os.access(path, os.W_OK)
+    return bool(IMAGE.fullmatch(path.name)) and os.access(path, os.F_OK) and not os.access(path, os.W_OK)
 
 
 def _limit(seconds: float | None, default: float) -> float:
@@ -167,7 +168,7 @@ class Directory(Media):
         """Return the directory. Raises StoreError if another store's has taken its place."""
         try:
             status = self._path.stat()
-        except OSError as error:
+        except ordinary(OSError) as error:
             raise StoreError(f"{self._path}: {error.strerror}") from None
         if (status.st_dev, status.st_ino) != self._inode:
             if self.cluster_id is not None and cluster_of(self._path) != self.cluster_id.hex():
@@ -176,7 +177,7 @@ class Directory(Media):
         return self._path
 
     def _injected(self) -> dict[int, notes.How]:
-        with suppress(ValueError, ShortageError):  # opening the store reports it
+        with tolerate(ValueError, ShortageError):  # opening the store reports it
             self._failures = notes.injected_failures(self._path)
         return self._failures
 
@@ -218,7 +219,7 @@ class Directory(Media):
                     except _StillOpeningError as error:
                         opened.trouble[n] = str(error)
                         self._postponed.add(n)
-            except (ValueError, BusyError, ShortageError) as error:
+            except ordinary(ValueError, BusyError, ShortageError) as error:
                 raise StoreError(str(error)) from None
             yield opened
         finally:
@@ -363,7 +364,7 @@ class Directory(Media):
             notes.change(self._path, node, None)
         except TimedOutError:
             raise
-        except (OSError, ValueError, DeviceError) as error:
+        except ordinary(OSError, ValueError, DeviceError) as error:
             raise StoreError(str(error)) from None
 
     def enlarge(self, node: int, size: int, volume: Volume) -> None:
@@ -376,7 +377,7 @@ class Directory(Media):
             enlarge_image(image, volume, size)
         except TimedOutError:
             raise
-        except OSError as error:
+        except ordinary(OSError) as error:
             raise StoreError(f"{image.name}: {error.strerror}") from None
 
     def retire(self, node: int) -> None:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import ClusterError, DamagedError, DivergedError, NoQuorumError, StoreError
-from hammer2_cluster.api.health import observe_disks, observed
+from hammer2_cluster.api.health import look_at
 from hammer2_cluster.api.long_work import await_queues, catch_up
 from hammer2_cluster.api.media import Media
 from hammer2_cluster.api.node_health import Observation, Problem, judge
@@ -18,6 +18,7 @@ from hammer2_cluster.api.repair import Repair
 from hammer2_cluster.api.repair_schedule import RepairSchedule
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.store.lineage import last_write
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
@@ -70,7 +71,7 @@ class Healer:
         """Run in a thread, beginning with a pause. Raises StoreError."""
         try:
             host.current().start_thread(lambda: self.run(timing.LOOK_SECONDS), "resync")
-        except RuntimeError as error:
+        except ordinary(RuntimeError) as error:
             raise StoreError(f"cannot start the background resync: {error}") from None
 
     def run(self, first_pause: float) -> None:
@@ -132,8 +133,7 @@ class Healer:
 
     def _inspect(self, sample: _Sample) -> None:
         """Look below the headers, for damaged roots and missing snapshots."""
-        with observed(self._media, pause=timing.COMMIT_SECONDS) as (store, _):
-            nodes = observe_disks(store, {}, {}) if store else []
+        nodes = look_at(self._media, pause=timing.COMMIT_SECONDS).findings.disks
         self._damaged = judge(nodes, max((node.tid or 0 for node in nodes), default=0)).to_check
         self._inspected = sample
 

@@ -5,13 +5,13 @@ import fcntl
 import json
 import os
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from enum import Enum
 from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import always, wait_for
+from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.device.device import Device, ShortageError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.file import read_small_file
@@ -53,9 +53,9 @@ def injected_failures(directory: Path) -> dict[int, How]:
     try:
         said = json.loads(read_small_file(path, _MAX_FILE_BYTES))
         return {int(node): How(how) for node, how in said.items()}
-    except FileNotFoundError:
+    except ordinary(FileNotFoundError):
         return {}
-    except _UNREADABLE_JSON as error:
+    except ordinary(*_UNREADABLE_JSON) as error:
         raise ValueError(f"{path}: {error}") from None
 
 
@@ -78,7 +78,7 @@ def _with_lock(directory: Path, seconds: float, work: Callable[[], None]) -> Non
     def is_locked() -> bool:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        except ordinary(BlockingIOError):
             return False
         return True
 
@@ -108,7 +108,7 @@ def remembered(directory: Path, file: str) -> dict[int, str]:
     try:
         said = json.loads(read_small_file(directory / file, _MAX_FILE_BYTES))
         return {int(node): str(why) for node, why in said.items()}
-    except _UNREADABLE_JSON:
+    except ordinary(*_UNREADABLE_JSON):
         return {}
 
 
@@ -122,7 +122,7 @@ def remember(directory: Path, file: str, news: dict[int, str], cleared: Iterable
     def rewrite() -> None:
         _write(directory / file, updated(remembered(directory, file)))
 
-    with suppress(OSError, ShortageError):
+    with tolerate(OSError, ShortageError):
         if news or cleared:
             before = remembered(directory, file)
             if updated(before) != before:

@@ -1,6 +1,5 @@
 """Create, open, inspect and rescue stores."""
 
-import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from os import PathLike
@@ -11,7 +10,7 @@ from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.health import Status, observed
+from hammer2_cluster.api.health import Status, look_at
 from hammer2_cluster.api.long_work import frozen
 from hammer2_cluster.api.media import Devices, Media
 from hammer2_cluster.api.nodes import Mode
@@ -21,6 +20,7 @@ from hammer2_cluster.api.store_files import initialize
 from hammer2_cluster.api.timed_device import check_timeout
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.device.device import check_size
+from hammer2_cluster.device.file import real_path
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.images import unique_id
@@ -65,6 +65,7 @@ def open(  # noqa: A001 - like gzip.open
     auto_resync: bool = True,
     answer_timeout: float | None = None,
     sync_timeout: float | None = None,
+    wait_for_quorum: bool = False,
 ) -> Cluster:
     """Open the store in a directory, and lock its local images against other processes. Raises StoreError.
 
@@ -75,14 +76,15 @@ def open(  # noqa: A001 - like gzip.open
     auto_resync: bring lagging and damaged nodes up to date, after each write and in the background.
     answer_timeout: a node that makes no progress for so many seconds counts as failed; by default 10.
     sync_timeout: the same while a node syncs; by default 300.
+    wait_for_quorum: instead of raising NoQuorumError, a call waits for a quorum until its timeout. Opening needs none.
     """
     check_timeout(timeout)
     media = Directory(
-        Path(os.path.realpath(path)), must_write=not read_only, answer_timeout=answer_timeout, sync_timeout=sync_timeout
+        real_path(Path(path)), must_write=not read_only, answer_timeout=answer_timeout, sync_timeout=sync_timeout
     )
     connection = Connection(media, read_only=read_only)
     try:
-        return Cluster(connection, timeout=timeout, auto_resync=auto_resync)
+        return Cluster(connection, timeout=timeout, auto_resync=auto_resync, wait_for_quorum=wait_for_quorum)
     except BaseException:
         connection.close()
         raise
@@ -112,8 +114,7 @@ def inspected(media: Media) -> Iterator[Members]:
 
 def status(path: str | PathLike[str]) -> Status:
     """Return the health of a store, even while another process has it open. Raises StoreError."""
-    with observed(Directory(Path(path)), pause=timing.COMMIT_SECONDS) as (_, found):
-        return found
+    return look_at(Directory(Path(path)), pause=timing.COMMIT_SECONDS).status
 
 
 def attach(path: str | PathLike[str], node: int, address: str, *, keys: str | PathLike[str] | None = None) -> None:

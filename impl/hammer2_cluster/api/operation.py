@@ -12,17 +12,10 @@ from hammer2_cluster.api.fair_lock import FairLock, Ticket
 from hammer2_cluster.api.nodes import Mode
 from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import CURRENT, Signal, always, wait_for
+from hammer2_cluster.core.interruptions import raise_hidden_interruption
 from hammer2_cluster.network import views
 
 Result = TypeVar("Result")
-
-
-def _raise_hidden_interrupt(error: BaseException | None, earlier: BaseException | None) -> None:
-    """Raise the Ctrl-C behind an error, if it came after ``earlier``. A step that it cut short can fail to clean up."""
-    while error is not None and error is not earlier:
-        if isinstance(error, KeyboardInterrupt):
-            raise KeyboardInterrupt(*error.args) from None
-        error = error.__context__
 
 
 class SharedConnection:
@@ -165,7 +158,7 @@ class Operation(Turn):
         try:
             return always(lambda: always(registered, self._discard_engine), self._end)
         except Exception as error:
-            _raise_hidden_interrupt(error, earlier)
+            raise_hidden_interruption(error, earlier)
             raise
 
     @contracts.require(lambda self: not self.has_turn)

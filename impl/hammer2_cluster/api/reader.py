@@ -13,10 +13,12 @@ from hammer2_cluster.api.dropped import close_when_dropped
 from hammer2_cluster.api.errors import DamagedError, StoreError
 from hammer2_cluster.api.timed_device import check_timeout
 from hammer2_cluster.core.deadline import Deadline, check_deadline
+from hammer2_cluster.core.interruptions import is_interruption, ordinary
 from hammer2_cluster.core.streams import Target, write_all
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.filesystem.view import Listing, View
+from hammer2_cluster.network.pinned import PinnedNode
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
 
 Result = TypeVar("Result")
@@ -111,23 +113,47 @@ class Rescue(Reader):
         try:
             is_remote = NODE_FILE.fullmatch(image.name)
             self._device: Final[Device] = (
-                remote_node(image, observing=True) if is_remote else FileDevice(image, writable=False)
+                PinnedNode(remote_node(image, observing=True)) if is_remote else FileDevice(image, writable=False)
             )
         except DeviceError as error:
             raise StoreError(str(error)) from None
         self._cancel_finalizer: Final = close_when_dropped(self, self._device.close)
         try:
-            self._version: Final = View({0: peek(self._device, NOTHING_CONFIRMED)}, poll=check_deadline)
+            if isinstance(self._device, PinnedNode):
+                self._device.pin()
+            self._volume: Final = peek(self._device, NOTHING_CONFIRMED)
+            self._version: Final = self._undisturbed(lambda: View({0: self._volume}, poll=check_deadline))
         except BaseException as error:
             self.close()
-            if isinstance(error, BadVolumeError | DamagedError):
+            if isinstance(error, BadVolumeError | DamagedError) and not is_interruption(error):
                 raise StoreError(f"{image}: {error}") from None
             raise
         self.tid: Final = self._version.tid
 
     def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
         check_timeout(timeout)
-        return Deadline.after(math.inf if timeout is None else float(timeout)).run(lambda: look(self._version))
+        deadline = Deadline.after(math.inf if timeout is None else float(timeout))
+        return deadline.run(lambda: self._undisturbed(lambda: look(self._version)))
+
+    def _undisturbed(self, read: Callable[[], Result]) -> Result:
+        """Call a function that reads. Raises StoreError if it has missed a block for another reason than damage."""
+        if not isinstance(node := self._device, PinnedNode):  # an image is locked
+            return read()
+
+        def require_version() -> None:
+            if node.lost:
+                raise StoreError(f"the version being read is gone ({node.lost}); rescue it again") from None
+            if self._volume.unreadable and node.may_be_overwritten():
+                raise StoreError("another client has overwritten the version being read; rescue it again") from None
+
+        node.lost = self._volume.unreadable = ""
+        try:
+            result = read()
+        except ordinary(DamagedError):
+            require_version()
+            raise
+        require_version()  # a listing returns the names that it cannot read
+        return result
 
     def close(self) -> None:
         """Release the image."""

@@ -2,16 +2,16 @@
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.api.addresses import NODE_FILE
 from hammer2_cluster.api.errors import StoreError
 from hammer2_cluster.core.errors import FilesystemError
+from hammer2_cluster.core.interruptions import is_interruption, ordinary, tolerate
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import BusyError, DeviceError
-from hammer2_cluster.device.file import FileDevice, sync_directory
+from hammer2_cluster.device.file import FileDevice, real_path, sync_directory
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.images import unique_id
 from hammer2_spec.semantics import Semantics
@@ -26,7 +26,7 @@ def images(directory: Path) -> list[Path | None]:
     """Return each node's N.node file, else its image, else None. Raises StoreError if there is none."""
     try:
         paths = list(directory.iterdir())
-    except OSError as error:
+    except ordinary(OSError) as error:
         raise StoreError(f"{directory}: {error.strerror}") from None
     if _is_unfinished({path.name for path in paths}):
         raise StoreError(f"{directory}: init was interrupted here, or is still running; run it again")
@@ -48,7 +48,7 @@ def initialize(
     if not 1 <= len(types) <= MAXCLUSTER:
         raise StoreError(f"a cluster has 1 to {MAXCLUSTER} nodes, not {len(types)}")
     made_directory = not directory.exists()
-    new_parents = [parent for parent in directory.resolve().parents if not parent.exists()]
+    new_parents = [parent for parent in real_path(directory).parents if not parent.exists()]
     made: list[FileDevice] = []
     try:
         directory.mkdir(parents=True, exist_ok=True)
@@ -58,8 +58,8 @@ def initialize(
         for device in reversed(made):  # 0.img appears last, and marks the store as complete
             device.path.replace(device.path.with_suffix(""))
         sync_directory(directory)
-        for new in (directory.resolve(), *new_parents):
-            with suppress(PermissionError):  # a directory that cannot be read cannot be synced
+        for new in (real_path(directory), *new_parents):
+            with tolerate(PermissionError):  # a directory that cannot be read cannot be synced
                 sync_directory(new.parent)
     except BaseException as error:
         for device in made:
@@ -68,6 +68,8 @@ def initialize(
             device.path.with_suffix("").unlink(missing_ok=True)
         if made_directory and directory.is_dir() and not any(directory.iterdir()):
             directory.rmdir()
+        if is_interruption(error):
+            raise
         if isinstance(error, OSError):
             raise StoreError(f"{error.filename or directory}: {error.strerror}") from None
         if isinstance(error, (ValueError, DeviceError, FilesystemError, Fatal)):

@@ -6,12 +6,14 @@ The store reaches these only through ``current()``. The simulation substitutes i
 import errno
 import fcntl
 import os
+import sys
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Final, Protocol, TypeVar
+
+from hammer2_cluster.core.interruptions import ordinary, raise_hidden_interruption, tolerate
 
 Link = TypeVar("Link")
 
@@ -39,7 +41,7 @@ class _Event:
 
     def set(self) -> None:
         self._is_set = True
-        with suppress(RuntimeError):  # it was set before
+        with tolerate(RuntimeError):  # it was set before
             self._gate.release()
 
     def is_set(self) -> bool:
@@ -70,7 +72,12 @@ class Host:
 
     def start_thread(self, function: Callable[[], None], name: str) -> None:
         """Call a function in a daemon thread. Raises RuntimeError if the process may have no more threads."""
-        threading.Thread(target=function, name=name, daemon=True).start()
+        earlier = sys.exception()
+        try:
+            threading.Thread(target=function, name=name, daemon=True).start()
+        except Exception as error:
+            raise_hidden_interruption(error, earlier)
+            raise
 
     def thread_id(self) -> int:
         """Identify the calling thread."""
@@ -109,7 +116,7 @@ class Host:
         if (full_sync := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
             try:
                 fcntl.fcntl(file, full_sync)
-            except OSError as error:
+            except ordinary(OSError) as error:
                 if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):  # some filesystems lack it
                     raise
             else:

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import check_deadline, pause
+from hammer2_cluster.core.interruptions import ordinary
 
 
 class Source(Protocol):
@@ -30,7 +31,7 @@ def _await_file(file: object, event: int) -> None:
     poller = select.poll()
     try:
         poller.register(file, event)  # type: ignore[arg-type]  # it calls fileno, if there is one
-    except (TypeError, ValueError, OSError):
+    except ordinary(TypeError, ValueError, OSError):
         pause(timing.POLL_SECONDS / 20)
     else:
         poller.poll(1000 * timing.POLL_SECONDS)
@@ -42,7 +43,7 @@ def read_some(source: Source, size: int) -> bytes:
         check_deadline()
         try:
             piece = source.read(size)
-        except BlockingIOError:
+        except ordinary(BlockingIOError):
             piece = None
         if piece is not None:
             return piece
@@ -59,7 +60,7 @@ def _write_some(target: Target, data: bytes) -> int | None:
     """Return the number of bytes that a file has taken, or None if it would have to block."""
     try:
         count = target.write(data)
-    except BlockingIOError as error:
+    except ordinary(BlockingIOError) as error:
         return getattr(error, "characters_written", 0) or None
     if type(count) is int:
         return count

@@ -22,6 +22,10 @@ DROPPED_SECONDS: Final = 2.0
 
 GATHER_SECONDS: Final = 0.02
 """The longest that a queue holds writes back to form a batch."""
+SLOW_MARGIN_SECONDS: Final = 0.005
+"""Reads avoid a node that takes twice as long as the quickest one, and this much more."""
+SLOW_VERDICT_SECONDS: Final = 5.0
+"""How long they avoid it before they try it again."""
 LATE_SECONDS: Final = 1.0
 """A node that keeps a caller waiting for longer is evicted, if the others form a quorum."""
 ANSWER_SECONDS: Final = 10.0

@@ -5,11 +5,11 @@ import fcntl
 import math
 import os
 import stat
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.core import host
+from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.device.device import (
     MAX_BLOCK_BYTES,
     BusyError,
@@ -34,12 +34,20 @@ def is_shortage(error: BaseException) -> bool:
     return isinstance(error, OSError) and error.errno in _SHORTAGES
 
 
+def real_path(path: Path) -> Path:
+    """Follow the links in a path. Unlike ``Path.resolve``, it does not raise RuntimeError for a loop."""
+    try:
+        return Path(os.path.realpath(path, strict=True))  # only this mode lets a signal handler's OSError pass
+    except ordinary(OSError):
+        return Path(os.path.realpath(path))
+
+
 def read_small_file(path: Path, limit: int) -> bytes:
     """Return the first bytes of a file, without waiting for a FIFO in its place. Raises OSError, ShortageError."""
     try:
         with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
             return file.read(limit) or b""
-    except OSError as error:
+    except ordinary(OSError) as error:
         if is_shortage(error):
             raise ShortageError(f"{path}: {error.strerror}") from None
         raise
@@ -72,12 +80,12 @@ def copy_access(model: os.stat_result, file: int, also: int = 0) -> None:
     for owner, group in ((-1, model.st_gid), (model.st_uid, -1)):
         try:
             os.fchown(file, owner, group)
-        except OSError as error:
+        except ordinary(OSError) as error:
             if error.errno not in _NOT_ALLOWED:
                 raise
     try:
         os.fchmod(file, stat.S_IMODE(model.st_mode) | also)
-    except OSError as error:
+    except ordinary(OSError) as error:
         if error.errno not in _NOT_ALLOWED:
             raise
 
@@ -101,7 +109,7 @@ class FileDevice:
         try:
             how = os.O_RDWR if writable else os.O_RDONLY
             self._file = self._host.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
-        except OSError as error:
+        except ordinary(OSError) as error:
             kind = ShortageError if is_shortage(error) else DeviceError
             raise kind(f"{path}: {error.strerror}") from None
         try:
@@ -132,13 +140,13 @@ class FileDevice:
         try:
             model = None if like is None else _status_of_image(like)
             file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600 if model else 0o666)
-        except OSError as error:
+        except ordinary(OSError) as error:
             raise DeviceError(f"{path}: {error.strerror}") from None
         try:
             if model is not None:
                 copy_access(model, file, stat.S_IWUSR if os.geteuid() else 0)  # this user must be able to fill it
             os.ftruncate(file, size)
-        except OSError as error:
+        except ordinary(OSError) as error:
             path.unlink()
             raise DeviceError(f"{path}: {error.strerror}") from None
         finally:
@@ -148,7 +156,7 @@ class FileDevice:
     def _lock(self) -> None:
         try:
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError as error:
+        except ordinary(OSError) as error:
             if error.errno != errno.EWOULDBLOCK:
                 kind = ShortageError if is_shortage(error) else DeviceError
                 raise kind(f"{self.path}: cannot be locked: {error.strerror}") from None
@@ -164,7 +172,7 @@ class FileDevice:
         check_block(self._size, offset, length)
         try:
             data = self._host.read(self._file, length, offset)
-        except OSError as error:
+        except ordinary(OSError) as error:
             raise ReadError(f"{self.path}: block {offset:#x}: {error.strerror}") from None
         if len(data) != length:
             raise ReadError(f"{self.path}: block {offset:#x}: {len(data)} bytes instead of {length}: truncated?")
@@ -181,7 +189,7 @@ class FileDevice:
             while rest:  # after a short write, the next call reports the error
                 written = self._host.write(self._file, rest, offset + len(data) - len(rest))
                 rest = rest[written:]
-        except OSError as error:
+        except ordinary(OSError) as error:
             kind = FullError if error.errno in _NO_ROOM else WriteError
             raise kind(f"{self.path}: block {offset:#x}: {error.strerror}") from None
 
@@ -189,7 +197,7 @@ class FileDevice:
         """Make all earlier writes durable."""
         try:
             sync_file(self._file, data_only=True)
-        except OSError as error:
+        except ordinary(OSError) as error:
             if error.errno == errno.EINVAL and not self._is_writable:
                 return  # a filesystem that cannot be written, such as squashfs, has no sync
             kind = FullError if error.errno in _NO_ROOM else WriteError
@@ -199,7 +207,7 @@ class FileDevice:
 
     def require_in_place(self) -> None:
         """Raise WriteError if the path no longer leads to the open file, whose writes a restart would then miss."""
-        with suppress(OSError):
+        with tolerate(OSError):
             if os.path.samestat(self._stat, self._absolute.stat()):
                 return
         raise WriteError(f"{self.path}: was deleted or replaced while in use; open it again, or replace the node")
@@ -208,7 +216,7 @@ class FileDevice:
         """Close the file and release its lock."""
         if self._file >= 0:
             if os.getpid() == self._process:  # a forked child shares the lock, and must neither keep nor release it
-                with suppress(OSError):
+                with tolerate(OSError):
                     fcntl.flock(self._file, fcntl.LOCK_UN)
             file, self._file = self._file, -1
             self._host.close(file)

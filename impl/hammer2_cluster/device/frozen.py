@@ -1,6 +1,7 @@
 """A view of a device as it was at one moment, so that a long read need not keep writers out."""
 
 import tempfile
+from contextlib import suppress
 from typing import Final, Protocol
 
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DisconnectedError, ReadError, check_block
@@ -33,7 +34,7 @@ class FrozenView:
 
     @property
     def is_open(self) -> bool:
-        """Whether ``close`` is still to be called."""
+        """Whether it still holds memory or a file."""
         return not self._kept.closed
 
     async def preserve(self, offset: int) -> None:
@@ -43,8 +44,10 @@ class FrozenView:
                 content = await self._device.read(start, MAX_BLOCK_BYTES)
                 self._places[start] = self._kept.seek(len(self._places) * MAX_BLOCK_BYTES)
                 self._kept.write(content)
+                self._kept.flush()
             except (ReadError, OSError, MemoryError) as error:
                 self.lost = f"the version being read could not be kept: {error}"
+                self.close()  # other views may need the space
 
     async def read(self, offset: int, length: int) -> bytes:
         """See ``Frozen``."""
@@ -62,4 +65,5 @@ class FrozenView:
     def close(self) -> None:
         """See ``Frozen``."""
         self.lost = self.lost or "the view is closed"
-        self._kept.close()
+        with suppress(OSError):  # it tries again to write what a full disk has refused
+            self._kept.close()

@@ -5,7 +5,6 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import never
-from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import Device, DeviceError, DisconnectedError, WriteError, is_lock_lost
 from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
 
@@ -50,7 +49,7 @@ class FrozenDevice:
         if (refusal := self._view.exception()) is not None:
             return LostView.after(refusal)
         try:
-            return at_once(self._view.result().read(offset, length))
+            return self._queue.read_now(self._view.result(), offset, length)
         except DisconnectedError as error:
             return LostView.after(error)
         except DeviceError as error:

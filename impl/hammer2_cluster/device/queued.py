@@ -14,6 +14,7 @@ from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
 from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import NO_DEADLINE, Answer, Signal, never, wait_for
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.cache import BlockCache
 from hammer2_cluster.device.crash import Sync, Write
@@ -30,6 +31,7 @@ from hammer2_cluster.device.device import (
 )
 from hammer2_cluster.device.frozen import Frozen, FrozenView
 from hammer2_cluster.device.node_state import Backoff, Condition, Event, NodeState
+from hammer2_cluster.device.response_times import ResponseTimes
 
 Result = TypeVar("Result")
 
@@ -102,6 +104,7 @@ class QueuedDevice:
         self.errors = 0
         """Counts the failed calls and the evictions. A wait for another client's lock is neither."""
         self.last_sync = _finished()
+        self.response_times: Final = ResponseTimes()
         self.changed: Final = Signal()
         """Notified when a call, a read or a watched sync has ended, and when the queue fails, has room or is empty."""
 
@@ -245,7 +248,7 @@ class QueuedDevice:
             self._require_usable()
             pending = [item.step for item in (*self._running, *self._items) if isinstance(item.step, Write)]
             writes = self._writes
-            answer = self._overtake(lambda: at_once(self.below.read(offset, length)))
+            answer = self._overtake(lambda: self.read_now(self.below, offset, length))
         self._wait(answer.done, timing.LATE_SECONDS - self.silent_seconds, "it is too slow")
         block = bytearray(answer.result())
         for start, data in pending:
@@ -419,7 +422,7 @@ class QueuedDevice:
     def _start(self) -> None:
         try:
             host.current().start_thread(lambda: NO_DEADLINE.run(self._serve), self.name)
-        except (RuntimeError, MemoryError) as error:
+        except ordinary(RuntimeError, MemoryError) as error:
             raise ShortageError(f"{self.name}: {str(error) or 'out of memory'}") from None
 
     def _serve(self) -> None:
@@ -452,6 +455,10 @@ class QueuedDevice:
             return ready() or self._condition.state is NodeState.CLOSED
 
         return wait_for(has_work, self._work, seconds=seconds, every=math.inf)
+
+    def read_now(self, source: Device | Frozen, offset: int, length: int) -> bytes:
+        """Read from the device, or from a view of it, and record the time taken. Only the worker calls this."""
+        return self.response_times.measure(lambda: at_once(source.read(offset, length)))
 
     def advance(self) -> bool:
         """Perform the next call on the device, and return False if there is none. Only the worker calls this."""

@@ -16,6 +16,7 @@ from hammer2_cluster.filesystem.directory import (
     inode_of,
     lock_again,
     must_have_answered,
+    remove_key,
     trusted,
 )
 from hammer2_cluster.operations.accessors import need_resize
@@ -202,7 +203,7 @@ async def _to_blocks(on: Runner, cluster: Cluster, inode: InodeData, embedded: b
     inode.op_flags &= ~OpFlag.DIRECTDATA
     await edit_inode(on, cluster, inode)
     if embedded:
-        await _write_pieces(on, cluster, inode.size, 0, embedded)
+        await _write_pieces(on, cluster, len(embedded), 0, embedded)
 
 
 async def _write_pieces(on: Runner, cluster: Cluster, size: int, offset: int, piece: bytes) -> None:
@@ -221,6 +222,8 @@ async def _write_pieces(on: Runner, cluster: Cluster, size: int, offset: int, pi
 async def _write_block(on: Runner, fparent: Cluster, offset: int, start: int, piece: bytes, length: int) -> None:
     """Write bytes at ``start`` in the file's block at ``offset``, which must hold at least ``length`` bytes."""
     radix = radix_for(length)
+    if len(piece) == length:  # nothing of the old block stays, so it is not read, and may be damaged
+        await remove_key(on, fparent, offset)
     found, _ = await lookup(on, fparent, 0, offset, offset, Lookup.ALWAYS)
     block = await _create_block(on, fparent, offset, radix) if found is None else trusted(found)
     if need_resize(block, 1 << radix, on.semantics) and rdata(block).bytes < 1 << radix:

@@ -1,16 +1,19 @@
 """Read a flushed tree from the media of several nodes, taking each block from any copy that passes its check code.
 
 Block tables differ between nodes, so copies are matched by key and tid, never by their place on the medium.
+A rename or a partial write makes a new version of a file, whose other data blocks keep their identity. So a data block
+may also have a copy in another file, version or snapshot.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from contextlib import suppress
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.interruptions import tolerate
 from hammer2_cluster.device.device import ReadError
 from hammer2_cluster.filesystem.directory import DamagedError, NotFoundError, shown
 from hammer2_cluster.filesystem.file_data import BLOCK_BYTES
-from hammer2_cluster.store.blockref import Entry
+from hammer2_cluster.store.blockref import NO_CHECK, Entry
 from hammer2_cluster.store.chain import table_in
 from hammer2_cluster.store.chains import dirhash
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
@@ -60,12 +63,62 @@ def super_root_entry(volume: Volume) -> Entry:
     return table_in(BrefType.VOLUME, bytes(volume.header.sroot))[0]
 
 
+Read = Callable[[int, Entry], Awaitable[Block]]
+"""Fetches a block from a node."""
+
+
+class BlockSearch:
+    """The last resort for a data block that is damaged in every copy of its file. Its first use reads all tables."""
+
+    def __init__(self, read: Read, super_roots: Callable[[], Mapping[int, Entry]]) -> None:
+        """Search the trees below the super-roots that a function returns at the first use."""
+        self._read: Final = read
+        self._super_roots: Final = super_roots
+        self._places: dict[Hashable, list[tuple[int, Entry]]] | None = None
+
+    async def content(self, wanted: Entry) -> bytes | None:
+        """Return a good copy of a data block from any tree of any node, or None."""
+        if self._places is None:
+            self._places = await self._find_all()
+        for node, entry in self._places.get(identity(wanted), ()):
+            block = await self._read(node, entry)
+            if block.is_good:
+                return block.data
+        return None
+
+    async def _find_all(self) -> dict[Hashable, list[tuple[int, Entry]]]:
+        places: dict[Hashable, list[tuple[int, Entry]]] = {}
+        for node, super_root in self._super_roots().items():
+            for entry in await _data_blocks_below(self._read, node, [super_root]):
+                places.setdefault(identity(entry), []).append((node, entry))
+        return places
+
+
+async def _data_blocks_below(read: Read, node: int, tops: list[Entry]) -> list[Entry]:
+    """Return each data block that readable tables lead to once, if a check code tells it from others."""
+    found = []
+    visited: set[int] = set()
+    waiting = [*tops]
+    while waiting:
+        entry = waiting.pop()
+        if entry.data_off in visited:
+            continue
+        visited.add(entry.data_off)
+        if entry.type == BrefType.DATA:
+            if entry.check != NO_CHECK:
+                found.append(entry)
+        elif (block := await read(node, entry)).is_good:
+            waiting.extend(table_of(entry.type, block.data))
+    return found
+
+
 class Replicas:
     """A reader over several nodes."""
 
-    def __init__(self, read: Callable[[int, Entry], Awaitable[Block]]) -> None:
-        """Use ``read`` to fetch a block from a node."""
+    def __init__(self, read: Read, search: BlockSearch | None = None) -> None:
+        """Use ``read`` to fetch a block from a node, and ``search`` for data without a good copy in its own file."""
         self.read: Final = read
+        self.search: Final = search
 
     @classmethod
     def of(cls, volumes: Mapping[int, Volume], poll: Callable[[], None] = lambda: None) -> "Replicas":
@@ -83,13 +136,41 @@ class Replicas:
                 volume.note_unreadable(_place_of(entry))
             return Block(bytes(data), not error)
 
-        return cls(read)
+        def super_roots() -> dict[int, Entry]:
+            return {n: super_root_entry(volume) for n, volume in volumes.items()}
+
+        return cls(read, BlockSearch(read, super_roots))
 
     async def content(self, copies: Copies) -> bytes | None:
-        """Return a good copy of a block, or None. All copies are read, so that damage is noticed early."""
-        wanted = copies and identity(leading(copies))
+        """Return a good copy of a block, or None."""
+        if not copies:
+            return None
+        content = await self._choose(copies)
+        if content is None and self.search is not None and leading(copies).type == BrefType.DATA:
+            return await self.search.content(leading(copies))
+        return content
+
+    async def _choose(self, copies: Copies) -> bytes | None:
+        """Return the first good one of the given copies. All are read, so that damage is noticed early."""
+        wanted = identity(leading(copies))
         blocks = [await self.read(n, entry) for n, entry in copies.items() if identity(entry) == wanted]
         return next((block.data for block in blocks if block.is_good), None)
+
+    async def movable_blocks(self, node: int, root: Entry, files: Mapping[int, Copies]) -> dict[Hashable, Entry]:
+        """Return by identity the data blocks of a node's directory that later ``files`` may hold under a new name.
+
+        Two files of one commit can have blocks with one identity, and even with different content. Those are left out,
+        so each block that is returned is the very one that was moved.
+        """
+        own_files = (await self.children({node: root})).found
+        changed = [
+            copies[node]
+            for key, copies in own_files.items()
+            if key not in files or identity(leading(files[key])) != identity(copies[node])
+        ]
+        blocks = await _data_blocks_below(self.read, node, changed)
+        counts = Counter(map(identity, blocks))
+        return {identity(entry): entry for entry in blocks if counts[identity(entry)] == 1}
 
     async def children(self, copies: Copies, first: int = 0, last: int = KEY_MAX) -> Children:
         """Merge the nodes' tables below an inode, within a range of keys."""
@@ -144,7 +225,7 @@ class Replicas:
         """Return a file's inode, which may be damaged. Raises NotFoundError, DamagedError."""
         found, gaps = await self.children(directory, dirhash(name), dirhash(name) | DIRHASH_LOMASK)
         if name.startswith(UNNAMED):
-            with suppress(ValueError):
+            with tolerate(ValueError):
                 key = int(name.removeprefix(UNNAMED), 16) | DIRHASH_VISIBLE
                 found |= (await self.children(directory, key, key)).found
         names = {await self.name(copies): copies for copies in found.values()}
@@ -161,17 +242,20 @@ class Replicas:
             raise _damaged(await self.name(file), "its inode")
         return content
 
-    async def pieces(self, file: Copies) -> AsyncIterator[bytes]:
-        """Yield a file's content block by block. Raises DamagedError."""
+    async def pieces(self, file: Copies, first: int = 0, last: int = KEY_MAX) -> AsyncIterator[bytes]:
+        """Yield a file's content block by block. Raises DamagedError.
+
+        first, last: the offset of the first block, and of any byte in the last one.
+        """
         content = await self.inode(file)
         inode = InodeData.read(content)
         if is_direct(content):
-            yield content[TABLE_AT : TABLE_AT + inode.size]
+            yield content[TABLE_AT + first : TABLE_AT + inode.size]
             return
-        blocks, gaps = await self.children(file)
+        blocks, gaps = await self.children(file, first, last)
         if gaps:
             raise _damaged(inode.name, "its block table")
-        for offset in range(0, inode.size, BLOCK_BYTES):
+        for offset in range(first, min(inode.size, last + 1), BLOCK_BYTES):
             data = await self.content(blocks[offset]) if offset in blocks else b""
             if data is None:
                 raise _damaged(inode.name, f"the block at byte {offset}")

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.filesystem.catalog import Catalog, read_catalog
 from hammer2_cluster.filesystem.directory import DamagedError, NotFoundError, shown
+from hammer2_cluster.filesystem.file_data import BLOCK_BYTES
 from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.filesystem.replicas import (
     UNNAMED,
@@ -50,11 +51,23 @@ class View:
     """One version. It is valid until the next write to the volumes."""
 
     def __init__(
-        self, volumes: Mapping[int, Volume], tid: int | None = None, poll: Callable[[], None] = lambda: None
+        self,
+        volumes: Mapping[int, Volume],
+        tid: int | None = None,
+        poll: Callable[[], None] = lambda: None,
+        replicas: Replicas | None = None,
     ) -> None:
-        """View version ``tid``, by default the newest, calling ``poll`` before each read. Raises DamagedError."""
-        self.replicas: Final = Replicas.of(volumes, poll)
-        self.roots: Final = at_once(self.replicas.roots({n: super_root_entry(it) for n, it in volumes.items()}))
+        """Read the roots of a version. Raises DamagedError.
+
+        Args:
+            volumes: the nodes to read, in the order of preference.
+            tid: the version; by default the newest.
+            poll: called before each read.
+            replicas: a reader of these volumes to use, which then does its own polling.
+        """
+        self.replicas: Final = replicas or Replicas.of(volumes, poll)
+        super_roots = {node: super_root_entry(volume) for node, volume in volumes.items()}
+        self.roots: Final = at_once(self.replicas.roots(super_roots))
         live = self.roots.get(dirhash(LABEL), {})
         self.tid: Final = max((entry.mirror_tid for entry in live.values()), default=0) if tid is None else tid
         self.live: Final = dict(sorted(live.items(), key=lambda item: item[1].mirror_tid != self.tid))
@@ -100,6 +113,18 @@ class View:
         """Return the size of a file that ``find`` has returned. Raises DamagedError."""
         return InodeData.read(at_once(self.replicas.inode(file))).size
 
+    def part_of(self, file: Copies, start: int, end: int) -> bytes:
+        """Return the bytes of a file from ``start`` up to ``end``, with zeros behind its end. Raises DamagedError."""
+        if start >= end:
+            return b""
+        first_block = start - start % BLOCK_BYTES
+
+        async def read_blocks() -> list[bytes]:
+            return [piece async for piece in self.replicas.pieces(file, first_block, end - 1)]
+
+        content = b"".join(at_once(read_blocks()))
+        return content[start - first_block : end - first_block].ljust(end - start, b"\0")
+
     def copy(self, name: bytes, write: Callable[[bytes], object], label: bytes | None = None) -> None:
         """Pass a file to ``write`` block by block. Raises NotFoundError, DamagedError."""
         copy_file(self.replicas, self.find(name, label), write)
@@ -109,7 +134,7 @@ class View:
         files, gaps = at_once(self.replicas.children(self._directory(label)))
         sizes, damaged = {}, [*map(_name_of_gap, gaps)]
         visible = (file for key, file in files.items() if key & DIRHASH_VISIBLE)
-        for file in sorted(visible, key=lambda it: leading(it).data_off):  # in media order, for read-ahead
+        for file in sorted(visible, key=lambda copies: leading(copies).data_off):  # in media order, for read-ahead
             if (content := at_once(self.replicas.content(file))) is None:
                 damaged.append(at_once(self.replicas.name(file)))
             else:

@@ -8,6 +8,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.device.file import read_small_file, sync_directory, sync_file
 
 Role = Literal["node", "client"]
@@ -37,14 +38,14 @@ class Address(NamedTuple):
         """Whether only this machine can reach it. A host name could resolve to anything."""
         try:
             return ip_address(self.host).is_loopback
-        except ValueError:
+        except ordinary(ValueError):
             return False
 
     def resolved(self) -> "Address":
         """Return the address with a numeric host, which is IPv4 if the name has both kinds. Raises ValueError."""
         try:
             found = socket.getaddrinfo(self.host, self.port, type=socket.SOCK_STREAM)
-        except (OSError, UnicodeError) as error:
+        except ordinary(OSError, UnicodeError) as error:
             raise ValueError(f"cannot resolve {self.host}: {getattr(error, 'strerror', error)}") from None
         return self._replace(host=str(min(found, key=lambda it: it[0] != socket.AF_INET)[4][0]))
 
@@ -112,7 +113,7 @@ def _is_key(text: bytes) -> bool:
 def _key(path: Path) -> bytes:
     try:
         key = read_small_file(path, 100).removeprefix(b"\xef\xbb\xbf").strip()
-    except OSError as error:
+    except ordinary(OSError) as error:
         raise ValueError(f"{path}: {error.strerror}") from None
     if not _is_key(key):
         raise ValueError(f"{path}: is not a key; make keys with 'node keys DIR'")

@@ -4,7 +4,6 @@ A client locks a majority of the nodes for each operation. ``hammer2_spec.lockin
 """
 
 import logging
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, assert_never
@@ -284,7 +283,7 @@ class ServedNode:
 
     def _to_replace(self, token: bytes, version: int) -> FileDevice:
         """Return the image. A deleted one needs no lock: the node grants none then, and has nothing to lose."""
-        if version > m.VERSION and isinstance(self._device, FileDevice) and not os.path.lexists(self._device.path):
+        if version > m.VERSION and isinstance(self._device, FileDevice) and not self._device.path.exists():
             self._release()
             return self._device
         return self._image(token)

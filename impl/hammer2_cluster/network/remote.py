@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 import msgspec
 
 from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.device import queued
 from hammer2_cluster.device.crash import Sync, Write
 from hammer2_cluster.device.device import (
@@ -164,7 +165,7 @@ class RemoteNode:
                 self._silent_seconds = 0
                 try:
                     reply = msgspec.msgpack.decode(received, type=m.Reply)
-                except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
+                except ordinary(msgspec.DecodeError, RecursionError, UnicodeError) as error:
                     raise DisconnectedError(f"{self.name}: malformed reply: {error!s:.200}") from None
                 if reply.number in (0, number):
                     return reply

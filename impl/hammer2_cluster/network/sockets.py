@@ -13,6 +13,7 @@ from zmq.utils import z85
 from zmq.utils.monitor import parse_monitor_message
 
 from hammer2_cluster.core.deadline import never
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.network.address import Address, Keys
 from hammer2_cluster.network.messages import MAX_MESSAGE_BYTES
@@ -90,7 +91,7 @@ class SocketLink:
                 _require_descriptors()
                 _start_zeromq(os.getpid())
                 self._sockets = self._connect(self._address.resolved())
-            except (ValueError, OSError, RuntimeError, zmq.ZMQError) as error:
+            except ordinary(ValueError, OSError, RuntimeError, zmq.ZMQError) as error:
                 raise self._failure(getattr(error, "strerror", None) or str(error)) from None
         return self._sockets
 

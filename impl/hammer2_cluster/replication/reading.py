@@ -1,13 +1,22 @@
-"""When a version may be read: step 5 of the protocol."""
+"""When a version may be read, and from which members: step 5 of the protocol."""
 
 from functools import partial
 
+from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.filesystem.directory import wrong_with
+from hammer2_cluster.filesystem.voted import Vote
+from hammer2_cluster.operations.locking import lock, tid_of, unlock
+from hammer2_cluster.operations.membership import believed
 from hammer2_cluster.replication.actions import Action
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.session_context import SessionContext
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_spec.protocol.reading import quorum_answers
 from hammer2_spec.protocol.state import Phase
+from hammer2_spec.vocabulary import Resolve
 
 
 def is_safe(context: SessionContext) -> bool:
@@ -25,6 +34,28 @@ async def take_read(context: SessionContext) -> bool:
     control = context.control
     is_synced = await context.is_synced(partial(quorum_answers, control.setup))
     return is_synced and (control.attempt(Action.READ) or control.attempt(Action.READ_AGAIN))
+
+
+async def vote_on_root(on: FrontEnd, root: Cluster) -> Vote:
+    """Lock and resolve the root, and return the decision. Raises QuorumLostError.
+
+    The vote compares the tids in the nodes' memory, so it needs no block and waits for no device.
+    """
+
+    async def answer(_node: int) -> None:
+        """Runs at the node, after its lock."""
+
+    if await lock(on, root, Resolve.NEVER | Resolve.SHARED):
+        raise QuorumLostError(wrong_with(root))
+    # A lock returns as soon as a quorum agrees. The other members are wanted too, in case the focus is slow or damaged.
+    async for _ in on.ask(root, answer, slots=root.late()):
+        pass
+    focus = root.slot_of(root.focus)
+    vote = None if focus is None else Vote(tid_of(on, deref(root.focus)), focus, tuple(believed(on, root)))
+    await unlock(on, root)
+    if vote is None:
+        raise QuorumLostError("a node failed during the vote")
+    return vote
 
 
 def writes_begun(control: Control) -> int:

@@ -11,6 +11,7 @@ from typing import Any, ClassVar, Final, Generic, TypeVar
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError
@@ -227,7 +228,7 @@ class Session:
         except Fenced as fenced:
             writer.abandon()
             raise QuorumLostError(str(fenced)) from None
-        except Exception as error:
+        except ordinary(Exception) as error:
             self._on.release_since(held)  # before the flush, which locks the parents
             if isinstance(error, UnavailableError) and writer.is_superseded():
                 writer.abandon()

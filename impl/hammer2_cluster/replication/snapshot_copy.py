@@ -35,6 +35,10 @@ class SnapshotCopy:
         self._at_target: Final = at_target
         self._shared: Final[dict[Hashable, Entry]] = {}
         """Intact elements on the target, by the key of their file and their identity."""
+        self._data: Final[dict[Hashable, Entry]] = {}
+        """The data blocks among them by their identity alone, which a rename leaves as it is."""
+        self._in_snapshot: Final[set[int]] = set()
+        """The offsets of the data blocks that the snapshot being staged has been given."""
         self._intact: Final[dict[int, bool]] = {}
         self._below: Final[dict[int, list[Entry]]] = {}
         """The entries in each staged block, by its offset."""
@@ -56,10 +60,13 @@ class SnapshotCopy:
             self._intact[entry.data_off] = is_intact
             if is_intact:
                 self._shared.setdefault((file, identity(entry)), entry)
+                if entry.type == BrefType.DATA:
+                    self._data.setdefault(identity(entry), entry)
         return self._intact[entry.data_off]
 
     async def stage(self, root: Copies, pfs_type: int) -> None:
         """Write the blocks of a snapshot that the target lacks. Raises DamagedError if its directory is lost."""
+        self._in_snapshot.clear()
         if (content := await self._inode(root)) is None:
             self.is_incomplete = True
             raise DamagedError("a snapshot's directory is damaged on every node present")
@@ -83,16 +90,34 @@ class SnapshotCopy:
         entry = leading(copies)
         is_inode = entry.type == BrefType.INODE
         name = entry.key if is_inode else parent, identity(entry)
-        if name not in self._shared:
+        known = self._shared.get(name)
+        if known is None or known.data_off in self._in_snapshot:  # an equal file may have taken this one's block
             content = await (self._inode if is_inode else self._replicas.content)(copies)
             if content is None:
                 self.is_incomplete = True
                 entry, content = await tree_diff.placeholder(self._replicas, copies)
-                self._shared[name] = await self._write((name, None), entry, content)
+                self._shared[name] = await self._write((name, known, None), entry, content)
+            elif moved := await self._under_another_name(entry, content):
+                self._shared[name] = moved
             else:
                 entry = entry._replace(check=check_code(entry.methods, content))
-                self._shared[name] = await self._write((name, is_inode and content), entry, content)
+                self._shared[name] = await self._write((name, known, is_inode and content), entry, content)
+        if not is_inode:
+            self._data.setdefault(identity(entry), self._shared[name])
+            self._in_snapshot.add(self._shared[name].data_off)
         return self._shared[name]
+
+    async def _under_another_name(self, entry: Entry, content: bytes) -> Entry | None:
+        """Return the target's copy of a data block in another file, if it has one.
+
+        Files of one commit can have blocks with one identity. So the bytes are compared, and a snapshot gets each block
+        only once, because the freemap cannot count more references than there can be snapshots.
+        """
+        candidate = self._data.get(identity(entry))
+        if candidate is None or candidate.data_off in self._in_snapshot:
+            return None
+        block = await self._replicas.read(self._volume.hmp, candidate)
+        return candidate if block.is_good and block.data == content else None
 
     async def _table(self, entries: list[Entry], capacity: int) -> bytes:
         """Pack sorted entries into a table, with indirect blocks if they are too many."""

@@ -6,7 +6,7 @@ from typing import Final, TypeVar
 
 from hammer2_cluster.device.device import DisconnectedError, ReadError
 from hammer2_cluster.filesystem.directory import with_name
-from hammer2_cluster.filesystem.replicas import Block, Copies, Replicas, super_root_entry
+from hammer2_cluster.filesystem.replicas import Block, BlockSearch, Copies, Replicas, super_root_entry
 from hammer2_cluster.replication.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.replication.tree_diff import Path
 from hammer2_cluster.store.blockref import Entry
@@ -37,6 +37,8 @@ class Sources:
         self._failed: Final = failed
         self._volumes: Final[dict[int, Volume]] = {}
         self._super_roots: Final[dict[int, Entry]] = {}
+        self._search: Final = BlockSearch(self._read_quietly, self._super_roots.copy)
+        """Its first use comes after ``pin_all``, because until then an unreadable block ends the pass."""
         self.is_released = False
         self.lineage = b""
         """The lineage of the copied version."""
@@ -84,7 +86,7 @@ class Sources:
 
     def replicas(self, path: Path = ()) -> Replicas:
         """Return a reader for the blocks of the element at a path."""
-        return Replicas(partial(self._read, path))
+        return Replicas(partial(self._read, path), self._search)
 
     def require_no_outage(self) -> None:
         """Raise Interrupted if a node that could not be read may have the block that is about to be given up."""
@@ -100,7 +102,7 @@ class Sources:
     async def _read(self, path: Path, node: int, entry: Entry) -> Block:
         """Read a block of the element at a path. A source that cannot is queued for repair (L1388-1393)."""
         steps = self._steps
-        block = await self._at_source(node, partial(self._read_pinned, node, entry))
+        block = await self._read_quietly(node, entry)
         if not block.is_good:
             # A repair queues no other: two nodes that have lost the same block would take turns for ever.
             if node != steps.target and steps.target not in steps.failures.unreadable:
@@ -108,6 +110,10 @@ class Sources:
             if not self.are_all:
                 raise RestartPass(Restart.UNREADABLE)
         return block
+
+    async def _read_quietly(self, node: int, entry: Entry) -> Block:
+        """Read a block, and queue no repair."""
+        return await self._at_source(node, partial(self._read_pinned, node, entry))
 
     async def _read_pinned(self, node: int, entry: Entry) -> Block:
         """Read a block of a pinned tree. Runs at the node."""

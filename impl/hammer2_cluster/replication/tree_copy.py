@@ -8,6 +8,7 @@ from hammer2_cluster.filesystem.catalog import RECORDS
 from hammer2_cluster.filesystem.replicas import Copies, leading
 from hammer2_cluster.replication import checkpoint, tree_diff
 from hammer2_cluster.replication.failures import overlap
+from hammer2_cluster.replication.moved_blocks import MovedBlocks
 from hammer2_cluster.replication.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.replication.sources import Sources
 from hammer2_cluster.replication.tree_diff import Found, Path
@@ -59,6 +60,7 @@ class TreeCopy:
         self._progress: Final = progress
         self._schedule: Final = schedule
         self._has_space: Final = has_space
+        self._moved = MovedBlocks(steps, {})
 
     async def copy_below(self, path: Path, inode: Copies) -> None:
         """Make the target's elements below an inode equal to the sources'. Raises Interrupted."""
@@ -72,6 +74,8 @@ class TreeCopy:
             return
         if not path and any(RECORDS[0] <= key <= RECORDS[1] for key in wanted):
             self._sources.has_snapshots = True
+        if not path:
+            self._moved = MovedBlocks(self._steps, wanted)
         present = await self._elements_at(path)
         if present is None:
             await self._start_over(path, inode)
@@ -110,6 +114,9 @@ class TreeCopy:
         is_current = found is not None and found.is_as(entry)
         if is_current and not self._is_doubtful((*path, entry.key)):
             self._progress.skipped += 1
+            return
+        if not is_current and (moved := await self._moved.find(entry)):
+            await self._steps.at_target(partial(tree_diff.link, root, path, moved))
             return
         is_intact = is_current and await self._steps.at_target(partial(tree_diff.is_readable, root, path, entry.key))
         if not is_intact and not await self._copy_one(path, copies, found):

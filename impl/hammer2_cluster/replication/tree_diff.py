@@ -11,7 +11,7 @@ from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading
 from hammer2_cluster.operations.lookups import Element, element
 from hammer2_cluster.operations.modifying import Edited, copy_edited
 from hammer2_cluster.store import lookup
-from hammer2_cluster.store.blockref import NO_CHECK, Entry
+from hammer2_cluster.store.blockref import NO_CHECK, Entry, bref_of
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.check_codes import check_code
 from hammer2_cluster.store.deletion import delete
@@ -20,7 +20,7 @@ from hammer2_cluster.store.insertion import create
 from hammer2_cluster.store.modification import modify
 from hammer2_cluster.store.volume import Volume, entries_in, parent_of
 from hammer2_spec.semantics import REPAIRED_2
-from hammer2_spec.vocabulary import KEY_MAX, BrefType, Delete, Error, Lookup, Resolve
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Delete, Error, Lookup, Resolve
 
 Path = tuple[int, ...]
 """The keys of the inodes on the path from the PFS root, which is ()."""
@@ -191,6 +191,24 @@ async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, b
             chain.stamp = UNDER_WAY
         finally:
             root.volume.unlock(chain)
+
+
+async def link(root: StoredChain, path: Path, entry: Entry) -> None:
+    """Put a data block that the target's disk already holds below the inode at a path. Raises DeviceError."""
+    volume = root.volume
+    async with inode_at(root, path) as item:
+        await remove_at(item, entry.key)
+        await below(item, entry.key)  # moves the slot to the table for this key
+        if lookup.stored(item).error:
+            raise ReadError(f"{volume.name}: the parent block cannot be read")
+        bref = bref_of(entry)
+        chain = StoredChain(
+            volume.new_id(), bref, entry.length, ChainFlag.ALLOCATED, hmp=volume.hmp, volume=volume, check=entry.check
+        )
+        error, _ = await create(item, chain, root.pmp, bref, entry.length)
+        if error:
+            raise volume.failed or FullError(f"{volume.name}: no room for the copy beside the old version")
+        volume.unpromise(chain)  # the flush writes only the table above it
 
 
 async def placeholder(replicas: Replicas, copies: Copies) -> tuple[Entry, bytes]:

@@ -2,8 +2,9 @@
 
 from collections import Counter
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final, NamedTuple
+
+from hammer2_cluster.core.interruptions import tolerate
 
 
 class Copying(NamedTuple):
@@ -50,7 +51,7 @@ class WriterQueue:
 
     def leave(self, turn: Turn) -> None:
         """Remove a turn, unless it was preempted already."""
-        with suppress(ValueError):
+        with tolerate(ValueError):
             self.turns.remove(turn)
         self._changed()
 

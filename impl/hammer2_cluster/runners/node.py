@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hammer2_cluster.core.deadline import with_deadline
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.runner import Step
 
@@ -181,7 +182,7 @@ class Node:
         self._ending.errand = begun.errand
         try:
             begun.coroutine.close()
-        except RuntimeError:  # cleanup within a lookup releases more than it holds; the memory is discarded anyway
+        except ordinary(RuntimeError):  # cleanup within a lookup releases more than it holds; the memory is discarded
             pass
         finally:
             self._ending.errand = None
@@ -202,7 +203,7 @@ class Node:
             begun.waits = with_deadline(begun.context).run(begun.coroutine.send, None)
         except StopIteration as stop:
             errand.answer = stop.value
-        except Exception as error:  # noqa: BLE001 - every error goes to the client
+        except ordinary(Exception) as error:  # every error goes to the client
             errand.raised = error
         else:
             with self.mutex:

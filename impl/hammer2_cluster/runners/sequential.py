@@ -3,10 +3,12 @@
 This matches the original call for call, and is the path of a single-node filesystem (L105-107).
 """
 
+import sys
 from collections.abc import AsyncIterator, Collection, Coroutine, Iterable
 from typing import Any, Final, Generic, TypeVar
 
 from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.interruptions import raise_hidden_interruption
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.runner import Answer, Step, Until
 from hammer2_spec.semantics import SEED, Semantics
@@ -81,24 +83,17 @@ class Sequential:
 
     def run(self, operation: Coroutine[Any, Any, Result]) -> Result:
         """Return an operation's result. Raises RuntimeError if it suspends."""
+        earlier = sys.exception()
         try:
             operation.send(None)
         except StopIteration as stop:
             result: Result = stop.value
             return result
         except Exception as error:
-            if (interruption := _interruption(error)) is not None:
-                raise interruption from None
+            raise_hidden_interruption(error, earlier)
             raise
         operation.close()
         raise RuntimeError("the sequential runner met a chain layer that waits")
-
-
-def _interruption(error: BaseException | None) -> KeyboardInterrupt | None:
-    """Return the KeyboardInterrupt behind an error, if any. Cleanup after Ctrl-C may fail, which is harmless."""
-    while error is not None and not isinstance(error, KeyboardInterrupt):
-        error = error.__context__
-    return error
 
 
 # Released name.

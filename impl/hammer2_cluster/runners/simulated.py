@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.deadline import with_deadline
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT, Errand, Node, Suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
@@ -234,7 +235,7 @@ class Simulation:
                 client.waits = with_deadline(client.context).run(client.operation.send, None)
             except StopIteration as stop:
                 client.operation, client.waits, client.result = None, None, stop.value
-            except Exception as error:  # noqa: BLE001 - result() raises it
+            except ordinary(Exception) as error:  # result() raises it
                 client.operation, client.waits, client.raised = None, None, error
 
     def _is_over(self, why: Suspended) -> bool:

@@ -1,15 +1,13 @@
 """Move a volume to a larger device. It keeps its identity, its promise and its version, and therefore its vote."""
 
-from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device
-from hammer2_cluster.device.file import FileDevice, sync_directory
 from hammer2_cluster.store.freemap import Freemap
-from hammer2_cluster.store.images import REPLACEMENT
+from hammer2_cluster.store.images import new_image
 from hammer2_cluster.store.volume import Volume
 
 
@@ -33,14 +31,5 @@ async def copy_to_larger(volume: Volume, device: Device) -> None:
 
 def enlarge_image(path: Path, volume: Volume, size: int) -> None:
     """Replace a volume's image atomically by a larger copy. Raises BadVolumeError, DeviceError, OSError."""
-    path = path.resolve()
-    new = path.with_name(path.name + REPLACEMENT)
-    try:
-        new.unlink(missing_ok=True)
-        with closing(FileDevice.make(new, size, like=path)) as device:
-            at_once(copy_to_larger(volume, device))
-        new.replace(path)
-        sync_directory(path.parent)
-    finally:
-        with suppress(OSError):
-            new.unlink()
+    with new_image(path, size) as device:
+        at_once(copy_to_larger(volume, device))

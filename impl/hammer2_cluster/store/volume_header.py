@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from fastcrc import crc32
 
 from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.device.device import Device, DisconnectedError, ReadError
 from hammer2_cluster.store.layout import (
     FORMAT_VERSION,
@@ -197,7 +198,7 @@ class Generations:
             raise BadVolumeError(f"the volume has {self.newest.size} bytes, the device {size}: truncated?")
         try:
             check_geometry(self.newest.size, self.newest.indirect_radix, self.newest.slot, self.newest.nodes)
-        except ValueError as error:
+        except ordinary(ValueError) as error:
             raise BadVolumeError(str(error)) from None
 
     def current(self, confirmed_tid: int, latest_tid: int = ANY_TID) -> VolumeHeader:

@@ -88,7 +88,9 @@ def _signals_as_interrupts() -> Iterator[None]:
         raise KeyboardInterrupt
 
     numbers = (signal.SIGTERM, signal.SIGHUP) if threading.current_thread() is threading.main_thread() else ()
-    before = {it: signal.signal(it, interrupt) for it in numbers if signal.getsignal(it) is signal.SIG_DFL}
+    before = {
+        number: signal.signal(number, interrupt) for number in numbers if signal.getsignal(number) is signal.SIG_DFL
+    }
     try:
         yield
     finally:

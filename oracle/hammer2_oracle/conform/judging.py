@@ -84,7 +84,7 @@ class Judgement(NamedTuple):
         if not isinstance(self.reply, Answer):
             return self.standing, getattr(self.reply, "kind", None)
         violated = broken(self.configuration, self.expected, self.reply.verdict)
-        return self.standing, *(name for name, _, _ in self.fields), *(it.sentence for it in violated[:1])
+        return self.standing, *(name for name, _, _ in self.fields), *(prop.sentence for prop in violated[:1])
 
     def rules(self, semantics: Semantics) -> Iterator[str]:
         """Yield the explanation of a differing answer."""
@@ -186,7 +186,7 @@ class Tally(Generic[J]):
         if kind in self._smallest:
             wanted = judgement.size < self._smallest[kind].size
         else:
-            wanted = sum(type(it) is type(judgement) for it in self._smallest.values()) < self.kept
+            wanted = sum(type(kept) is type(judgement) for kept in self._smallest.values()) < self.kept
         if wanted:
             self._smallest[kind] = judgement
         return kind
@@ -194,7 +194,7 @@ class Tally(Generic[J]):
     @property
     def first(self) -> list[J]:
         """The smallest failure of each class, smallest first."""
-        return sorted(self._smallest.values(), key=lambda it: it.size)
+        return sorted(self._smallest.values(), key=lambda judgement: judgement.size)
 
     def more_like(self, judgement: J) -> int:
         """Return the number of other failures in the same class."""

@@ -195,7 +195,8 @@ def _infer_from_operations(examination: Examination, report: Report) -> None:
         inquiry.ask(examination)
     finally:
         found = inquiry.infer()
-        report.semantics, report.untold = found.semantics, found.untold
+        report.semantics = found.semantics
+        report.untold = found.untold
         report.unexplained = (report.unexplained or 0) + found.unexplained
         for judgement in inquiry.judged(found.semantics):
             report.tally.note(judgement)
@@ -212,7 +213,8 @@ def _test_scenarios(
         tell(report)
 
     report.tally.begin("scenarios that tell")
-    before, guarantees = report.tally.bad, cluster.guarantees
+    before = report.tally.bad
+    guarantees = cluster.guarantees
     for program in smoke(examination.introduction.capabilities).values():
         judgement = judge_program(program, examination, guarantees)
         if judgement.unavailable and guarantees.window:
@@ -239,7 +241,7 @@ def _smoke_test(examination: Examination, report: Report, infer: bool) -> bool:
             report.semantics, report.unexplained = inferred(asked)
         for configuration, reply in asked:
             report.tally.note(judge(configuration, reply, report.semantics))
-    return any(isinstance(reply, ProtocolError) and asserts(it, report.semantics) for it, reply in asked)
+    return any(isinstance(reply, ProtocolError) and asserts(case, report.semantics) for case, reply in asked)
 
 
 def _without_asserting_cases(questions: Iterable[Configuration], report: Report) -> Iterator[Configuration]:
@@ -262,7 +264,7 @@ def _repeat_failures(examination: Examination, report: Report) -> None:
         examination.renew()  # like replay: a failure that needs earlier requests counts as unstable
     for bad in report.tally.first:
         again = [_repeat_case(bad, examination, report) for _ in range(AGAIN)]
-        if any(_results_differ(bad, it) for it in again):
+        if any(_results_differ(bad, reply) for reply in again):
             report.unstable.append(bad)
         else:
             report.stable.append(bad)

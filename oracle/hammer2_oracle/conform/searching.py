@@ -42,7 +42,8 @@ class Notes(Generic[J]):
     """Forwards results until the first failure. Later cases only shrink that failure."""
 
     def __init__(self, note: Callable[[J], None]) -> None:
-        self.note, self.bad = note, False
+        self.note = note
+        self.bad = False
 
     def take(self, judgement: J) -> J:
         """Forward a passing result, or raise Found."""

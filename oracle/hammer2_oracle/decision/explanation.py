@@ -224,7 +224,8 @@ def _access_why(configuration: Configuration, verdict: Verdict, semantics: Seman
 
 def access_in_words(explanation: Explanation) -> str:
     """Describe the access that the cluster allows."""
-    flags, why = explanation.verdict.flags, explanation.access_why
+    flags = explanation.verdict.flags
+    why = explanation.access_why
     allowed = {"readable": flags & CLUSTER_RDOK, "writable": flags & CLUSTER_WROK}
     text = " and ".join(word for word, bits in allowed.items() if bits) or "none"
     return f"{text}: {why}" if why else text
@@ -232,6 +233,7 @@ def access_in_words(explanation: Explanation) -> str:
 
 def error_in_words(explanation: Explanation) -> str:
     """Describe the cluster's error and its source."""
-    error, why = explanation.verdict.error, explanation.error_why
+    error = explanation.verdict.error
+    why = explanation.error_why
     name = f" {Error(error).name}" if error and error in set(Error) else ""
     return f"{error}{name}: {why}" if why else f"{error}{name}"

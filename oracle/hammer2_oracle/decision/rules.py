@@ -37,7 +37,8 @@ def _why(field: str, explanation: Explanation) -> str:
         case "error":
             return error_in_words(explanation)
         case _:
-            quorum, access = explanation.quorum_why, access_in_words(explanation)
+            quorum = explanation.quorum_why
+            access = access_in_words(explanation)
             return f"{format_flags(verdict.flags)}; quorum {quorum}; access {access}"
 
 

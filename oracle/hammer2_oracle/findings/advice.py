@@ -10,13 +10,14 @@ ONLY_IN_A_SET: Final = (
 
 
 def _names(names: Sequence[str]) -> str:
-    return ", ".join(f"`{it}`" for it in names)
+    return ", ".join(f"`{name}`" for name in names)
 
 
 def when_to_apply(repair: str, groups: Sequence[Sequence[str]]) -> str:
     """Name a repair's step in the model's order, with the repairs that precede and accompany it."""
     step = next(i for i, group in enumerate(groups) if repair in group)
-    earlier, others = [it for group in groups[:step] for it in group], [it for it in groups[step] if it != repair]
+    earlier = [repair for group in groups[:step] for repair in group]
+    others = [name for name in groups[step] if name != repair]
     after = f"after steps 1 to {step}" if len(earlier) > 8 else f"after {_names(earlier)}" if earlier else "first"
     company = f"the other {len(others)} repairs of this step" if len(others) > 12 else _names(others)
     together = f", and only together with {company}" if others else ""

@@ -11,7 +11,7 @@ from hammer2_cluster.core.program import from_here, pasted, python
 from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, reproduction
-from hammer2_oracle.operations.counterexamples import MOST_BAD, STORED, evidence
+from hammer2_oracle.operations.counterexamples import MAX_BAD, STORED, evidence
 from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.decision import stored_matrix
@@ -61,7 +61,7 @@ def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
         if finding.repair in row["refuted_without"]
     ]
     own = set(finding.claims)
-    return sorted(shown, key=lambda it: (not own & {*it.prop.claims}, surprises(it.example)))
+    return sorted(shown, key=lambda row: (not own & {*row.prop.claims}, surprises(row.example)))
 
 
 def broken_in_the_original(stored: dict[str, Any], finding: Finding) -> Shown | None:
@@ -73,9 +73,9 @@ def broken_in_the_original(stored: dict[str, Any], finding: Finding) -> Shown | 
         for row in stored["rows"]
         if row["seed"]["example"]
     ]
-    fixed = [it for it in shown if judge(it.prop, it.example, alone).holds]
+    fixed = [row for row in shown if judge(row.prop, row.example, alone).holds]
     own = set(finding.claims)
-    return min(fixed, key=lambda it: (not own & {*it.prop.claims}, surprises(it.example)), default=None)
+    return min(fixed, key=lambda row: (not own & {*row.prop.claims}, surprises(row.example)), default=None)
 
 
 def surprises(example: Example) -> int:
@@ -128,8 +128,12 @@ def problems_of(repair: str) -> Iterator[str]:
 
 class _Original(Entry):
     def __init__(self, number: str, finding: Finding) -> None:
-        self.number, self.finding, self.title, self.repair = number, finding, finding.title, finding.repair
-        self.claims, self.description = finding.claims, finding.story
+        self.number = number
+        self.finding = finding
+        self.title = finding.title
+        self.repair = finding.repair
+        self.claims = finding.claims
+        self.description = finding.story
 
     def sections(self) -> Iterator[Section]:
         yield from introduction(self.finding, f"repair `{self.repair}`")
@@ -145,7 +149,8 @@ class _Original(Entry):
 class _InResolve(_Original):
     def sections(self) -> Iterator[Section]:
         stored = current_matrix()
-        broken, shown = broken_without(stored, self.finding), broken_in_the_original(stored, self.finding)
+        broken = broken_without(stored, self.finding)
+        shown = broken_in_the_original(stored, self.finding)
         yield from super().sections()
         yield Section(
             "Counterexample in the original",
@@ -157,7 +162,7 @@ class _InResolve(_Original):
             row["property"]: " or ".join(" + ".join(f"`{name}`" for name in names) for names in row["enough"])
             for row in stored["rows"]
         }
-        items = [f"- `{it.name}` ({', '.join(it.claims)}); holds with {enough[it.name]}" for it, _, _ in broken]
+        items = [f"- `{prop.name}` ({', '.join(prop.claims)}); holds with {enough[prop.name]}" for prop, _, _ in broken]
         refuted = f"With only this repair missing, z3 refutes {counted(len(broken), 'property')}:"
         yield Section("Affected properties", [refuted, *items])
         without = f"With all repairs but this one, semantics -{self.repair}, resolve"
@@ -201,7 +206,7 @@ class _InAnOperation(_Original):
         yield from affected_properties(self.number, {})
         yield reproduction(
             self.number,
-            f"The search runs every test program on every initial cluster (world), with up to {MOST_BAD} faults or "
+            f"The search runs every test program on every initial cluster (world), with up to {MAX_BAD} faults or "
             "other unusual answers from the chain layer, smallest runs first.",
         )
 
@@ -212,7 +217,8 @@ class _InAnOperation(_Original):
         found = evidence(self.repair)
         if found is None:
             raise click.ClickException(f"{self.repair} is not needed any more")
-        example, seen = found.counterexample, f"{len(PROGRAMS)} programs in {len(WORLDS)} worlds"
+        example = found.counterexample
+        seen = f"{len(PROGRAMS)} programs in {len(WORLDS)} worlds"
         below = f" (the layer below: {', '.join(example.answers)})" if example.answers else ""
         return Again(counted(len(found.trace.steps), "step"), seen, example.message + below)
 
@@ -222,8 +228,12 @@ def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str,
     row: dict[str, Any] = {"number": number, **finding._asdict()}
     if finding.repair in RESOLVE_REPAIRS:
         row["broken"] = [
-            {"property": it.prop.name, "claims": it.prop.claims, "example": stored_matrix.example_as_json(it.example)}
-            for it in broken_without(stored, finding)
+            {
+                "property": row.prop.name,
+                "claims": row.prop.claims,
+                "example": stored_matrix.example_as_json(row.example),
+            }
+            for row in broken_without(stored, finding)
         ]
         in_the_original = broken_in_the_original(stored, finding)
         row["seed_example"] = in_the_original and {
@@ -232,9 +242,9 @@ def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str,
             "example": stored_matrix.example_as_json(in_the_original.example),
         }
         row["broken_in_the_seed"] = [
-            it["property"]
-            for it in stored["rows"]
-            if it["seed"]["standing"] == "refuted" and finding.repair in _used(it)
+            row["property"]
+            for row in stored["rows"]
+            if row["seed"]["standing"] == "refuted" and finding.repair in _used(row)
         ]
     else:
         row["run"] = stored_trace(finding.repair)
@@ -246,7 +256,10 @@ def _used(row: dict[str, Any]) -> set[str]:
 
 
 def _entries() -> list[Entry]:
-    return [(_InResolve if it.repair in RESOLVE_REPAIRS else _InAnOperation)(key, it) for key, it in FINDINGS.items()]
+    return [
+        (_InResolve if finding.repair in RESOLVE_REPAIRS else _InAnOperation)(key, finding)
+        for key, finding in FINDINGS.items()
+    ]
 
 
 def _matrix(_decision: str) -> Iterator[str]:

@@ -180,12 +180,15 @@ def closes(row: Row, mechanism: str) -> bool:
 
 class _InTheProtocol(Entry):
     def __init__(self, number: str, row: Row) -> None:
-        self.number, self.row, self.finding = number, row, finding_of(number, row)
+        self.number = number
+        self.row = row
+        self.finding = finding_of(number, row)
         self.title, self.claims, self.description = self.finding.title, self.finding.claims, self.finding.story
         self.repair = self.finding.repair if isinstance(self.finding, Finding) else ""
 
     def sections(self) -> Iterator[Section]:
-        row, meanings = self.row, invariant_meanings(self.row)
+        row = self.row
+        meanings = invariant_meanings(self.row)
         for problem in self.problems():
             raise click.ClickException(f"the stored counterexample is invalid: {problem}")
         yield from introduction(self.finding, self.repair and f"mechanism `{self.repair}`")
@@ -209,9 +212,9 @@ class _InTheProtocol(Entry):
 
     def _needed_repairs(self) -> Section:
         needed = {number: PROTOCOL_FINDINGS[number] for number in findings_needed_by(self.row["sentence"])}
-        enough = " or ".join(links([number]) for number, it in needed.items() if closes(self.row, it.repair))
+        enough = " or ".join(links([number]) for number, finding in needed.items() if closes(self.row, finding.repair))
         text = "With all repairs, this invariant holds in every explored state. It needs each one below."
-        items = [f"- {links([number])} `{it.repair}`: {it.mended}" for number, it in needed.items()]
+        items = [f"- {links([number])} `{finding.repair}`: {finding.mended}" for number, finding in needed.items()]
         return Section("Repair", [text + (enough and f" The trace below is prevented by {enough}."), *items])
 
     def _notation(self) -> Section:
@@ -234,14 +237,15 @@ class _InTheProtocol(Entry):
         from hammer2_proofs.explorer.search import search
 
         row = self.row
-        stuck, of_the_original = row["standing"] == protocol_findings.STUCK, row["without"] == ["seed"]
+        stuck = row["standing"] == protocol_findings.STUCK
+        of_the_original = row["without"] == ["seed"]
         found = search(
             protocol_findings.model_of(row),
             symmetry=row["model"] == "protocol" and not stuck,
             depth=ORIGINAL_DEPTH if of_the_original else None,
             keep_going=of_the_original,
         )
-        if row["sentence"] not in ([it.what for it in check(found)] if stuck else traces(found)):
+        if row["sentence"] not in ([problem.what for problem in check(found)] if stuck else traces(found)):
             raise click.ClickException(f"no longer violated: {row['sentence']}")
         return Again(counted(len(row["steps"]), "step"), f"{found.states:,} states", row["sentence"])
 

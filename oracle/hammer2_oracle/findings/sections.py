@@ -13,7 +13,9 @@ from hammer2_spec.transition_system import for_display
 def introduction(finding: Finding | LiteralFinding, fixed_by: str = "") -> Iterator[Section]:
     """Yield the sections on the claims, the defect and the evidence."""
     place = f"See [the original](../../explanation/trusted-base.md#the-original), lines {finding.lines}"
-    claims = [f"- **{it}** ({CLAIMS[it].lines or 'derived'}): {CLAIMS[it].promise}" for it in finding.claims]
+    claims = [
+        f"- **{claim}** ({CLAIMS[claim].lines or 'derived'}): {CLAIMS[claim].promise}" for claim in finding.claims
+    ]
     yield Section("Claims", claims)
     yield Section("Defect", [finding.story, f"{place}; fixed by the {fixed_by}." if fixed_by else f"{place}."])
     yield Evidence().section()
@@ -47,5 +49,5 @@ def reproduction(number: str, method: str, command: str = "") -> Section:
     kept = efforts().get(number)
     cost = f" That takes {kept['cpu_seconds']:.1f} CPU-seconds ({kept['seen']})." if kept else ""
     direct = " The second command runs the search directly." if command else ""
-    commands = [f"$ {NAME} {it}" for it in (f"findings {number} --reproduce", command) if it]
+    commands = [f"$ {NAME} {arguments}" for arguments in (f"findings {number} --reproduce", command) if arguments]
     return Section("Reproduce", [method + cost + direct, commands], page_only=True)

@@ -43,7 +43,7 @@ def _repair_text(finding: Finding) -> str:
         return f"- **Repair:** For a master, this needs a change of design. {finding.remedy}"
     text = f"- **Repair `{finding.repair}`:** {finding.remedy}"
     if finding.of_the_vote:
-        origin = " and ".join(number for number, it in of_vote.FINDINGS.items() if it.repair == finding.repair)
+        origin = " and ".join(number for number, entry in of_vote.FINDINGS.items() if entry.repair == finding.repair)
         text += f" This is {origin}; write the patch from [the vote's decision table]({VOTE_TABLE})."
     if step := step_of(finding):
         return f"{text} This is step {step} of {len(GROUPS)} in the model."
@@ -97,7 +97,7 @@ class _InTheThread(Entry):
 
     def problems(self) -> Iterator[str]:
         shown = {name: evidence(case, self.finding, name) for name, case in self.examples().items()}
-        yield from (f"{name} holds, or fails for another reason" for name, it in shown.items() if not any(it))
+        yield from (f"{name} holds, or fails for another reason" for name, example in shown.items() if not any(example))
         if not any(necessary for necessary, _ in shown.values()):
             yield f"{self.repair} is not needed"
         for case in self.examples().values():

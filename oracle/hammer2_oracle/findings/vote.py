@@ -36,7 +36,10 @@ def in_words(reach: Reach) -> str:
 
 class _InTheVote(Entry):
     def __init__(self, number: str, finding: Finding) -> None:
-        self.number, self.title, self.repair, self.examples = number, finding.title, finding.repair, finding.examples
+        self.number = number
+        self.title = finding.title
+        self.repair = finding.repair
+        self.examples = finding.examples
         self.first = next(iter(self.examples.values()))
         self.decision = decision_of(self.first)
         self.reached = REACHED.get(number, ())
@@ -51,13 +54,15 @@ class _InTheVote(Entry):
         yield Section("Repair", [*self._advice(), ONLY_IN_A_SET])
         yield self.evidence().section()
         for case in dict.fromkeys(self.examples.values()):
-            expected = [f"Expected: {statement(case, name)}" for name, it in self.examples.items() if it == case]
+            expected = [
+                f"Expected: {statement(case, name)}" for name, example in self.examples.items() if example == case
+            ]
             drawing = [f"$ {command_line(case, UPSTREAM)}", *explain(case, UPSTREAM)]
             yield Section(f"Counterexample in {decision_of(case)}", [*expected, drawing])
 
     def _effects(self) -> Iterator[str | list[str]]:
-        for it in self.reached:
-            yield from (in_words(it), [f"$ {command_line(it.run, UPSTREAM)}"])
+        for reach in self.reached:
+            yield from (in_words(reach), [f"$ {command_line(reach.run, UPSTREAM)}"])
         if not self.reached:
             yield NOT_REACHED[self.number]
         if self.repair == "counted_masters":
@@ -102,7 +107,7 @@ class _InTheVote(Entry):
 
             for size in SIZES:
                 asked = obligations(without, name_of(name, size).__eq__)
-                if any(discharge(it).status is Status.REFUTED for it in asked):
+                if any(discharge(obligation).status is Status.REFUTED for obligation in asked):
                     left.remove(name)
                     yield Again(counted(size, "slot"), f"all calls with up to {counted(size, 'slot')}", name)
                     break
@@ -147,7 +152,8 @@ def _matrix(decision: str) -> Iterator[str]:
 
 def _everything(decision: str) -> dict[str, Any]:
     findings = [
-        {"id": number, "title": it.title, "repair": it.repair, **_ranked(number)} for number, it in FINDINGS.items()
+        {"id": number, "title": finding.title, "repair": finding.repair, **_ranked(number)}
+        for number, finding in FINDINGS.items()
     ]
     return {
         "decision": decision,

@@ -166,7 +166,7 @@ def serve(
         perform: performs one operation, or raises NotImplementedError(reason) to skip it.
     """
     callbacks = {"resolve": resolve, "operations": perform, "scenarios": begin}
-    parts = [part for part, it in callbacks.items() if it is not None]
+    parts = [part for part, callback in callbacks.items() if callback is not None]
     introduction = {"protocol": PROTOCOL, "name": name, "language": "Python", "version": version}
     introduction |= {"parts": parts, "semantics": semantics, "capabilities": list(capabilities)}
     cluster: Cluster | None = None
@@ -178,7 +178,10 @@ def serve(
         if "start" in message:
             said = {"started": introduction}
         elif "resolve" in message and resolve is not None:
-            said = {"run": message["run"], "result": [_answered(it, resolve) for it in message["resolve"]]}
+            said = {
+                "run": message["run"],
+                "result": [_answered(configuration, resolve) for configuration in message["resolve"]],
+            }
         elif "scenario" in message and begin is not None:
             try:
                 cluster = begin(message["scenario"]["nodes"], message["scenario"]["pfs_nmasters"])

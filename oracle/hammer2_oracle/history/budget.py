@@ -23,7 +23,8 @@ class Budget:
     """Allows some CPU time of this thread, and some growth of the peak memory of the process."""
 
     def __init__(self, seconds: float = DEFAULT_SECONDS, megabytes: int = DEFAULT_MEGABYTES) -> None:
-        self._seconds, self._megabytes = seconds, megabytes
+        self._seconds = seconds
+        self._megabytes = megabytes
         self._deadline = time.thread_time() + seconds
         self._ceiling = peak_megabytes() + megabytes
         self._credit = 0

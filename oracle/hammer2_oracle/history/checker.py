@@ -50,9 +50,11 @@ def check_history(
         explain: whether to locate and reduce a violation.
         progress: receives the verdict so far, and the share of the history that has been searched.
     """
-    budget, keys = Budget(seconds, megabytes), history.by_key()
+    budget = Budget(seconds, megabytes)
+    keys = history.by_key()
     queue = deque((key, False) for key in keys)
-    verdict, culprit = Verdict(linearizable=True), None
+    verdict = Verdict(linearizable=True)
+    culprit = None
 
     def advanced(share: float) -> None:
         progress(verdict if verdict.linearizable is False else Verdict(None), 1 - (len(queue) + 1 - share) / len(keys))

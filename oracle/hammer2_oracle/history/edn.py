@@ -27,7 +27,7 @@ TOKEN: Final = re.compile(
 )
 """A token that is cut short reaches the end of the text, so the next piece can complete it."""
 PLAIN: Final = f"{string.ascii_letters}{string.digits} \n,:{{}}[]()-_./?!*+<>=#".encode()
-SPACED: Final = [(b",", b" "), *((b"%c" % it, b" %c " % it) for it in b"\n{}[]()")]
+SPACED: Final = [(b",", b" "), *((b"%c" % delimiter, b" %c " % delimiter) for delimiter in b"\n{}[]()")]
 STRING: Final = re.compile(r'#?"((?:[^"\\]++|\\.)*+)"', re.DOTALL)
 ESCAPE: Final = re.compile(r"\\(u[0-9a-fA-F]{4}|[0-3][0-7]{2}|[0-7]{1,2}|.)", re.DOTALL)
 ESCAPES: Final = {"t": "\t", "r": "\r", "n": "\n", "b": "\b", "f": "\f", "\\": "\\", '"': '"'}
@@ -65,7 +65,11 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
     items: list[Any] = []
     value: Any
     waiting: list[_Prefix] = []  # prefixes between events
-    prefixed, outer, line, first, size = False, b"", 1, 1, 0
+    prefixed = False
+    outer = b""
+    line = 1
+    first = 1
+    size = 0
     try:
         for tokens in _tokens(lines):
             size = size + len(tokens) if stack else 0
@@ -79,20 +83,23 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
                         atoms[token] = value
                     continue
                 if not stack and items:  # not a map, unless a prefix drops it
-                    yield from ((line, it) for it in _applied(items, waiting))
+                    yield from ((line, item) for item in _applied(items, waiting))
                     items.clear()
                 if token == b"\n":
                     line += 1
                 elif token in CLOSERS:
                     if not stack:
-                        first, size = line, 0
+                        first = line
+                        size = 0
                         if not outer and token in b"[(" and set(waiting) <= {_Prefix.DESCRIBED}:
-                            outer, waiting = CLOSERS[token], []
+                            outer = CLOSERS[token]
+                            waiting = []
                             continue
                     elif len(stack) == NESTING_LIMIT:
                         raise Unreadable(lines.file, line, None, f"is nested more than {NESTING_LIMIT} levels deep")
                     stack.append((token, items, prefixed))
-                    items, prefixed = [], False
+                    items = []
+                    prefixed = False
                 elif token in {b"}", b"]", b")"}:
                     if not stack:
                         _close(token, outer, waiting)
@@ -103,7 +110,8 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
                         items = _applied(items, left := list[_Prefix]())
                         _close(token, CLOSERS[opener], left)
                     value = _map(items, not stack) if opener == b"{" else _set(items) if opener == b"#{" else items
-                    items, prefixed = around, was_prefixed
+                    items = around
+                    prefixed = was_prefixed
                     if stack:
                         items.append(value)
                     elif not waiting or _applied([value], waiting):
@@ -131,7 +139,8 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
 
 def _tokens(lines: Lines) -> Iterator[list[bytes]]:
     """Yield the tokens piece by piece, and a last line end."""
-    rest, needed = b"", 0
+    rest = b""
+    needed = 0
     for piece in lines.pieces():
         rest += piece
         if len(rest) >= min(needed, reading.LINE_LIMIT):
@@ -165,14 +174,14 @@ def _close(found: bytes, expected: bytes, waiting: list[_Prefix]) -> None:
 def _applied(items: list[Any], waiting: list[_Prefix]) -> list[Any]:
     """Return the forms that their prefixes keep. ``waiting`` holds the prefixes that still lack a form."""
     kept = []
-    for it in items:
-        if isinstance(it, _Prefix):
-            waiting.append(it)
+    for item in items:
+        if isinstance(item, _Prefix):
+            waiting.append(item)
             continue
         while waiting and waiting[-1] is _Prefix.DESCRIBED:
             waiting.pop()
         if not waiting:
-            kept.append(it)
+            kept.append(item)
         elif waiting.pop() is _Prefix.METADATA:
             waiting.append(_Prefix.DESCRIBED)
     return kept
@@ -184,11 +193,11 @@ def _map(items: list[Any], is_event: bool) -> dict[Any, Any]:
     if is_event:
         pairs = iter(items)
         try:
-            if 2 * len(event := {it: next(pairs) for it in pairs}) == len(items):
+            if 2 * len(event := {key: next(pairs) for key in pairs}) == len(items):
                 return event
         except TypeError:  # a key is a collection
             pass
-    keys = [it if isinstance(it, str) else shortened(literal(it)) for it in items[::2]]
+    keys = [key if isinstance(key, str) else shortened(literal(key)) for key in items[::2]]
     found = dict(zip(keys, items[1::2], strict=True))
     if is_event and len(found) < len(keys):
         raise _Invalid(f"the field {Counter(keys).most_common(1)[0][0]} appears twice")
@@ -219,7 +228,7 @@ def _atom(token: bytes) -> object:
             return _unescaped(text.replace("o", ""))
     elif integer := INTEGER.fullmatch(text):
         sign, *forms = integer.groups()
-        digits, base = next(it for it in zip(forms, (10, 16, 8), strict=True) if it[0])
+        digits, base = next(form for form in zip(forms, (10, 16, 8), strict=True) if form[0])
         if len(digits) > DIGIT_LIMIT or (number := int(digits, base)) >= _TOO_LARGE:
             raise _Invalid(f"a number has more than {DIGIT_LIMIT:,} digits")
         return -number if sign == "-" else number

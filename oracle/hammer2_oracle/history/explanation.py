@@ -29,24 +29,31 @@ class Violation(NamedTuple):
 def prefix(operations: Sequence[Operation], last: int) -> list[Operation]:
     """Cut the history after an event. Changes that are in progress then may or may not have taken effect."""
     return [
-        it if it.end <= last else it._replace(outcome="info", end=NEVER, end_line=None)
-        for it in operations
-        if it.end <= last or (it.start < last and it.mutates)
+        operation if operation.end <= last else operation._replace(outcome="info", end=NEVER, end_line=None)
+        for operation in operations
+        if operation.end <= last or (operation.start < last and operation.mutates)
     ]
 
 
 def first_unplaceable(operations: Sequence[Operation], near: int, budget: Budget, initial: Value = None) -> Operation:
     """Find the end of the shortest prefix that is not linearizable, galloping from an event. Raise LimitReached."""
-    observers = sorted((it for it in operations if it.certain and it.f in {"read", "cas"}), key=lambda it: it.end)
-    good, bad = -1, len(observers) - 1
-    probe, stride = min(bisect_left(observers, near, key=lambda it: it.end), bad - 1), 1
+    observers = sorted(
+        (operation for operation in operations if operation.certain and operation.f in {"read", "cas"}),
+        key=lambda operation: operation.end,
+    )
+    good = -1
+    bad = len(observers) - 1
+    probe = min(bisect_left(observers, near, key=lambda operation: operation.end), bad - 1)
+    stride = 1
     while bad - good > 1:
         if not good < probe < bad:
             probe = (good + bad) // 2
         if obstacle(prefix(operations, observers[probe].end), budget, initial=initial):
-            bad, probe = probe, probe - stride
+            bad = probe
+            probe = probe - stride
         else:
-            good, probe = probe, probe + stride
+            good = probe
+            probe = probe + stride
         stride *= 2
     return observers[bad]
 
@@ -62,21 +69,28 @@ def explain(operations: Sequence[Operation], culprit: Operation, budget: Budget,
     try:
         for value in candidates:
             read = culprit._replace(f="read", value=value, outcome="ok")
-            if not obstacle([read if it == culprit else it for it in operations], budget, initial=initial):
+            if not obstacle(
+                [read if operation == culprit else operation for operation in operations], budget, initial=initial
+            ):
                 possible.append(value)
     except LimitReached:
         exhaustive = False
-    return Violation(culprit, sorted(possible, key=lambda it: (str(type(it)), it)), exhaustive, reduced)
+    return Violation(culprit, sorted(possible, key=lambda value: (str(type(value)), value)), exhaustive, reduced)
 
 
 class _Visibility:
     """Tells which changes an observer may have seen."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
-        self._changes = sorted((it for it in operations if it.mutates), key=lambda it: it.deadline)
-        self._deadlines = [it.deadline for it in self._changes]
-        self._horizons = [0, *accumulate((0 if it.f == "append" else it.start for it in self._changes), max)]
-        self.appends = any(it.f == "append" for it in self._changes)
+        self._changes = sorted(
+            (operation for operation in operations if operation.mutates), key=lambda change: change.deadline
+        )
+        self._deadlines = [change.deadline for change in self._changes]
+        self._horizons = [
+            0,
+            *accumulate((0 if change.f == "append" else change.start for change in self._changes), max),
+        ]
+        self.appends = any(change.f == "append" for change in self._changes)
 
     def horizon(self, start: int) -> int:
         """Return an event such that all changes before it are overwritten by ``start``, or 0."""
@@ -84,25 +98,33 @@ class _Visibility:
 
     def visible(self, start: int, end: int) -> list[Operation]:
         """Return the changes that may make up the value between two events."""
-        return [it for it in self._changes[bisect_left(self._deadlines, self.horizon(start)) :] if it.start < end]
+        return [
+            change
+            for change in self._changes[bisect_left(self._deadlines, self.horizon(start)) :]
+            if change.start < end
+        ]
 
     def closure(self, seeds: Sequence[Operation], budget: Budget) -> list[Operation]:
         """Add every change that could explain a kept result, so that dropping the rest creates no violation."""
         kept = set(seeds)
-        work = [(it, it.start, it.end) for it in seeds if it.f in {"read", "cas"}]
+        work = [(operation, operation.start, operation.end) for operation in seeds if operation.f in {"read", "cas"}]
         seen = set(work)
         while work:
             observer, start, end = work.pop()
             changes = self.visible(start, end)
             budget.spend(len(changes) + len(self._changes) // 100)
-            for it in changes:
-                if self._explains(it, observer):
-                    kept.add(it)
-                    span = (it, it.start, it.end) if it.certain else (it, max(it.start, self.horizon(start)), end)
-                    if it.f == "cas" and span not in seen:
+            for change in changes:
+                if self._explains(change, observer):
+                    kept.add(change)
+                    span = (
+                        (change, change.start, change.end)
+                        if change.certain
+                        else (change, max(change.start, self.horizon(start)), end)
+                    )
+                    if change.f == "cas" and span not in seen:
                         seen.add(span)
                         work.append(span)
-        return sorted(kept, key=lambda it: it.start)
+        return sorted(kept, key=lambda operation: operation.start)
 
     def _explains(self, change: Operation, observer: Operation) -> bool:
         wanted = observer.value if observer.f == "read" else observer.expected
@@ -118,17 +140,24 @@ def _reductions(
 ) -> Iterator[list[Operation]]:
     """Yield ever smaller parts that are not linearizable: first a suffix, then by delta debugging."""
     visibility = _Visibility(operations)
-    others = sorted((it for it in operations if it.certain and it != culprit), key=lambda it: -it.end)
+    others = sorted(
+        (operation for operation in operations if operation.certain and operation != culprit),
+        key=lambda operation: -operation.end,
+    )
     wanted = culprit.value if culprit.f == "read" else culprit.expected
     # A stale read is easier to recognise beside the write that it returned.
-    fixed = [culprit, *islice((it for it in others if it.mutates and it.value == wanted), 1)]
+    fixed = [
+        culprit,
+        *islice((operation for operation in others if operation.mutates and operation.value == wanted), 1),
+    ]
     size = 1
     while not obstacle(part := visibility.closure(fixed + others[:size], budget), budget, initial=initial):
         size *= 2
     yield part
     # Observers come last and so are dropped first: each brings its possible sources along.
     seeds = sorted(
-        (it for it in part if it.certain and it not in fixed), key=lambda it: (it.f in {"read", "cas"}, it.end)
+        (operation for operation in part if operation.certain and operation not in fixed),
+        key=lambda operation: (operation.f in {"read", "cas"}, operation.end),
     )
     size = 2 << len(seeds).bit_length()
     while size := size // 2:
@@ -136,30 +165,37 @@ def _reductions(
             smaller = visibility.closure(fixed + seeds[:at] + seeds[at + size :], budget)
             if len(smaller) < len(part) and obstacle(smaller, budget, initial=initial):
                 kept = set(part := smaller)
-                seeds = [it for it in seeds if it in kept]
+                seeds = [operation for operation in seeds if operation in kept]
                 yield part
 
 
 def _candidates(operations: list[Operation], culprit: Operation, initial: Value) -> tuple[list[Value], bool]:
     """Return values that the key may have had during an operation, and whether there can be no others."""
     visibility = _Visibility(operations)
-    changes = [it for it in visibility.visible(culprit.start, culprit.end) if it != culprit]
-    bases = [(it.value, it.start, it.deadline) for it in changes if it.f != "append"]
+    changes = [change for change in visibility.visible(culprit.start, culprit.end) if change != culprit]
+    bases = [(change.value, change.start, change.deadline) for change in changes if change.f != "append"]
     if not visibility.horizon(culprit.start):
         bases.append((initial, 0, 0))
-    reads = [it for it in operations if it.f == "read" and it != culprit]
-    if last := next((it for it in reversed(reads) if it.end < culprit.start), None):
-        bases = [(last.value, last.start, last.end), *(it for it in bases if it[2] > last.start)]
-    values = [it.value for it in reads if it.end > culprit.start]
+    reads = [operation for operation in operations if operation.f == "read" and operation != culprit]
+    if last := next((read for read in reversed(reads) if read.end < culprit.start), None):
+        bases = [(last.value, last.start, last.end), *(base for base in bases if base[2] > last.start)]
+    values = [read.value for read in reads if read.end > culprit.start]
     exhaustive = True
     for value, start, end in bases:
-        appends = [it for it in changes if it.f == "append" and it.deadline > start]
-        required = sum(it.start > end and it.deadline < culprit.start for it in appends)
-        likely = "".join(as_text(it.value) for it in appends if it.certain and as_text(it.value) not in as_text(value))
+        appends = [change for change in changes if change.f == "append" and change.deadline > start]
+        required = sum(append.start > end and append.deadline < culprit.start for append in appends)
+        likely = "".join(
+            as_text(append.value)
+            for append in appends
+            if append.certain and as_text(append.value) not in as_text(value)
+        )
         values.insert(0, as_text(value) + likely if likely else value)
         orders = (order for count in range(required, len(appends) + 1) for order in permutations(appends, count))
         tried = islice(orders, max(1, CANDIDATES // 4 // len(bases)))
-        values += [as_text(value) + "".join(as_text(it.value) for it in order) if order else value for order in tried]
+        values += [
+            as_text(value) + "".join(as_text(operation.value) for operation in order) if order else value
+            for order in tried
+        ]
         exhaustive &= next(orders, None) is None
     values = list(dict.fromkeys(values))
     return values[:CANDIDATES], exhaustive and len(values) <= CANDIDATES

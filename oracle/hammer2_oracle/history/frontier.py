@@ -48,15 +48,16 @@ def advance(
     plan: Plan, step: Step, frontier: list[Configuration], beam: Beam, budget: Budget
 ) -> tuple[list[Configuration], bool]:
     """Return the configurations after the step, and whether none had to be left out."""
-    target, width = step.pending[0], beam.width
+    target = step.pending[0]
+    width = beam.width
     bit = target.bit
     done: list[Configuration] = []
     unfinished: list[Configuration] = []
     for state, owner, before, spent, used in frontier:
         owed = before
-        for it in step.invoked:
-            if not _satisfied(it, state):
-                owed |= it.bit
+        for action in step.invoked:
+            if not _satisfied(action, state):
+                owed |= action.bit
         if not owed & bit:
             done.append((state, owner, owed, spent & ~bit, used))
         if owed & bit or (target.kind >= WRITE and not spent & bit):
@@ -84,10 +85,11 @@ def _leads_to(state: State, value: State) -> bool:
 
 def _best(found: list[Configuration], beam: Beam, plan: Plan, step: Step, budget: Budget) -> list[Configuration]:
     """Return the most promising configurations that no other one dominates, spread over many states."""
-    slots, risks = plan.slots, plan.risks(step) if len(found) > beam.width else []
+    slots = plan.slots
+    risks = plan.risks(step) if len(found) > beam.width else []
 
-    def rank(it: Configuration) -> tuple[int, int]:
-        state, _, owed, spent, used = it
+    def rank(ranked: Configuration) -> tuple[int, int]:
+        state, _, owed, spent, used = ranked
         starved = {  # each of these values will cost a timed-out action
             value
             for value, bit, sources, visible in risks
@@ -97,9 +99,9 @@ def _best(found: list[Configuration], beam: Beam, plan: Plan, step: Step, budget
 
     kept: list[tuple[int, int, Configuration]] = []
     rivals: dict[tuple[State, Action | None], list[int]] = {}
-    for it in sorted(found, key=rank):
-        debts = (it[4] << slots | it[3]) << slots | it[2]
-        group = rivals.setdefault(it[:2], [])
+    for configuration in sorted(found, key=rank):
+        debts = (configuration[4] << slots | configuration[3]) << slots | configuration[2]
+        group = rivals.setdefault(configuration[:2], [])
         if len(group) > beam.width:
             continue
         budget.spend(len(group) >> 5)
@@ -108,16 +110,19 @@ def _best(found: list[Configuration], beam: Beam, plan: Plan, step: Step, budget
                 break
         else:
             group.append(debts)
-            kept.append((len(group), len(kept), it))
-    return [it for _, _, it in sorted(kept)]
+            kept.append((len(group), len(kept), configuration))
+    return [survivor for _, _, survivor in sorted(kept)]
 
 
 class _Moves:
     """The ways to extend a configuration at one step."""
 
     def __init__(self, plan: Plan, step: Step, beam: Beam) -> None:
-        self.plan, self.beam, self.target = plan, beam, step.pending[0]
-        self.offered, self.expired = (1 << step.timeouts) - 1, step.expired
+        self.plan = plan
+        self.beam = beam
+        self.target = step.pending[0]
+        self.offered = (1 << step.timeouts) - 1
+        self.expired = step.expired
         self.demand = plan.demand(step)
         self.mutators: list[Action] = []
         self.flips: dict[State, int] = {}
@@ -126,29 +131,34 @@ class _Moves:
         self.mismatches = self.hidden = 0
         self.finished: list[Action] = []
         """Pinned writes whose readers have all begun, and can be hidden together with them."""
-        for it in step.pending:
-            if it.source:
-                self.pins[it.source] = self.pins.get(it.source, 0) | it.bit
-            if it.kind < WRITE:
-                self.flips[it.expected] = self.flips.get(it.expected, 0) | it.bit
-                if it.kind == MISMATCH:
-                    self.mismatches |= it.bit
+        for action in step.pending:
+            if action.source:
+                self.pins[action.source] = self.pins.get(action.source, 0) | action.bit
+            if action.kind < WRITE:
+                self.flips[action.expected] = self.flips.get(action.expected, 0) | action.bit
+                if action.kind == MISMATCH:
+                    self.mismatches |= action.bit
                 continue
-            self.mutators.append(it)
-            if it.kind == APPEND:
-                self.flips[UNSEEN] = self.flips.get(UNSEEN, 0) | it.bit
-            if it.kind != CAS and not it.pinned_until:
-                self.hidden |= it.bit
-            elif it.kind == WRITE and plan.last_read.get(plan.root(it.value), NEVER) < self.target.end:
-                self.finished.append(it)
+            self.mutators.append(action)
+            if action.kind == APPEND:
+                self.flips[UNSEEN] = self.flips.get(UNSEEN, 0) | action.bit
+            if action.kind != CAS and not action.pinned_until:
+                self.hidden |= action.bit
+            elif action.kind == WRITE and plan.last_read.get(plan.root(action.value), NEVER) < self.target.end:
+                self.finished.append(action)
 
     def explore(self, starts: list[Configuration], done: list[Configuration], budget: Budget) -> bool:
         """Add the extensions that place the target to ``done``, cheapest first. Return whether all were tried."""
-        bit, mutates = self.target.bit, self.target.kind >= WRITE
+        bit = self.target.bit
+        mutates = self.target.kind >= WRITE
         seen = set(starts)
-        queue = sorted((self.beam.cost(it[4]), 0, order, False, it) for order, it in enumerate(starts))
+        queue = sorted(
+            (self.beam.cost(configuration[4]), 0, order, False, configuration)
+            for order, configuration in enumerate(starts)
+        )
         # Appends form long chains before the target can be placed.
-        expanded, effort = 0, self.beam.width * (EFFORT + 2 * self.flips.get(UNSEEN, 0).bit_count())
+        expanded = 0
+        effort = self.beam.width * (EFFORT + 2 * self.flips.get(UNSEEN, 0).bit_count())
         while queue:
             expanded += 1
             if expanded > (effort if done else 16 * effort):
@@ -170,14 +180,15 @@ class _Moves:
     def _candidates(self, parent: Configuration, may_write: bool) -> Iterator[tuple[Action, int]]:
         """Yield one applicable action of each effect, with the timed-out actions that are then used."""
         state, _, owed, spent, used = parent
-        plan, tried = self.plan, set()
-        for it in self.mutators:
-            if spent & it.bit or (it.kind == CAS and state != it.expected and state is not ANY):
+        plan = self.plan
+        tried = set()
+        for action in self.mutators:
+            if spent & action.bit or (action.kind == CAS and state != action.expected and state is not ANY):
                 continue
-            effect = it.effect if it.kind == WRITE or owed & it.bit else ~it.effect
-            if effect not in tried and (may_write or it.kind != WRITE):
+            effect = action.effect if action.kind == WRITE or owed & action.bit else ~action.effect
+            if effect not in tried and (may_write or action.kind != WRITE):
                 tried.add(effect)
-                yield it, used
+                yield action, used
         free = self.offered & ~used
         expired = free & self.expired
         free ^= expired & (expired - 1)  # all but the first
@@ -185,10 +196,10 @@ class _Moves:
             free &= plan.unconditional_timeouts | plan.timeouts_expecting.get(state, 0)
         while free:
             lowest = free & -free
-            it = plan.timeouts[lowest.bit_length() - 1]
-            free &= ~plan.timeouts_by_effect[it.effect]
-            if it.effect not in tried and (may_write or it.kind != WRITE):
-                yield it, used | lowest & self.beam.counted
+            action = plan.timeouts[lowest.bit_length() - 1]
+            free &= ~plan.timeouts_by_effect[action.effect]
+            if action.effect not in tried and (may_write or action.kind != WRITE):
+                yield action, used | lowest & self.beam.counted
 
     def _children(self, parent: Configuration, idle: bool) -> Iterator[tuple[Configuration, bool]]:
         """Yield each extension by one action, and whether that action served no observer."""
@@ -196,29 +207,31 @@ class _Moves:
         waiting = 0  # the observers that pin the last setter; all bits if some have yet to begin
         if owner:
             waiting = -1 if owner.pinned_until > self.target.end else owed & self.pins.get(owner, 0)
-        for it, used in self._candidates(parent, not (idle or waiting)):
-            if it.kind != APPEND:
-                if waiting & ~it.bit:
+        for action, used in self._candidates(parent, not (idle or waiting)):
+            if action.kind != APPEND:
+                if waiting & ~action.bit:
                     continue
-                after, setter = it.result, it if it.pinned_until else None
+                after = action.result
+                setter = action if action.pinned_until else None
             elif state is UNSEEN or state is ANY:
                 continue
             else:
-                after, setter = as_text(state) + as_text(it.value), owner
+                after = as_text(state) + as_text(action.value)
+                setter = owner
             if after not in self.demand and after not in self.plan.standing:
                 after = UNSEEN
-                if (waiting and it.kind == APPEND) or not (it.bit or self._may_mismatch(it, owed)):
+                if (waiting and action.kind == APPEND) or not (action.bit or self._may_mismatch(action, owed)):
                     continue
-            left = owed & ~(it.bit | self.mismatches ^ self.flips.get(after, 0))
-            useless = not (it.pinned_until or (owed ^ left) & ~self.hidden)
-            if it.kind == WRITE:
+            left = owed & ~(action.bit | self.mismatches ^ self.flips.get(after, 0))
+            useless = not (action.pinned_until or (owed ^ left) & ~self.hidden)
+            if action.kind == WRITE:
                 left &= ~self.hidden
                 if self.finished:
-                    fewer, more, safe = self._hide_finished(left, spent | it.bit)
+                    fewer, more, safe = self._hide_finished(left, spent | action.bit)
                     yield (after, setter, fewer, more, used), useless
                     if safe:
                         continue
-            yield (after, setter, left, spent | it.bit, used), useless
+            yield (after, setter, left, spent | action.bit, used), useless
 
     def _may_mismatch(self, timeout: Action, owed: int) -> bool:
         """Tell whether a mismatch may need a timed-out action now. Nothing else has use for an UNSEEN result."""
@@ -227,10 +240,10 @@ class _Moves:
     def _hide_finished(self, owed: int, spent: int) -> tuple[int, int, bool]:
         """Place the finished writes and their readers. That is safe unless a later mismatch might need such a write."""
         last = 0
-        for it in self.finished:
-            if not spent & it.bit:
-                owed &= ~(it.bit | self.mismatches ^ self.flips.get(it.result, 0))
-                spent |= it.bit
-                last = it.end
+        for action in self.finished:
+            if not spent & action.bit:
+                owed &= ~(action.bit | self.mismatches ^ self.flips.get(action.result, 0))
+                spent |= action.bit
+                last = action.end
         starts = self.plan.mismatches
         return owed, spent, bisect_left(starts, last) <= bisect_left(starts, self.target.end)

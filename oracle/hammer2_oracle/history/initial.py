@@ -16,7 +16,7 @@ def fitting_initial(history: History, verdict: Verdict, seconds: float = EXPLANA
     if verdict.linearizable is not False or verdict.key is None:
         return []
     values = dict.fromkeys(_observed_early(history.by_key()[verdict.key]))
-    candidates = list(islice((it for it in values if it != history.initial), CANDIDATES))
+    candidates = list(islice((value for value in values if value != history.initial), CANDIDATES))
     for value in candidates:
         other = copy(history)
         other.initial = value
@@ -27,12 +27,22 @@ def fitting_initial(history: History, verdict: Verdict, seconds: float = EXPLANA
 
 def _observed_early(operations: Sequence[Operation]) -> Iterator[Value]:
     """Yield the values that operations name before the initial one is certainly overwritten."""
-    overwritten = min((it.deadline for it in operations if it.mutates and it.f != "append"), default=NEVER)
-    early = [it for it in operations if it.start < overwritten]
-    appended = [as_text(it.value) for it in early if it.f == "append" and it.value]
-    observers = [it for it in early if it.f in {"read", "cas"} and it.outcome != "mismatch"]
-    for it in sorted(observers, key=lambda it: it.deadline)[: 8 * CANDIDATES]:
-        yield (value := it.value if it.f == "read" else it.expected)
+    overwritten = min(
+        (candidate.deadline for candidate in operations if candidate.mutates and candidate.f != "append"), default=NEVER
+    )
+    early = [candidate for candidate in operations if candidate.start < overwritten]
+    appended = [
+        as_text(early_operation.value)
+        for early_operation in early
+        if early_operation.f == "append" and early_operation.value
+    ]
+    observers = [
+        early_operation
+        for early_operation in early
+        if early_operation.f in {"read", "cas"} and early_operation.outcome != "mismatch"
+    ]
+    for operation in sorted(observers, key=lambda candidate: candidate.deadline)[: 8 * CANDIDATES]:
+        yield (value := operation.value if operation.f == "read" else operation.expected)
         unused = list(appended)
         while isinstance(value, str) and (suffix := next(filter(value.endswith, unused), None)):
             unused.remove(suffix)

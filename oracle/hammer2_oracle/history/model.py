@@ -96,16 +96,16 @@ def as_text(value: Value) -> str:
 def events_of(operations: Iterable[Operation], faults: Iterable[Fault] = ()) -> list[dict[str, Any]]:
     """Return JSON events in real-time order, in the format that ``check`` reads."""
     events: dict[int, dict[str, Any]] = {
-        it.at: {"process": NEMESIS, "type": "info", "f": it.f, "value": it.detail} for it in faults
+        fault.at: {"process": NEMESIS, "type": "info", "f": fault.f, "value": fault.detail} for fault in faults
     }
-    for it in operations:
-        value = [it.expected, it.value] if it.f == "cas" else it.value
-        event = {"process": it.process, "type": "invoke", "f": it.f, "key": it.key, "value": value}
-        events[it.start] = event | {"value": None} if it.f == "read" else event
-        if it.end != NEVER:
-            events[it.end] = event | {"type": "fail" if it.outcome == "mismatch" else it.outcome}
-            if (it.f, it.outcome) == ("cas", "fail"):
-                events[it.end]["compared"] = False
+    for operation in operations:
+        value = [operation.expected, operation.value] if operation.f == "cas" else operation.value
+        event = {"process": operation.process, "type": "invoke", "f": operation.f, "key": operation.key, "value": value}
+        events[operation.start] = event | {"value": None} if operation.f == "read" else event
+        if operation.end != NEVER:
+            events[operation.end] = event | {"type": "fail" if operation.outcome == "mismatch" else operation.outcome}
+            if (operation.f, operation.outcome) == ("cas", "fail"):
+                events[operation.end]["compared"] = False
     return [events[at] for at in sorted(events)]
 
 
@@ -174,9 +174,9 @@ class History:
     def by_key(self) -> dict[str, list[Operation]]:
         """Group the operations that can affect the verdict by key, in order of invocation."""
         groups: dict[str, list[Operation]] = {}
-        for it in self.operations:
-            if it.outcome != "fail" and (it.certain or it.mutates):
-                groups.setdefault(it.key, []).append(it)
+        for operation in self.operations:
+            if operation.outcome != "fail" and (operation.certain or operation.mutates):
+                groups.setdefault(operation.key, []).append(operation)
         return groups
 
 

@@ -77,8 +77,8 @@ class Demand:
     """The values that some observers name."""
 
     def __init__(self, observers: Sequence[Action], appends: bool) -> None:
-        self._named = {it.expected for it in observers}
-        self.texts = sorted(it for it in self._named if isinstance(it, str)) if appends else []
+        self._named = {observer.expected for observer in observers}
+        self.texts = sorted(text for text in self._named if isinstance(text, str)) if appends else []
 
     def __contains__(self, state: State) -> bool:
         """Tell whether a state is named, or can be extended to a named value."""
@@ -111,12 +111,13 @@ class _Supply:
 
     def sources(self, since: int) -> list[Action]:
         """Return enough setters that can take effect after an event to tell none, one and many apart."""
-        return [it for it in self._latest if it.end >= since] + self._timeouts[:2]
+        return [action for action in self._latest if action.end >= since] + self._timeouts[:2]
 
     def claim(self, since: int, until: int) -> bool:
         """Require a setter between two events. Return False if such disjoint spans outnumber the timed-out setters."""
         if since > self._claimed_until and not (self._latest and self._latest[-1].end >= since):
-            self._claimed, self._claimed_until = self._claimed + 1, until
+            self._claimed = self._claimed + 1
+            self._claimed_until = until
         return self._claimed <= len(self._timeouts)
 
 
@@ -124,10 +125,11 @@ class Plan:
     """The steps of one key's history, and the tables that the search consults."""
 
     def __init__(self, operations: Sequence[Operation], initial: Value = None) -> None:
-        actions = [_action(it) for it in operations if it.certain or it.mutates]
-        self._appends = any(it.kind == APPEND for it in actions)
+        actions = [_action(operation) for operation in operations if operation.certain or operation.mutates]
+        self._appends = any(action.kind == APPEND for action in actions)
         self._lengths = sorted(
-            {0, len(as_text(initial))} | {len(as_text(it.value)) for it in actions if it.kind in {WRITE, CAS}}
+            {0, len(as_text(initial))}
+            | {len(as_text(action.value)) for action in actions if action.kind in {WRITE, CAS}}
         )
         self.initial = Action(WRITE, None, initial, 0, 0)
         self.last_read: dict[Value, int] = {}
@@ -144,12 +146,12 @@ class Plan:
         self._horizons: dict[Action, int] = {}
         """For each action, the event before which every change is overwritten when the action begins."""
         redundant = self._find_sources(actions)
-        actions = [it for it in actions if it not in redundant]
-        self.mismatches = [it.start for it in actions if it.kind == MISMATCH]
-        observers = [it for it in actions if it.kind in OBSERVERS]
-        self._observers = [it for it in observers if it.end != NEVER]
+        actions = [action for action in actions if action not in redundant]
+        self.mismatches = [action.start for action in actions if action.kind == MISMATCH]
+        observers = [action for action in actions if action.kind in OBSERVERS]
+        self._observers = [observer for observer in observers if observer.end != NEVER]
         self._whole = Demand(observers, self._appends)
-        self.standing = Demand([it for it in observers if it.end == NEVER], self._appends)
+        self.standing = Demand([observer for observer in observers if observer.end == NEVER], self._appends)
         """The demand of timed-out actions, which never ends."""
         if not self.unexplained:
             self._schedule(self._classify(actions))
@@ -165,7 +167,9 @@ class Plan:
         last = bisect_left(self._observers, now, first, key=self._horizons.__getitem__)
         if last - first > LOOKAHEAD:
             return self._whole
-        return Demand([it for it in step.pending if it.kind in OBSERVERS] + self._observers[first:last], self._appends)
+        return Demand(
+            [action for action in step.pending if action.kind in OBSERVERS] + self._observers[first:last], self._appends
+        )
 
     def risks(self, step: Step) -> list[tuple[Value, int, int, bool]]:
         """List the nearby observers that no later invocation can serve.
@@ -176,17 +180,17 @@ class Plan:
         now = step.pending[0].end
         first = bisect_left(self._observers, now, key=attrgetter("start"))
         nearby = (*step.pending, *self._observers[first : first + 2 * len(step.pending)])
-        if not (observers := [it for it in nearby if it.last_chance < now]):
+        if not (observers := [timeout for timeout in nearby if timeout.last_chance < now]):
             return []
         setters: dict[Value, list[Action]] = defaultdict(list)
-        for it in step.pending[1:]:
-            if it.kind in {WRITE, CAS}:
-                setters[self.root(it.value)].append(it)
+        for action in step.pending[1:]:
+            if action.kind in {WRITE, CAS}:
+                setters[self.root(action.value)].append(action)
         risks = []
-        for it in observers:
-            since = self._horizons[it]
-            bits = sum(one.bit for root in self._roots(it.expected) for one in setters[root] if one.end >= since)
-            risks.append((it.expected, it.bit if it.start < now else 0, bits, since < now))
+        for action in observers:
+            since = self._horizons[action]
+            bits = sum(one.bit for root in self._roots(action.expected) for one in setters[root] if one.end >= since)
+            risks.append((action.expected, action.bit if action.start < now else 0, bits, since < now))
         return risks
 
     def root(self, value: Value) -> Value:
@@ -200,14 +204,15 @@ class Plan:
 
     def suppliers(self, observer: Action, depth: int) -> int:
         """Return the timed-out actions that lead to an observer's value in at most ``depth`` moves."""
-        wanted, bits = {observer.expected}, 0
+        wanted = {observer.expected}
+        bits = 0
         for _ in range(depth):
             roots = {root for value in wanted for root in self._roots(value)}
-            for at, it in enumerate(self.timeouts):
-                if it.start < observer.end and it.kind != APPEND and self.root(it.value) in roots:
+            for at, timeout in enumerate(self.timeouts):
+                if timeout.start < observer.end and timeout.kind != APPEND and self.root(timeout.value) in roots:
                     bits |= 1 << at
-                    if it.kind == CAS:
-                        wanted.add(it.expected)
+                    if timeout.kind == CAS:
+                        wanted.add(timeout.expected)
         return bits
 
     def _find_sources(self, actions: list[Action]) -> set[Action]:
@@ -216,67 +221,71 @@ class Plan:
         supplies[self.root(self.initial.value)].add(self.initial)
         horizon = 0  # a setter that ended before this has been overwritten
         redundant = set()
-        events = {it.start: it for it in actions} | {it.end: it for it in actions if it.end != NEVER}
+        events = {candidate.start: candidate for candidate in actions} | {
+            candidate.end: candidate for candidate in actions if candidate.end != NEVER
+        }
         for now in sorted(events):
-            it = events[now]
-            roots = () if it.kind in {WRITE, APPEND} else self._roots(it.expected)
-            if now == it.start:
-                self._horizons[it] = horizon
-                if it.kind in {WRITE, CAS}:
-                    supplies[self.root(it.value)].add(it)
-                for root in roots if it.kind != MISMATCH else ():
-                    plain = it.kind == READ and root == it.expected
+            action = events[now]
+            roots = () if action.kind in {WRITE, APPEND} else self._roots(action.expected)
+            if now == action.start:
+                self._horizons[action] = horizon
+                if action.kind in {WRITE, CAS}:
+                    supplies[self.root(action.value)].add(action)
+                for root in roots if action.kind != MISMATCH else ():
+                    plain = action.kind == READ and root == action.expected
                     self.last_read[root] = max(self.last_read.get(root, 0), now if plain else NEVER)
                 continue
-            since = self._horizons[it]
+            since = self._horizons[action]
             offers = [supplies[root] for root in roots if root in supplies]
             sources = [setter for supply in offers for setter in supply.sources(since)]
-            if it.kind == MISMATCH:
+            if action.kind == MISMATCH:
                 if not sources:
-                    redundant.add(it)
+                    redundant.add(action)
             elif (roots and not sources) or (len(offers) == 1 and not offers[0].claim(since, now)):
                 self.unexplained = now
                 break
             elif len(sources) == 1:
-                it.source = sources[0]
+                action.source = sources[0]
             elif sources:
-                it.last_chance = max(supply.last_start for supply in offers)
-            if it.kind in {WRITE, CAS}:
-                horizon = max(horizon, it.start)
-        for it, source, end in [(it, it.source, it.end) for it in actions if it.source]:
-            source.pinned_until = max(source.pinned_until, it.start)
+                action.last_chance = max(supply.last_start for supply in offers)
+            if action.kind in {WRITE, CAS}:
+                horizon = max(horizon, action.start)
+        for action, source, end in [
+            (candidate, candidate.source, candidate.end) for candidate in actions if candidate.source
+        ]:
+            source.pinned_until = max(source.pinned_until, action.start)
             source.end = min(source.end, end)
         return redundant
 
     def _classify(self, actions: list[Action]) -> list[Action]:
         """Number the effects, and leave out the timed-out actions that cannot help any observer."""
-        observed = "\n".join(it for it, after in pairwise([*self._whole.texts, ""]) if not after.startswith(it))
+        observed = "\n".join(text for text, after in pairwise([*self._whole.texts, ""]) if not after.startswith(text))
         effects: dict[object, int] = {}
         useful = []
-        for it in actions:
-            if it.kind >= WRITE:
-                if it.kind == APPEND:
-                    it.result = it.value if it.end != NEVER or as_text(it.value) in observed else UNSEEN
+        for action in actions:
+            if action.kind >= WRITE:
+                if action.kind == APPEND:
+                    action.result = action.value if action.end != NEVER or as_text(action.value) in observed else UNSEEN
                 else:
-                    it.result = self.state(it.value)
-                effect = it if it.pinned_until else (it.kind, it.expected, it.result)
-                it.effect = effects.setdefault(effect, len(effects))
-            if it.end != NEVER or (it.kind >= WRITE and (self.mismatches or it.result is not UNSEEN)):
-                useful.append(it)
+                    action.result = self.state(action.value)
+                effect = action if action.pinned_until else (action.kind, action.expected, action.result)
+                action.effect = effects.setdefault(effect, len(effects))
+            if action.end != NEVER or (action.kind >= WRITE and (self.mismatches or action.result is not UNSEEN)):
+                useful.append(action)
         return useful
 
     def _last_uses(self, actions: list[Action]) -> dict[Value, int]:
         """Return the last completion that can depend on each root, directly or through a timed-out cas."""
         inputs: dict[Value, list[Value]] = defaultdict(list)
-        for it in actions:
-            if it.kind == CAS and it.end == NEVER:
-                inputs[self.root(it.value)] += self._roots(it.expected)
+        for action in actions:
+            if action.kind == CAS and action.end == NEVER:
+                inputs[self.root(action.value)] += self._roots(action.expected)
         last: dict[Value, int] = {}
-        for it in sorted(self._observers, key=BY_END, reverse=True):
-            roots = self._roots(it.expected)
+        for action in sorted(self._observers, key=BY_END, reverse=True):
+            roots = self._roots(action.expected)
             while roots:
                 if (root := roots.pop()) not in last:
-                    last[root] = it.end
+                    last[root] = action.end
                     roots += inputs.get(root, ())
         return last
 
@@ -285,7 +294,8 @@ class Plan:
         pending: list[Action] = []
         invoked: list[Action] = []
         free: list[int] = []
-        last_use, expired = self._last_uses(actions), 0
+        last_use = self._last_uses(actions)
+        expired = 0
         expiring: list[tuple[int, int]] = []
 
         def complete_before(now: int) -> None:
@@ -297,16 +307,16 @@ class Plan:
                 invoked.clear()
                 free.append(pending.pop(0).bit)
 
-        for it in actions:
-            complete_before(it.start)
-            if it.end == NEVER:
-                if it.kind == WRITE:
-                    heappush(expiring, (last_use.get(self.root(it.value), 0), len(self.timeouts)))
-                self._add_timeout(it)
+        for action in actions:
+            complete_before(action.start)
+            if action.end == NEVER:
+                if action.kind == WRITE:
+                    heappush(expiring, (last_use.get(self.root(action.value), 0), len(self.timeouts)))
+                self._add_timeout(action)
                 continue
-            it.bit = free.pop() if free else 1 << len(pending)
-            insort(pending, it, key=BY_END)
-            invoked.append(it)
+            action.bit = free.pop() if free else 1 << len(pending)
+            insort(pending, action, key=BY_END)
+            invoked.append(action)
         complete_before(NEVER)
         self.slots = len(free)
 
@@ -320,9 +330,9 @@ class Plan:
             self.unconditional_timeouts |= bit
 
 
-def _action(it: Operation) -> Action:
-    if it.outcome == "mismatch":
-        return Action(MISMATCH, it.expected, None, it.start, it.end)
-    if it.f == "read" or (it.f == "cas" and it.expected == it.value):
-        return Action(READ, it.value, None, it.start, it.deadline)
-    return Action(KINDS[it.f], it.expected, it.value, it.start, it.deadline)
+def _action(operation: Operation) -> Action:
+    if operation.outcome == "mismatch":
+        return Action(MISMATCH, operation.expected, None, operation.start, operation.end)
+    if operation.f == "read" or (operation.f == "cas" and operation.expected == operation.value):
+        return Action(READ, operation.value, None, operation.start, operation.deadline)
+    return Action(KINDS[operation.f], operation.expected, operation.value, operation.start, operation.deadline)

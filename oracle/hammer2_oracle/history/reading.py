@@ -79,7 +79,8 @@ def read_history(
     else:
         events = _json_events(file)
     history = History(initial)
-    compared, empty_is_absent = not edn if compared is None else compared, bool(edn) and initial != ""
+    compared = not edn if compared is None else compared
+    empty_is_absent = bool(edn) and initial != ""
     for line, event in islice(events, EVENT_LIMIT):
         try:
             _record(history, event, line, compared, empty_is_absent)
@@ -98,7 +99,8 @@ def _other_model(events: Events) -> tuple[int, str] | None:
     with suppress(Unreadable):
         for line, event in islice(events, LOOKAHEAD):
             if isinstance(event, dict) and event.get("process", NEMESIS) != NEMESIS:
-                f, model = event.get("f"), None
+                f = event.get("f")
+                model = None
                 match event.get("value"):
                     case [[str(), _, _], *_] | [_, [[str(), _, _], *_]]:
                         model = "transactions"
@@ -161,7 +163,9 @@ def _beyond_limits(text: bytes) -> str | None:
 
 def _record(history: History, event: Any, line: int, compared: bool, empty_is_absent: bool) -> None:  # noqa: ANN401 - unchecked input
     try:
-        process, kind, name = event["process"], event["type"], event["f"]
+        process = event["process"]
+        kind = event["type"]
+        name = event["f"]
     except KeyError as error:
         raise MalformedEvent(f"the field {error.args[0]} is missing") from None
     except TypeError:
@@ -174,11 +178,13 @@ def _record(history: History, event: Any, line: int, compared: bool, empty_is_ab
         raise MalformedEvent(f"process is {literal(process)}; expected an integer or a name")
     if "compared" in event and not isinstance(compared := event["compared"], bool):
         raise MalformedEvent(f"compared is {literal(compared)}; expected true or false")
-    name, value = str(name), event.get("value")
+    name = str(name)
+    value = event.get("value")
     if process == NEMESIS:
         history.fault(name, "" if value is None else value if isinstance(value, str) else literal(value), line=line)
         return
-    f, key = SYNONYMS.get(name, name), None
+    f = SYNONYMS.get(name, name)
+    key = None
     if value is None and "value" not in event and (f, kind) in {("read", "ok"), ("write", "invoke")}:
         raise MalformedEvent("the field value is missing")
     if "key" in event:
@@ -187,7 +193,8 @@ def _record(history: History, event: Any, line: int, compared: bool, empty_is_ab
         # Jepsen's independent keys come as a value of [key, value].
         if kind == "invoke" and history.operations and history.operations[0].key == REGISTER != value[0]:
             raise MalformedEvent(f"the value {literal(value)} is a pair, but earlier operations name no key")
-        key, value = _key(value[0]), value[1]
+        key = _key(value[0])
+        value = value[1]
     # In Porcupine's get and put logs, every key starts as the empty string.
     if empty_is_absent and value == "" and name in {"get", "put"}:
         value = None

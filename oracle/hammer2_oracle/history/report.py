@@ -54,12 +54,14 @@ class Report(NamedTuple):
         if violation:
             lines.append(f"First operation that cannot be placed: {described(violation.operation)}")
             lines.append(_possible(violation))
-        for it in self.fitting:
-            option = quoted(f"--initial={literal(it)}")
-            lines.append(f"The history is linearizable if every key starts at {literal(it)}. If so, pass {option}")
+        for operation in self.fitting:
+            option = quoted(f"--initial={literal(operation)}")
+            lines.append(
+                f"The history is linearizable if every key starts at {literal(operation)}. If so, pass {option}"
+            )
         if limit:
             lines.append(f"The search{'' if linearizable is None else ' for the first violation'} stopped: {limit}")
-        return [shortened(it) for it in lines]
+        return [shortened(line) for line in lines]
 
     def details(self) -> list[str]:
         """Return the reasons, followed by the reduced history."""
@@ -67,8 +69,8 @@ class Report(NamedTuple):
         if violation := self.verdict.violation:
             cut = f"the last {LISTED} of " if len(violation.reduced) > LISTED else ""
             lines.append(f"Reduced history ({cut}{counted(len(violation.reduced), 'operation')}):")
-            for it in violation.reduced[-LISTED:]:
-                lines.append(f"{'>' if it == violation.operation else ' '} {described(it)}")
+            for operation in violation.reduced[-LISTED:]:
+                lines.append(f"{'>' if operation == violation.operation else ' '} {described(operation)}")
         return lines
 
     def as_json(self) -> dict[str, Any]:
@@ -95,7 +97,7 @@ def described(it: Operation) -> str:
 def _possible(violation: Violation) -> str:
     if not violation.possible:
         return "Possible values: none found within the limits of the explanation"
-    texts = [literal(it) for it in violation.possible]
+    texts = [literal(value) for value in violation.possible]
     shared = len(commonprefix([*texts, literal(violation.operation.value)]))  # noqa: RUF071 - not paths
-    values = ", ".join(f'"...{it[shared - 10 :]}' if shared > 24 and it[0] == '"' else it for it in texts)
+    values = ", ".join(f'"...{text[shared - 10 :]}' if shared > 24 and text[0] == '"' else text for text in texts)
     return f"Possible values{'' if violation.exhaustive else ' include'}: {values}"

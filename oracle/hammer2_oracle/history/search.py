@@ -31,7 +31,11 @@ def obstacle(
     progress: Callable[[float], None] = lambda _: None,
     initial: Value = None,
 ) -> int | None:
-    """Return None if the operations are linearizable, else an event near the violation. Raise LimitReached."""
+    """Return None if the operations are linearizable, else the number of an event near the violation.
+
+    ``operations`` are those of one key, whose value starts as ``initial``. ``progress`` receives the fraction of
+    the steps that lie behind the search, which falls when it backs up. Raises LimitReached if ``budget`` runs out.
+    """
     budget.spend(len(operations))
     plan = Plan(operations, initial)
     if plan.unexplained:
@@ -40,54 +44,69 @@ def obstacle(
     checkpoints: list[Checkpoint] = []
     failures: Counter[int] = Counter()  # by step
     levels: Counter[int] = Counter()  # by checkpoint; each level doubles the width
-    exact, at, scarce, beam = True, 0, 0, Beam(WIDTH)
-    while at < len(plan.steps):
-        block = at // STRIDE
-        if at % STRIDE == 0:
-            progress(at / len(plan.steps))
+    exact = True
+    position = 0
+    scarce = 0
+    beam = Beam(WIDTH)
+    while position < len(plan.steps):
+        block = position // STRIDE
+        if position % STRIDE == 0:
+            progress(position / len(plan.steps))
             checkpoints[block:] = [(frontier, exact)]
             beam = Beam(WIDTH << levels[block], scarce=scarce)
-        after, complete = advance(plan, plan.steps[at], frontier, beam, budget)
+        successors, complete = advance(plan, plan.steps[position], frontier, beam, budget)
         exact &= complete
-        if after:
-            frontier, at = after, at + 1
+        if successors:
+            frontier = successors
+            position = position + 1
             continue
-        failures[at] += 1
-        level, target = failures[at], plan.steps[at].pending[0]
-        if exact or (level > 1 and _refuted_locally(plan, at, level, frontier, budget)):
+        failures[position] += 1
+        level = failures[position]
+        target = plan.steps[position].pending[0]
+        if exact or (level > 1 and _refuted_locally(plan, position, level, frontier, budget)):
             return target.end
         suspects = list(range(max(0, block - (1 << level)), block + 1))
         if level > 2:
             scarce = plan.suppliers(target, (level - 1) // 2)
-            suspects += _uses(checkpoints, scarce, 1 << level - 2)
-        for it in suspects:
-            levels[it] = max(levels[it], level)
-        at, (frontier, exact) = min(suspects) * STRIDE, checkpoints[min(suspects)]
+            suspects += _uses(checkpoints, scarce, 1 << (level - 2))
+        for suspect in suspects:
+            levels[suspect] = max(levels[suspect], level)
+        position = min(suspects) * STRIDE
+        (frontier, exact) = checkpoints[min(suspects)]
     return None
+
+
+def _used_timeouts(configuration: Configuration) -> int:
+    """Return the bit set of the timed-out actions that have taken effect in a configuration."""
+    return configuration[4]
 
 
 def _uses(checkpoints: list[Checkpoint], timeouts: int, count: int) -> list[int]:
     """Return the checkpoints shortly before the last few uses of some timed-out actions."""
 
     def used(checkpoint: Checkpoint) -> int:
-        return min((it[4] & timeouts).bit_count() for it in checkpoint[0])
+        return min((_used_timeouts(configuration) & timeouts).bit_count() for configuration in checkpoint[0])
 
-    ends = [bisect_left(checkpoints, it + 1, key=used) for it in range(used(checkpoints[-1]))[-count:]]
+    ends = [bisect_left(checkpoints, uses + 1, key=used) for uses in range(used(checkpoints[-1]))[-count:]]
     return [block for end in ends for block in range(max(0, end - 4), end)]
 
 
-def _exhausted(plan: Plan, at: int, frontier: list[Configuration]) -> int:
+def _exhausted(plan: Plan, position: int, frontier: list[Configuration]) -> int:
     """Return the timed-out actions of each effect that some configuration has used up."""
-    offered = (1 << plan.steps[at].timeouts) - 1
-    return sum(bits for bits in plan.timeouts_by_effect.values() if any(not bits & offered & ~it[4] for it in frontier))
+    offered = (1 << plan.steps[position].timeouts) - 1
+    return sum(
+        bits
+        for bits in plan.timeouts_by_effect.values()
+        if any(not bits & offered & ~_used_timeouts(configuration) for configuration in frontier)
+    )
 
 
 def _refuted_locally(plan: Plan, last: int, level: int, frontier: list[Configuration], budget: Budget) -> bool:
     """Try windows of growing length. Not counting the plentiful timeouts keeps their frontiers small."""
-    starts = sorted({max(0, last - (2 << it)) for it in range(2 * level)}, reverse=True)
+    starts = sorted({max(0, last - (2 << exponent)) for exponent in range(2 * level)}, reverse=True)
     for counted in sorted({0, _exhausted(plan, last, frontier) if level > 2 else 0}):
         for first in starts:
-            refuted = window_refuted(plan, first, last, Beam(4 * WIDTH << level, counted), budget)
+            refuted = window_refuted(plan, first, last, Beam((4 * WIDTH) << level, counted), budget)
             if refuted:
                 return True
             if refuted is None:
@@ -98,8 +117,8 @@ def _refuted_locally(plan: Plan, last: int, level: int, frontier: list[Configura
 def window_refuted(plan: Plan, first: int, last: int, beam: Beam, budget: Budget) -> bool | None:
     """Return whether some steps are impossible whatever came before them, or None if the width is too small."""
     frontier: list[Configuration] = [(ANY if first else plan.state(plan.initial.value), None, 0, 0, 0)]
-    for at in range(first, last + 1):
-        frontier, complete = advance(plan, plan.steps[at], frontier, beam, budget)
+    for position in range(first, last + 1):
+        frontier, complete = advance(plan, plan.steps[position], frontier, beam, budget)
         if not complete:
             return None
         if not frontier:

@@ -31,7 +31,7 @@ def simulate(
         stale: the share of operations that act on an old value.
     """
     draw, history, fresh = random.Random(seed), History(), count(clients)  # noqa: S311 - not a secret
-    versions: dict[str, list[Value]] = {f"k{it}": [None] for it in range(keys)}
+    versions: dict[str, list[Value]] = {f"k{key}": [None] for key in range(keys)}
     processes = list(range(clients))
     results: dict[int, tuple[str, Value] | None] = {}
     delayed: list[Operation] = []
@@ -40,13 +40,13 @@ def simulate(
         number = draw.randrange(values) if values else next(fresh)
         return f"<{number}>" if "append" in functions else number
 
-    def execute(it: Operation) -> tuple[str, Value]:
-        past = versions[it.key]
+    def execute(operation: Operation) -> tuple[str, Value]:
+        past = versions[operation.key]
         value = draw.choice(past[-2 * clients :]) if draw.random() < stale else past[-1]
-        if it.f == "cas" and value != it.expected:
+        if operation.f == "cas" and value != operation.expected:
             return "mismatch", None
-        if it.f != "read":
-            past.append(as_text(value) + as_text(it.value) if it.f == "append" else it.value)
+        if operation.f != "read":
+            past.append(as_text(value) + as_text(operation.value) if operation.f == "append" else operation.value)
         return "ok", value
 
     while results or len(history.operations) < operations:
@@ -56,7 +56,8 @@ def simulate(
             execute(delayed.pop(draw.randrange(len(delayed))))
         if client not in results:
             if len(history.operations) < operations:
-                f, key = draw.choice(functions), f"k{draw.randrange(keys)}"
+                f = draw.choice(functions)
+                key = f"k{draw.randrange(keys)}"
                 expected = new_value() if values else versions[key][-1]
                 history.invoke(process, f, key, (expected, new_value()) if f == "cas" else new_value())
                 results[client] = None

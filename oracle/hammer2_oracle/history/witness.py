@@ -19,10 +19,10 @@ REMEMBERED: Final = 4096
 
 def has_witness(operations: Sequence[Operation], initial: Value, budget: Budget) -> bool:
     """Tell whether a linearization was found. Each operation must be certain or mutate. Raise LimitReached."""
-    moments = {it.start: number for number, it in enumerate(operations)}
-    moments |= {it.end: ~number for number, it in enumerate(operations) if it.outcome != "info"}
-    events = [moments[it] for it in sorted(moments)]
-    kinds = [it.outcome if it.outcome == "mismatch" else it.f for it in operations]
+    moments = {member.start: number for number, member in enumerate(operations)}
+    moments |= {member.end: ~number for number, member in enumerate(operations) if member.outcome != "info"}
+    events = [moments[number] for number in sorted(moments)]
+    kinds = [member.outcome if member.outcome == "mismatch" else member.f for member in operations]
 
     def observes(number: int, state: Value) -> bool:
         """Tell whether an operation changes nothing and fits the state, so that it can be placed at once."""
@@ -34,7 +34,11 @@ def has_witness(operations: Sequence[Operation], initial: Value, budget: Budget)
     seen: set[tuple[int, Value, tuple[int, ...]]] = set()
     choices: deque[tuple[int, Value, tuple[int, ...], int]] = deque(maxlen=REMEMBERED)
     pending: tuple[int, ...] = ()
-    at, state, first, furthest, credit = 0, initial, 0, 0, EFFORT
+    at = 0
+    state = initial
+    first = 0
+    furthest = 0
+    credit = EFFORT
     while at < len(events):
         event = events[at]
         if event >= 0 or ~event not in pending:
@@ -45,22 +49,26 @@ def has_witness(operations: Sequence[Operation], initial: Value, budget: Budget)
             at += 1
             continue
         if at > furthest:
-            furthest, credit = at, min(EFFORT, credit + MOVES)
+            furthest = at
+            credit = min(EFFORT, credit + MOVES)
             if len(seen) > REMEMBERED:
                 seen.clear()
         if (credit := credit - 1) < 0:
             return False
         budget.spend(2)
         for turn, number in enumerate((~event, *pending)[first:], first + 1):
-            kind, it = kinds[number], operations[number]
-            if kind in {"read", "mismatch"} or (kind == "cas" and it.expected != state):
+            kind = kinds[number]
+            operation = operations[number]
+            if kind in {"read", "mismatch"} or (kind == "cas" and operation.expected != state):
                 continue
-            after = as_text(state) + as_text(it.value) if kind == "append" else it.value
+            after = as_text(state) + as_text(operation.value) if kind == "append" else operation.value
             left = tuple([other for other in pending if other != number and not observes(other, after)])
             if (at, after, left) not in seen:
                 seen.add((at, after, left))
                 choices.append((at, state, pending, turn))
-                state, pending, first = after, left, 0
+                state = after
+                pending = left
+                first = 0
                 break
         else:
             if not choices:

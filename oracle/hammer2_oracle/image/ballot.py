@@ -46,15 +46,17 @@ def look_up(copies: Sequence[Copy], types: Sequence[int], nmasters: int, repairs
     """Collect the answers of all nodes, none of which is late. A bad block of a file counts against its inode."""
     from hammer2_cluster.decision.vote import scan
 
-    rounds = [[_feed(it.entry.node if it.entry else None, it.damage) for it in copies]]
-    if any(it.dirent for it in copies):
-        rounds.insert(0, [_feed(it.dirent, None if it.dirent else it.damage) for it in copies])
-    valid, focus = tuple(range(len(copies))), None
+    rounds = [[_feed(copy.entry.node if copy.entry else None, copy.damage) for copy in copies]]
+    if any(copy.dirent for copy in copies):
+        rounds.insert(0, [_feed(copy.dirent, None if copy.dirent else copy.damage) for copy in copies])
+    valid = tuple(range(len(copies)))
+    focus = None
     for feeds in rounds:
         answer = next(scan(types, nmasters, feeds, repairs))
         if answer.code != OK:
             return Answer(CODES.get(answer.code, f"{answer.code:#x}"))
-        valid, focus = tuple(it for it in valid if not answer.slot_flags[it] & INVALID), answer.focus
+        valid = tuple(index for index in valid if not answer.slot_flags[index] & INVALID)
+        focus = answer.focus
     return Answer("OK", focus, valid)
 
 
@@ -63,5 +65,6 @@ def _feed(node: Node | None, damage: Damage | None) -> list[calls.Entry]:
     if not node:
         return [calls.Entry(error=error)]
     # Copies are matched by path, so they share a key even if their inode numbers differ.
-    ref, flags = node.ref, PFSBOUNDARY if node.scope is Scope.SUPERROOT else 0
+    ref = node.ref
+    flags = PFSBOUNDARY if node.scope is Scope.SUPERROOT else 0
     return [calls.Entry(calls.Chain(1, ref.keybits, ref.type, ref.size, ref.modify_tid, error, flags), error)]

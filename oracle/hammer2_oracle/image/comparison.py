@@ -47,8 +47,8 @@ class Difference(NamedTuple):
     def votes_differ(self) -> bool:
         """Whether the two votes give different codes or read different versions."""
         first, second = (
-            (it.code, None if it.focus is None else _version(self.copies[it.focus]))
-            for it in (self.upstream, self.repaired)
+            (ballot.code, None if ballot.focus is None else _version(self.copies[ballot.focus]))
+            for ballot in (self.upstream, self.repaired)
         )
         return first != second
 
@@ -85,7 +85,7 @@ def compare(images: Sequence[Image], pfs: str | None = None, nmasters: int | Non
     result = Comparison(cluster := membership(images, pfs, nmasters))
     result.locations = {index: image.locations for index, image in enumerate(images)}
     try:
-        for path, copies in _merged([images[it] for it in cluster.images], cluster.members):
+        for path, copies in _merged([images[index] for index in cluster.images], cluster.members):
             result.paths += 1
             if kind := _kind(copies):
                 result.differences.append(_difference(path, kind, copies, cluster))
@@ -134,8 +134,8 @@ def _merged(images: Sequence[Image], members: list[Pfs | None]) -> Iterator[tupl
     stack = [("/", roots)]
     while stack:
         path, copies = stack.pop()
-        listings = [_listing(*it) for it in zip(members, copies, seen, strict=True)]
-        yield path, [it._replace(damage=it.damage or gap) for it, (_, gap) in zip(copies, listings, strict=True)]
+        listings = [_listing(*copy) for copy in zip(members, copies, seen, strict=True)]
+        yield path, [copy._replace(damage=copy.damage or gap) for copy, (_, gap) in zip(copies, listings, strict=True)]
         children = sorted({child for found, _ in listings for child in found}, reverse=True)
         stack += [(child, [found.get(child, Copy(damage=gap)) for found, gap in listings]) for child in children]
 
@@ -145,8 +145,8 @@ def _listing(pfs: Pfs | None, parent: Copy, seen: set[int]) -> tuple[dict[str, C
     if not (pfs and parent.entry):
         return {}, parent.damage
     found = list(pfs.listdir(parent.entry, seen)) if parent.entry.inode.kind == "directory" else []
-    gap = next((it.damage for it in found if isinstance(it, Lost) and not it.dirent), None)
-    return {it.path: _copy(pfs, it) for it in found if it.dirent}, gap
+    gap = next((entry.damage for entry in found if isinstance(entry, Lost) and not entry.dirent), None)
+    return {entry.path: _copy(pfs, entry) for entry in found if entry.dirent}, gap
 
 
 def _copy(pfs: Pfs, found: Entry | Lost) -> Copy:
@@ -179,30 +179,32 @@ def _conflict(first: Copy, second: Copy) -> bool:
 def _kind(copies: list[Copy]) -> str | None:
     if any(_conflict(*pair) for pair in combinations(copies, 2)):
         return "conflict"
-    if any(it.damage for it in copies):
+    if any(copy.damage for copy in copies):
         return "damaged"
-    if len({it.content for it in copies if it.entry}) > 1:
+    if len({copy.content for copy in copies if copy.entry}) > 1:
         return "changed"
-    if not all(it.entry for it in copies):
+    if not all(copy.entry for copy in copies):
         return "removed" if copies[0].entry else "added"
     return "metadata" if len(set(map(_version, copies))) > 1 else None
 
 
 def _difference(path: str, kind: str, copies: list[Copy], cluster: Membership) -> Difference:
-    upstream, repaired = (look_up(copies, cluster.types, cluster.nmasters, it) for it in (UPSTREAM, REPAIRED))
-    present = [_metadata(it) for it in copies if it.entry]
-    fields = [name for name in (present[0] if present else ()) if len({it[name] for it in present}) > 1]
+    upstream, repaired = (look_up(copies, cluster.types, cluster.nmasters, repairs) for repairs in (UPSTREAM, REPAIRED))
+    present = [_metadata(copy) for copy in copies if copy.entry]
+    fields = [name for name in (present[0] if present else ()) if len({entries[name] for entries in present}) > 1]
     quorum = _quorum(copies, repaired, cluster)
-    states = [_state(it, copies[quorum[0]] if quorum else None, copies) for it in copies]
+    states = [_state(copy, copies[quorum[0]] if quorum else None, copies) for copy in copies]
     return Difference(path, kind, fields, quorum, states, copies, upstream, repaired)
 
 
 def _quorum(copies: list[Copy], answer: Answer, cluster: Membership) -> list[int]:
     """Keep those winners of the vote that also have equal content and metadata, which the vote does not look at."""
-    winners = [node for node, it in enumerate(copies) if not it.entry] if answer.code == "ENOENT" else answer.valid
-    voters = [it for it in winners if cluster.types[it] in VOTERS and cluster.members[it] and not copies[it].damage]
-    support = Counter(_version(copies[it]) for it in voters)
-    return [it for it in voters if support[_version(copies[it])] >= cluster.quorum]
+    winners = [node for node, copy in enumerate(copies) if not copy.entry] if answer.code == "ENOENT" else answer.valid
+    voters = [
+        node for node in winners if cluster.types[node] in VOTERS and cluster.members[node] and not copies[node].damage
+    ]
+    support = Counter(_version(copies[node]) for node in voters)
+    return [node for node in voters if support[_version(copies[node])] >= cluster.quorum]
 
 
 def _state(copy: Copy, agreed: Copy | None, copies: list[Copy]) -> str:
@@ -214,9 +216,10 @@ def _state(copy: Copy, agreed: Copy | None, copies: list[Copy]) -> str:
         return "current"
     if agreed and not agreed.entry:
         return "extra"
-    if any(_conflict(copy, it) for it in copies):
+    if any(_conflict(copy, other) for other in copies):
         return "conflicting"
-    own, reference = copy.tids[::-1], max(it.tids[::-1] for it in ([agreed] if agreed else copies))
+    own = copy.tids[::-1]
+    reference = max(copy.tids[::-1] for copy in ([agreed] if agreed else copies))
     if own != reference:
         return "behind" if own < reference else "ahead"
     return "different" if agreed else "newest"

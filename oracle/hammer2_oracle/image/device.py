@@ -109,9 +109,10 @@ class Device:
 
 def files_of(image: str | os.PathLike[str]) -> list[str]:
     """Split ``a:b:c`` into the files of a volume set. A colon in the name of an existing file does not separate."""
-    parts, names = os.fspath(image).split(":"), []
+    parts = os.fspath(image).split(":")
+    names = []
     while parts:
-        count = next((it for it in range(len(parts), 1, -1) if os.path.lexists(":".join(parts[:it]))), 1)
+        count = next((count for count in range(len(parts), 1, -1) if os.path.lexists(":".join(parts[:count]))), 1)
         names.append(":".join(parts[:count]))
         del parts[:count]
     return names if all(names) else [os.fspath(image)]

@@ -11,12 +11,14 @@ class Member:
 
     def __init__(self, device: Device, location: Location) -> None:
         partition = location.partition
-        self.device, self.location, self.partition = device, location, partition
+        self.device = device
+        self.location = location
+        self.partition = partition
         self.name = str(location)
         places = range(0, min(partition.size or 2**63, HEADER_COPIES * ZONE_BYTES), ZONE_BYTES)
-        blocks = [device.peek(partition.start + it, BLOCK_BYTES) for it in places]
+        blocks = [device.peek(partition.start + offset, BLOCK_BYTES) for offset in places]
         copies = [VolumeHeader.parse(copy, data.ljust(BLOCK_BYTES, b"\0")) for copy, data in enumerate(blocks)]
-        if all(it.magic != MAGIC for it in copies):
+        if all(header.magic != MAGIC for header in copies):
             if error := device.read_error(partition.start, BLOCK_BYTES):
                 raise self.error(f"its first sectors cannot be read: {error}")
             raise self.error("has no HAMMER2 volume header; expected a raw image or block device")
@@ -24,12 +26,18 @@ class Member:
             raise self.error("is truncated inside its first volume header; copy the whole image")
         self._blank = {copy for copy, data in enumerate(blocks) if data == bytes(BLOCK_BYTES)}
         # A reformatted device can keep the later headers of an earlier, larger volume.
-        valid = [it for it in copies if not it.problem]
-        self.valid = sorted((it for it in valid if it.fsid == valid[0].fsid), key=lambda it: -it.mirror_tid)
+        valid = [header for header in copies if not header.problem]
+        self.valid = sorted(
+            (header for header in valid if header.fsid == valid[0].fsid), key=lambda header: -header.mirror_tid
+        )
         """Newest first."""
-        self.newest = self.valid[0] if self.valid else next(it for it in copies if it.magic == MAGIC)
+        self.newest = self.valid[0] if self.valid else next(header for header in copies if header.magic == MAGIC)
         """The header that describes the volume. It is invalid only if all are."""
-        self.headers = [it for it in copies if it.copy * ZONE_BYTES < max(self.newest.volu_size, 1) or self._grew(it)]
+        self.headers = [
+            header
+            for header in copies
+            if header.copy * ZONE_BYTES < max(self.newest.volu_size, 1) or self._grew(header)
+        ]
         if self.newest.version not in {1, 2}:
             raise self.error(f"has the unsupported format version {self.newest.version}; expected 1 or 2")
         self.number, self.count = (self.newest.volu_id, self.newest.nvolumes) if self.newest.version > 1 else (0, 1)
@@ -50,7 +58,7 @@ class Member:
 
         Flushes write the copies in turn, so a header with the old size outlasts every such place.
         """
-        added = any(it.volu_size <= header.copy * ZONE_BYTES for it in self.valid)
+        added = any(valid_header.volu_size <= header.copy * ZONE_BYTES for valid_header in self.valid)
         return header.copy in self._blank and added and header.copy > self.newest.copy
 
     def problem(self, header: VolumeHeader) -> str | None:

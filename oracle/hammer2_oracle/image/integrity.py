@@ -76,7 +76,9 @@ def _disk_findings(image: Image) -> list[Finding]:
     findings = []
     for number, location in enumerate(image.locations):
         volume = f"volume[{number}]/" if number else ""
-        findings += [Finding(replace(it, place=volume + it.place), None, None, {}) for it in location.damage]
+        findings += [
+            Finding(replace(damage, place=volume + damage.place), None, None, {}) for damage in location.damage
+        ]
     return findings
 
 
@@ -86,7 +88,8 @@ class _Links:
     __slots__ = ("directories", "doubtful", "inodes", "names", "targets")
 
     def __init__(self) -> None:
-        self.inodes, self.targets = array("Q"), array("Q")
+        self.inodes = array("Q")
+        self.targets = array("Q")
         """Inode numbers with their types in the low byte: those that exist, and those that entries name."""
         self.directories = array("Q")
         """The targets that are directories."""
@@ -108,7 +111,7 @@ class _Links:
     def hold(self, root: int) -> bool:
         """Tell whether each entry has its inode and each directory one link. If not, a walk finds the cause."""
         inodes = set(self.inodes)
-        shadowed = any(root << 8 | it in inodes for it in range(256))
+        shadowed = any(root << 8 | low_byte in inodes for low_byte in range(256))
         single = len(set(self.directories)) == len(self.directories)
         return single and not (self.doubtful or shadowed) and inodes.issuperset(self.targets)
 
@@ -122,7 +125,7 @@ def _intact_header(image: Image, clean: _Clean) -> int | None:
         with suppress(ImageError):
             scan = _Scan(tree := Tree(image.volume.under(header)), clean)
             filesystems, lost = roots(tree)
-            if not lost and not all(it.empty for it in filesystems.values()):
+            if not lost and not all(pfs.empty for pfs in filesystems.values()):
                 scan.filesystems(filesystems.values(), explain=False)
                 if scan.report.clean:
                     return header.copy
@@ -131,7 +134,9 @@ def _intact_header(image: Image, clean: _Clean) -> int | None:
 
 class _Scan:
     def __init__(self, tree: Tree, clean: _Clean) -> None:
-        self.tree, self.clean, self.report = tree, clean, FsckReport()
+        self.tree = tree
+        self.clean = clean
+        self.report = FsckReport()
         self.by_place: dict[tuple[str, bool], Finding] = {}
         self.by_inode: dict[tuple[str | None, int | None], list[Finding]] = {}
         self.notes = 0
@@ -150,12 +155,12 @@ class _Scan:
     def filesystems(self, found: Iterable[Pfs | Damage], *, explain: bool = True) -> None:
         """Verify the blocks of all PFSs, and walk the paths of those that are in doubt."""
         readable = []
-        for it in found:
-            if isinstance(it, Damage):
-                self.note(it)
+        for filesystem in found:
+            if isinstance(filesystem, Damage):
+                self.note(filesystem)
             else:
-                readable.append(it)
-        self.remember_files = len({it.root.inode.body for it in readable if not it.empty}) > 1
+                readable.append(filesystem)
+        self.remember_files = len({pfs.root.inode.body for pfs in readable if not pfs.empty}) > 1
         self.blocks(self.tree.top(Scope.VOLUME), None, None, _Links())
         walked: dict[tuple[int, bytes], Pfs] = {}
         for pfs in readable:
@@ -168,20 +173,20 @@ class _Scan:
 
     def blocks(self, table: list[Node | Damage], pfs: str | None, inum: int | None, links: _Links) -> None:
         self.report.blockrefs += len(table)
-        for it in table:
-            if isinstance(it, Damage):
-                self.note(it, pfs, inum)
+        for child in table:
+            if isinstance(child, Damage):
+                self.note(child, pfs, inum)
                 continue
-            ref = it.ref
+            ref = child.ref
             kind = ref.type
             owner = ref.key if kind == INODE and pfs is not None else inum
             if ref.methods >> 4 not in CHECKS and ref.data_off:
-                self._without_check(it, pfs, owner)
+                self._without_check(child, pfs, owner)
             try:
                 if kind == INODE and pfs is not None:
-                    self._inode(it, pfs, links)
+                    self._inode(child, pfs, links)
                 elif kind == DIRENT:
-                    links.names.append(hash(self.tree.name(it)))
+                    links.names.append(hash(self.tree.name(child)))
                     if ref.inum >= PACKED_INUMS:
                         links.doubtful = True
                         continue
@@ -189,13 +194,13 @@ class _Scan:
                     if ref.objtype == DIRECTORY:
                         links.directories.append(target)
                 elif kind == DATA:
-                    self.tree.data(it)
+                    self.tree.data(child)
                 elif kind == FREEMAP_LEAF:
-                    self.tree.volume.read(it.place, ref)
+                    self.tree.volume.read(child.place, ref)
                 elif kind != INODE:
-                    links.add(self._branch(it, pfs, owner))
+                    links.add(self._branch(child, pfs, owner))
                 else:
-                    self._root(it)
+                    self._root(child)
             except Damage as damage:
                 self.note(damage, pfs, owner)
 
@@ -209,21 +214,25 @@ class _Scan:
         key = node.scope, BLOCKREF.pack(*node.ref)
         if isinstance(known := self.clean.get(key), _Links):
             return known
-        links, before = _Links(), self.notes
+        links = _Links()
+        before = self.notes
         self.blocks(self.tree.table(node), pfs, inum, links)
         if self.notes == before and node.scope not in {Scope.VOLUME, Scope.SUPERROOT}:
             self.clean[key] = links
         return links
 
     def _root(self, node: Node) -> None:
-        inode, links, before = self.tree.inode(node), _Links(), self.notes
+        inode = self.tree.inode(node)
+        links = _Links()
+        before = self.notes
         self.blocks(self.tree.table(node, inode), inode.name if node.scope is Scope.SUPERROOT else None, None, links)
         links.close_directory()
         if self.notes == before and links.hold(inode.inum):
             self.linked.add(node.place)
 
     def _inode(self, node: Node, pfs: str, links: _Links) -> None:
-        inum, before = node.ref.key, self.notes
+        inum = node.ref.key
+        before = self.notes
         key = (node.scope, BLOCKREF.pack(*node.ref)) if self.remember_files else None
         found = self.clean.get(key) if key else None
         if found is None:
@@ -243,23 +252,23 @@ class _Scan:
             links.inodes.append(inum << 8 | found)
 
     def _paths(self, pfs: Pfs) -> None:
-        for it in pfs.walk():
-            if isinstance(it, Lost):
-                self.note(it.damage, pfs.name).affected[it.path] = _lost_part(it)
+        for entry in pfs.walk():
+            if isinstance(entry, Lost):
+                self.note(entry.damage, pfs.name).affected[entry.path] = _lost_part(entry)
                 continue
-            for finding in self.by_inode.get((pfs.name, it.inode.inum), ()):
-                if it.inode.objtype != DIRECTORY and finding.damage.place != it.node.place:
-                    finding.affected[it.path] = _lost_bytes(it, finding.damage.keys)
+            for finding in self.by_inode.get((pfs.name, entry.inode.inum), ()):
+                if entry.inode.objtype != DIRECTORY and finding.damage.place != entry.node.place:
+                    finding.affected[entry.path] = _lost_bytes(entry, finding.damage.keys)
                 elif (finding.damage.place, True) not in self.by_place:
-                    finding.affected[it.path] = ""
+                    finding.affected[entry.path] = ""
 
     def _copy_paths(self, source: Pfs, pfs: Pfs) -> None:
         """Repeat the findings of a PFS for an unchanged snapshot of it."""
         prefix = f"{source.root.node.place}/"
-        for (place, bad), it in list(self.by_place.items()):
+        for (place, bad), finding in list(self.by_place.items()):
             if place.startswith(prefix):
-                damage = replace(it.damage, place=f"{pfs.root.node.place}/{place.removeprefix(prefix)}")
-                self.note(damage, pfs.name, it.inum, bad=bad).affected.update(it.affected)
+                damage = replace(finding.damage, place=f"{pfs.root.node.place}/{place.removeprefix(prefix)}")
+                self.note(damage, pfs.name, finding.inum, bad=bad).affected.update(finding.affected)
 
 
 def _lost_part(lost: Lost) -> str:

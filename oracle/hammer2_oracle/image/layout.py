@@ -104,7 +104,7 @@ class Blockref(NamedTuple):
     @property
     def type_name(self) -> str:
         """The name of the type."""
-        return next((it.name for it in BlockType if it == self.type), f"type {self.type}")
+        return next((block_type.name for block_type in BlockType if block_type == self.type), f"type {self.type}")
 
 
 class Inode(NamedTuple):
@@ -194,7 +194,7 @@ def crc32c(data: bytes) -> bytes:
 
 def name_hash(name: bytes) -> int:
     """Return the first key that a directory entry of this name can have."""
-    pieces = sum(crc32.iscsi(it) for it in re.split(rb"[-._~]", name) if it)
+    pieces = sum(crc32.iscsi(part) for part in re.split(rb"[-._~]", name) if part)
     whole = crc32.iscsi(name)
     return (pieces & 0xFFFFFFFF | 1 << 31) << 32 | (whole ^ whole << 16) & 0xFFFF0000 | HASH_COLLISIONS
 

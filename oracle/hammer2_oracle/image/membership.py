@@ -45,22 +45,26 @@ _Nodes = list[tuple[int, Pfs | None]]
 def membership(images: Sequence[Image], name: str | None, nmasters: int | None) -> Membership:
     """Describe the cluster of the PFS that has this label or cluster id in some image. Raise ImageError."""
     clusters = _clusters(images)
-    nodes = _default(clusters) if name is None else next((it for it in clusters if name in _names(it)), None)
-    if nodes is None and name is not None and any(it.lost for it in images):
+    nodes = (
+        _default(clusters) if name is None else next((cluster for cluster in clusters if name in _names(cluster)), None)
+    )
+    if nodes is None and name is not None and any(image.lost for image in images):
         nodes = [(index, None) for index in range(len(images))]
     if not 2 <= len(nodes or images) <= MAXCLUSTER:
         found = f"{len(nodes)} members" if nodes and len(nodes) > len(images) else len(images)
         raise ImageError(f"expected 2 to {MAXCLUSTER} images, got {found}")
     if nodes is None:
-        labels = dict.fromkeys(label for it in images for label in it.filesystems)
+        labels = dict.fromkeys(label for image in images for label in image.filesystems)
         cause = "the images have no default PFS" if name is None else f"no image has a PFS {name}"
         raise ImageError(f"{cause}; choose one with --pfs: {', '.join(labels) or 'none is readable'}")
     members = [pfs for _, pfs in nodes]
     label = _present(nodes)[0].name if name is None else name
     # Taking a node of unknown type for a master can only make the quorum larger.
-    types = [it.root.inode.pfs_type if it else MASTER for it in members]
-    count, derivation = _masters(members, sum(it in VOTERS for it in types), nmasters)
-    return Membership(label, members, types, count, derivation, _problems(members, label), [it for it, _ in nodes])
+    types = [member.root.inode.pfs_type if member else MASTER for member in members]
+    count, derivation = _masters(members, sum(pfs_type in VOTERS for pfs_type in types), nmasters)
+    return Membership(
+        label, members, types, count, derivation, _problems(members, label), [image for image, _ in nodes]
+    )
 
 
 def _present(nodes: _Nodes) -> list[Pfs]:
@@ -68,7 +72,7 @@ def _present(nodes: _Nodes) -> list[Pfs]:
 
 
 def _names(nodes: _Nodes) -> set[str]:
-    return {name for it in _present(nodes) for name in (it.name, it.cluster_id)}
+    return {name for pfs in _present(nodes) for name in (pfs.name, pfs.cluster_id)}
 
 
 def _clusters(images: Sequence[Image]) -> list[_Nodes]:
@@ -80,24 +84,27 @@ def _clusters(images: Sequence[Image]) -> list[_Nodes]:
     for index, image in enumerate(images):
         for pfs in image.filesystems.values():
             by_id.setdefault(pfs.cluster_id, []).append((index, pfs))
-    clusters, placed = [], set[Pfs]()
+    clusters = []
+    placed = set[Pfs]()
     for nodes in sorted(by_id.values(), key=len, reverse=True):
         if not placed.issuperset(_present(nodes)):
-            labels = [it.name for it in _present(nodes)]
-            for index in set(range(len(images))) - {it for it, _ in nodes}:
+            labels = [pfs.name for pfs in _present(nodes)]
+            for index in set(range(len(images))) - {image for image, _ in nodes}:
                 namesakes = filter(None, map(images[index].filesystems.get, labels))
-                nodes.append((index, next((it for it in namesakes if it not in placed), None)))
+                nodes.append((index, next((pfs for pfs in namesakes if pfs not in placed), None)))
             placed.update(_present(nodes))
-            clusters.append(sorted(nodes, key=lambda it: it[0]))
+            clusters.append(sorted(nodes, key=lambda choice: choice[0]))
     return clusters
 
 
 def _default(clusters: list[_Nodes]) -> _Nodes | None:
     """Leave out snapshots. Prefer a PFS whose cluster id is shared, then one that is not empty."""
-    clusters = [it for it in clusters if not all(pfs.snapshot for pfs in _present(it))] or clusters
-    choices = [it for it in clusters if len({pfs.cluster_id for pfs in _present(it)}) < len(_present(it))] or clusters
-    choices = [it for it in choices if not all(pfs.empty for pfs in _present(it))] or choices
-    partial = [it for it in clusters if len(_present(it)) < len(it)]
+    clusters = [cluster for cluster in clusters if not all(pfs.snapshot for pfs in _present(cluster))] or clusters
+    choices = [
+        cluster for cluster in clusters if len({pfs.cluster_id for pfs in _present(cluster)}) < len(_present(cluster))
+    ] or clusters
+    choices = [choice for choice in choices if not all(pfs.empty for pfs in _present(choice))] or choices
+    partial = [cluster for cluster in clusters if len(_present(cluster)) < len(cluster)]
     # Choosing a healthy PFS must not conceal that another is missing somewhere.
     return choices[0] if len(choices) == 1 and (not partial or choices[0] in partial) else None
 
@@ -107,7 +114,7 @@ def _masters(members: list[Pfs | None], voters: int, given: int | None) -> tuple
         if given < voters:
             raise ImageError(f"--nmasters is {given}, but {voters} of the images are masters; expected at least that")
         return given, "given by --nmasters"
-    stored = max((it.root.inode.pfs_nmasters for it in members if it), default=0)
+    stored = max((member.root.inode.pfs_nmasters for member in members if member), default=0)
     if stored >= max(voters, 1):
         return stored, "from pfs_nmasters"
     unknown = " or unknown" if None in members else ""
@@ -115,11 +122,15 @@ def _masters(members: list[Pfs | None], voters: int, given: int | None) -> tuple
 
 
 def _problems(members: list[Pfs | None], name: str) -> list[str]:
-    problems = [f"node {node} has no readable PFS {name}" for node, it in enumerate(members) if not it]
-    present = {node: it for node, it in enumerate(members) if it}
-    counts = {node: str(it.root.inode.pfs_nmasters) for node, it in present.items() if it.root.inode.pfs_nmasters}
-    ids = {node: it.cluster_id for node, it in present.items()}
+    problems = [f"node {node} has no readable PFS {name}" for node, member in enumerate(members) if not member]
+    present = {node: member for node, member in enumerate(members) if member}
+    counts = {
+        node: str(member.root.inode.pfs_nmasters) for node, member in present.items() if member.root.inode.pfs_nmasters
+    }
+    ids = {node: member.cluster_id for node, member in present.items()}
     for subject, values in (("cluster id", ids), ("pfs_nmasters", counts)):
         if len(set(values.values())) > 1:
-            problems.append(f"{subject} mismatch: " + ", ".join(f"node {node} has {it}" for node, it in values.items()))
+            problems.append(
+                f"{subject} mismatch: " + ", ".join(f"node {node} has {value}" for node, value in values.items())
+            )
     return problems

@@ -61,16 +61,18 @@ def locate(device: Device, wanted: str | None) -> Location:
     if partial := device.length % min(tables.SECTOR_SIZES):
         table.report(f"the image ends inside a sector, after {partial} of its bytes")
     volumes = _volumes(table)
-    contents = {it: "HAMMER2" if it in volumes else _examine(table, it) for it in table.partitions}
+    contents = {
+        partition: "HAMMER2" if partition in volumes else _examine(table, partition) for partition in table.partitions
+    }
     if wanted is None:
-        chosen = list({it.start: it for it in volumes}.values())
+        chosen = list({partition.start: partition for partition in volumes}.values())
     else:
-        chosen = [it for it in volumes if it.name == re.sub(r"^[sp](?=\d)", "", wanted)]
+        chosen = [partition for partition in volumes if partition.name == re.sub(r"^[sp](?=\d)", "", wanted)]
     if len(chosen) == 1:
         for other in volumes:
             if other != chosen[0]:
                 _check_volume(table, other)
-        skipped = [(it.name, content) for it, content in contents.items() if it != chosen[0]]
+        skipped = [(partition.name, content) for partition, content in contents.items() if partition != chosen[0]]
         return Location(device.name, chosen[0], table.damage, skipped)
     if volumes:
         cause = f"has {len(chosen)} HAMMER2 partitions" if wanted is None else f"has no HAMMER2 partition {wanted}"
@@ -80,17 +82,19 @@ def locate(device: Device, wanted: str | None) -> Location:
 
 def _nothing_found(table: Table) -> ImageError:
     device = table.device
-    for it in table.partitions:
-        if device.ends_before(it.end):
-            return device.error(f"ends before the end of partition {it}; copy the whole image")
-        if tables.has_label(device, it.start, tables.LABEL32):
-            return _refusal(table, f"partition {it.name} has a 32-bit disklabel, which is not read; extract the volume")
-    names = ", ".join(it.name for it in table.partitions[:20]) or "none"
+    for listed in table.partitions:
+        if device.ends_before(listed.end):
+            return device.error(f"ends before the end of partition {listed}; copy the whole image")
+        if tables.has_label(device, listed.start, tables.LABEL32):
+            return _refusal(
+                table, f"partition {listed.name} has a 32-bit disklabel, which is not read; extract the volume"
+            )
+    names = ", ".join(partition.name for partition in table.partitions[:20]) or "none"
     return _refusal(table, f"has a partition table or boot sector, but no HAMMER2 partition (partitions: {names})")
 
 
 def _refusal(table: Table, reason: str) -> ImageError:
-    faults = [str(it) for it in table.damage[:FAULTS_IN_AN_ERROR]]
+    faults = [str(damage) for damage in table.damage[:FAULTS_IN_AN_ERROR]]
     if len(table.damage) > len(faults):
         faults.append(f"and {len(table.damage) - len(faults):,} more")
     return table.device.error(f"{reason}. The disk is damaged: {'; '.join(faults)}" if faults else reason)
@@ -120,7 +124,7 @@ def _readings(device: Device) -> list[Table]:
     if not mbr and tables.has_label(device, 0):
         return [tables.read_label(device)]
     readings = []
-    if mbr and not any(it.kind == tables.PROTECTIVE for it in mbr):
+    if mbr and not any(entry.kind == tables.PROTECTIVE for entry in mbr):
         # An MBR does not record its sector size.
         readings += [tables.read_mbr(device, mbr, sector) for sector in tables.SECTOR_SIZES]
     if gpt := tables.read_gpt(device, mbr or []):
@@ -134,7 +138,7 @@ def _readings(device: Device) -> list[Table]:
 
 
 def _volumes(table: Table) -> list[Partition]:
-    return [it for it in table.partitions if _holds_hammer2(table.device, it)]
+    return [partition for partition in table.partitions if _holds_hammer2(table.device, partition)]
 
 
 def _header(device: Device, offset: int) -> VolumeHeader:
@@ -146,17 +150,17 @@ def _holds_hammer2(device: Device, partition: Partition) -> bool:
     if _header(device, partition.start).magic == MAGIC:
         return True
     places = range(ZONE_BYTES, min(partition.size, HEADER_COPIES * ZONE_BYTES), ZONE_BYTES)
-    spares = (_header(device, partition.start + it) for it in places)
-    return any(not it.problem and it.volu_size <= partition.size for it in spares)
+    spares = (_header(device, partition.start + offset) for offset in places)
+    return any(not header.problem and header.volu_size <= partition.size for header in spares)
 
 
 def _check_volume(table: Table, partition: Partition) -> None:
     """Report a volume that is not read, if it has no valid header or does not fit its partition."""
     places = range(0, min(partition.size, HEADER_COPIES * ZONE_BYTES), ZONE_BYTES)
-    copies = (_header(table.device, partition.start + it) for it in places)
-    if valid := [it for it in copies if not it.problem]:
+    copies = (_header(table.device, partition.start + offset) for offset in places)
+    if valid := [header for header in copies if not header.problem]:
         # A reformatted partition can keep the later headers of an earlier volume.
-        newest = max((it for it in valid if it.fsid == valid[0].fsid), key=lambda it: it.mirror_tid)
+        newest = max((header for header in valid if header.fsid == valid[0].fsid), key=lambda header: header.mirror_tid)
         if partition.size < newest.volu_size:
             table.report(f"has {partition.size:,} bytes, but its volume has {newest.volu_size:,}", partition)
     else:
@@ -187,5 +191,5 @@ def _examine(table: Table, partition: Partition) -> str:
 
 
 def _has_superroot(device: Device, partition: Partition) -> bool:
-    blocks = (device.peek(partition.start + it, 4096) for it in FIRST_INODES if it < partition.size)
-    return any(it.startswith(b"SUPROOT\0", INODE_NAME_OFFSET) for it in blocks)
+    blocks = (device.peek(partition.start + offset, 4096) for offset in FIRST_INODES if offset < partition.size)
+    return any(block.startswith(b"SUPROOT\0", INODE_NAME_OFFSET) for block in blocks)

@@ -76,10 +76,10 @@ class Pfs:
         seen = set() if seen is None else seen
         seen.add(directory.inode.inum)
         names, damages = self._names(directory)
-        yield from (Lost(directory.path, None, it) for it in damages)
+        yield from (Lost(directory.path, None, damage) for damage in damages)
         found: list[Entry | Lost] = []
         # In inode order, each block of the inode index is read once.
-        for name, dirent in sorted(names.items(), key=lambda it: it[1].ref.inum):
+        for name, dirent in sorted(names.items(), key=lambda link: link[1].ref.inum):
             path = posixpath.join(directory.path, name)
             try:
                 entry = self._entry(path, dirent)
@@ -90,7 +90,7 @@ class Pfs:
                 found.append(entry)
             except Damage as damage:
                 found.append(Lost(path, dirent, damage))
-        yield from sorted(found, key=lambda it: it.path)
+        yield from sorted(found, key=lambda entry: entry.path)
 
     def walk(self, path: str = "/", *, recursive: bool = True) -> Iterator[Entry | Lost]:
         """Yield everything below a directory, depth first, or the path itself if it is not a directory."""
@@ -98,12 +98,12 @@ class Pfs:
         seen: set[int] = set()
         stack = [self.listdir(start, seen) if start.inode.kind == "directory" else iter([start])]
         while stack:
-            if (it := next(stack[-1], None)) is None:
+            if (child := next(stack[-1], None)) is None:
                 stack.pop()
                 continue
-            yield it
-            if recursive and isinstance(it, Entry) and it.inode.kind == "directory":
-                stack.append(self.listdir(it, seen))
+            yield child
+            if recursive and isinstance(child, Entry) and child.inode.kind == "directory":
+                stack.append(self.listdir(child, seen))
 
     def read(self, file: str | Entry) -> Iterator[bytes]:
         """Yield the content of a file or link in verified pieces. Raise Damage at the first bad block."""
@@ -129,7 +129,7 @@ class Pfs:
         if inode.kind == "directory":
             return inode.kind
         digest = hashlib.sha256(b"%d %d %d %d;" % (inode.objtype, inode.size, inode.rmajor, inode.rminor))
-        for number, extents in groupby(self._extents(entry), key=lambda it: it[0] // BLOCK_BYTES):
+        for number, extents in groupby(self._extents(entry), key=lambda leaf: leaf[0] // BLOCK_BYTES):
             block = b""
             for offset, data in extents:
                 block = block.ljust(offset % BLOCK_BYTES, b"\0") + data
@@ -142,10 +142,10 @@ class Pfs:
         if entry.inode.embedded:
             yield 0, entry.inode.body[:size]
             return
-        for it in self._tree.leaves(self._tree.children(entry.node), range(size)):
-            if isinstance(it, Damage):
-                raise it
-            yield it.ref.key, self._tree.data(it)[: size - it.ref.key]
+        for link in self._tree.leaves(self._tree.children(entry.node), range(size)):
+            if isinstance(link, Damage):
+                raise link
+            yield link.ref.key, self._tree.data(link)[: size - link.ref.key]
 
     def _dirents(self, directory: Node, keys: range = ALL_KEYS) -> Iterator[Node | Damage]:
         if directory == self.root.node:
@@ -155,12 +155,12 @@ class Pfs:
     def _names(self, directory: Entry, keys: range = ALL_KEYS) -> tuple[dict[str, Node], list[Damage]]:
         names: dict[str, Node] = {}
         damages = []
-        for it in self._dirents(directory.node, keys):
+        for link in self._dirents(directory.node, keys):
             try:
-                if isinstance(it, Damage):
-                    damages.append(it)
-                elif names.setdefault(name := self._tree.name(it), it) is not it:
-                    damages.append(it.damage(f"the name {name} appears twice"))
+                if isinstance(link, Damage):
+                    damages.append(link)
+                elif names.setdefault(name := self._tree.name(link), link) is not link:
+                    damages.append(link.damage(f"the name {name} appears twice"))
             except Damage as damage:
                 damages.append(damage)
         return names, damages
@@ -169,7 +169,7 @@ class Pfs:
         if inum == self.root.inode.inum:
             return self.root.node
         found = self._tree.leaves(self._tree.children(self.root.node), range(inum, min(inum + 1, NAME_KEYS)))
-        return min(found, key=lambda it: isinstance(it, Damage), default=None)
+        return min(found, key=lambda link: isinstance(link, Damage), default=None)
 
     def _entry(self, path: str, dirent: Node) -> Entry:
         node = self._find_inode(dirent.ref.inum) or dirent.damage(f"inode {dirent.ref.inum} does not exist")
@@ -187,7 +187,7 @@ class Pfs:
         parent = None if entry.inode.iparent == directory.inode.inum else self._find_inode(entry.inode.iparent)
         try:
             links = self._dirents(parent) if isinstance(parent, Node) else ()
-            return any(isinstance(it, Node) and it.ref.inum == entry.inode.inum for it in links)
+            return any(isinstance(link, Node) and link.ref.inum == entry.inode.inum for link in links)
         except Damage:
             return False
 

@@ -41,7 +41,7 @@ class Image:
             raise
         self.lost = lost
         """The damage that hides whole PFSs."""
-        self.locations: list[Location] = [it.location for it in self.volume.members]
+        self.locations: list[Location] = [member.location for member in self.volume.members]
         """For each volume, the partition that is read and the damage to the rest of its disk."""
 
     def __enter__(self) -> Self:
@@ -60,8 +60,8 @@ class Image:
             return self.filesystems[name]
         if self.lost:
             raise self.lost[0]
-        choices = [it for it in self.filesystems.values() if not it.snapshot] or list(self.filesystems.values())
-        choices = [it for it in choices if not it.empty] or choices
+        choices = [pfs for pfs in self.filesystems.values() if not pfs.snapshot] or list(self.filesystems.values())
+        choices = [pfs for pfs in choices if not pfs.empty] or choices
         if name is None and len(choices) == 1:
             return choices[0]
         cause = "has no default PFS" if name is None else f"has no PFS {name}"
@@ -72,22 +72,22 @@ def roots(tree: Tree) -> tuple[dict[str, Pfs], list[Damage]]:
     """Return the PFSs by name, and the damage that hides others."""
     filesystems: dict[str, Pfs] = {}
     lost = []
-    for it in _roots(tree, tree.top(Scope.VOLUME)):
-        if isinstance(it, Damage):
-            lost.append(it)
-        elif filesystems.setdefault(it.name, it) is not it:
-            lost.append(it.root.node.damage(f"the PFS name {it.name} appears twice"))
+    for filesystem in _roots(tree, tree.top(Scope.VOLUME)):
+        if isinstance(filesystem, Damage):
+            lost.append(filesystem)
+        elif filesystems.setdefault(filesystem.name, filesystem) is not filesystem:
+            lost.append(filesystem.root.node.damage(f"the PFS name {filesystem.name} appears twice"))
     return filesystems, lost
 
 
 def _roots(tree: Tree, table: list[Node | Damage]) -> Iterator[Pfs | Damage]:
-    for it in tree.leaves(table):
+    for leaf in tree.leaves(table):
         try:
-            if isinstance(it, Damage):
-                yield it
-            elif it.scope is Scope.VOLUME:
-                yield from _roots(tree, tree.children(it))
+            if isinstance(leaf, Damage):
+                yield leaf
+            elif leaf.scope is Scope.VOLUME:
+                yield from _roots(tree, tree.children(leaf))
             else:
-                yield Pfs(tree, it)
+                yield Pfs(tree, leaf)
         except Damage as damage:
             yield damage

@@ -20,7 +20,7 @@ EXTENDED: Final = (0x05, 0x0F, 0x85)
 LINK_ENTRY: Final = 2
 """The entry of an extended boot record that leads to the next record."""
 PROTECTIVE: Final = 0xEE
-MOST_MBR_SECTORS: Final = 2**32 - 1
+MAX_MBR_SECTORS: Final = 2**32 - 1
 GPT_SIGNATURE: Final = b"EFI PART"
 GPT_HEADER: Final = Struct("<8s4xII12xQ32xQIII")
 GPT_ENTRY: Final = Struct("<16s16xQQ")
@@ -93,8 +93,8 @@ class Table:
     def add_slices(self, slices: list[Partition], outer: Partition | None = None) -> None:
         """Add the entries of an MBR or GPT, or the partitions of their disklabels."""
         self.check_extents(slices, outer)
-        for it in slices:
-            self.add_slice(it)
+        for partition in slices:
+            self.add_slice(partition)
 
     def add_slice(self, partition: Partition) -> None:
         """Add a partition, or those of its disklabel."""
@@ -106,15 +106,15 @@ class Table:
     def check_extents(self, siblings: list[Partition], outer: Partition | None = None) -> None:
         """Report the partitions that are cut off, overlap, or leave the partition that contains them."""
         furthest: Partition | None = None
-        for it in sorted(siblings, key=lambda it: it.start):
-            if self.device.ends_before(it.end):
-                self.report(f"cut off; the image ends before byte {it.end:,}", it)
-            elif outer and outer.name and it.end > outer.end:
-                self.report(f"extends past the end of partition {outer.name}", it)
-            if furthest and it.start < furthest.end:
-                self.report(f"overlaps partition {furthest.name}", it)
-            if not furthest or it.end > furthest.end:
-                furthest = it
+        for partition in sorted(siblings, key=lambda sibling: sibling.start):
+            if self.device.ends_before(partition.end):
+                self.report(f"cut off; the image ends before byte {partition.end:,}", partition)
+            elif outer and outer.name and partition.end > outer.end:
+                self.report(f"extends past the end of partition {outer.name}", partition)
+            if furthest and partition.start < furthest.end:
+                self.report(f"overlaps partition {furthest.name}", partition)
+            if not furthest or partition.end > furthest.end:
+                furthest = partition
 
 
 def mbr_entries(device: Device, offset: int) -> list[MbrEntry] | None:
@@ -123,12 +123,13 @@ def mbr_entries(device: Device, offset: int) -> list[MbrEntry] | None:
     if record[510:] != b"\x55\xaa":
         return None
     entries = (MbrEntry(number, *fields) for number, fields in enumerate(MBR_ENTRY.iter_unpack(record[446:510]), 1))
-    return [it for it in entries if it.sectors or (it.kind and it.first_sector)]
+    return [entry for entry in entries if entry.sectors or (entry.kind and entry.first_sector)]
 
 
 def read_mbr(device: Device, entries: list[MbrEntry], sector: int) -> Table:
     """Read an MBR and its extended partitions, for one sector size."""
-    table, primaries = Table(device), []
+    table = Table(device)
+    primaries = []
     logical_number = 5
     for entry in entries:
         primaries.append(partition := _mbr_partition(table, entry, entry.number, 0, sector))
@@ -162,7 +163,8 @@ def _mbr_partition(table: Table, entry: MbrEntry, number: int, base: int, sector
 def _logical_partitions(table: Table, base: int, first_number: int, sector: int) -> list[Partition]:
     """Follow a chain of extended boot records as far as it is intact."""
     found: list[Partition] = []
-    seen, at = {0}, base
+    seen = {0}
+    at = base
     while at not in seen:
         if len(seen) > PARTITION_LIMIT:
             table.report(f"there are more than {PARTITION_LIMIT:,} extended partitions")
@@ -173,7 +175,7 @@ def _logical_partitions(table: Table, base: int, first_number: int, sector: int)
             cause = _absence(table.device, at * sector, sector)
             table.report(f"the extended boot record at sector {at} {cause}; logical partitions from there on are lost")
             return found
-        links = [it for it in entries if it.kind in EXTENDED]
+        links = [entry for entry in entries if entry.kind in EXTENDED]
         for entry in entries:
             if not links and _is_mistyped_link(table.device, entry, base, sector):
                 fault = f"has a link of type {entry.kind:#04x}; logical partitions after it are lost"
@@ -196,10 +198,10 @@ def _is_mistyped_link(device: Device, entry: MbrEntry, base: int, sector: int) -
 
 def read_gpt(device: Device, mbr: list[MbrEntry]) -> Table | None:
     """Read both copies of a GPT, and prefer the primary one. Return None if there is no trace of a GPT."""
-    protective = [it for it in mbr if it.kind == PROTECTIVE]
+    protective = [entry for entry in mbr if entry.kind == PROTECTIVE]
     primary_places = [(sector, sector) for sector in SECTOR_SIZES]
     backup_places = _backup_places(device, protective)
-    if not protective and not any(_is_signed(device, *it) for it in primary_places + backup_places):
+    if not protective and not any(_is_signed(device, *place) for place in primary_places + backup_places):
         return None
     table = Table(device)
     if not protective:
@@ -234,7 +236,7 @@ def _backup_places(device: Device, protective: list[MbrEntry]) -> list[tuple[int
     places = []
     for sector in SECTOR_SIZES:
         offsets = [device.length - sector, device.length - sector - VHD_FOOTER_BYTES]
-        offsets += [(it.first_sector + it.sectors - 1) * sector for it in protective]
+        offsets += [(entry.first_sector + entry.sectors - 1) * sector for entry in protective]
         if _is_signed(device, sector, sector):
             offsets.append(GPT_HEADER.unpack_from(device.peek(sector, sector).ljust(sector, b"\0"))[3] * sector)
         places += [(offset, sector) for offset in offsets if offset > sector]
@@ -243,10 +245,12 @@ def _backup_places(device: Device, protective: list[MbrEntry]) -> list[tuple[int
 
 def _check_protective(table: Table, mbr: list[MbrEntry], gpt: _Gpt) -> None:
     """The entry must cover the disk from sector 1, at its present size or at the size that the GPT was made for."""
-    entry = min((it for it in mbr if it.kind == PROTECTIVE), key=lambda it: it.first_sector)
-    expected = min(max(gpt.this_copy, gpt.other_copy), MOST_MBR_SECTORS)
-    lengths = {expected, table.device.length // gpt.sector - 1, MOST_MBR_SECTORS}
-    is_hybrid = any(it.kind not in {0, PROTECTIVE} for it in mbr)  # it leaves a part of the disk to the other entries
+    entry = min((entry for entry in mbr if entry.kind == PROTECTIVE), key=lambda entry: entry.first_sector)
+    expected = min(max(gpt.this_copy, gpt.other_copy), MAX_MBR_SECTORS)
+    lengths = {expected, table.device.length // gpt.sector - 1, MAX_MBR_SECTORS}
+    is_hybrid = any(
+        entry.kind not in {0, PROTECTIVE} for entry in mbr
+    )  # it leaves a part of the disk to the other entries
     if entry.first_sector != 1:
         table.report(f"the protective MBR starts at sector {entry.first_sector}, not at sector 1")
     elif not entry.sectors or not (is_hybrid or entry.sectors in lengths):

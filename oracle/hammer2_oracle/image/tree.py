@@ -40,8 +40,8 @@ BRANCHES: Final = (BlockType.INDIRECT, BlockType.FREEMAP_NODE)
 _INODE, _INDIRECT, _DATA, _DIRENT, _FREEMAP_NODE, _FREEMAP_LEAF = map(
     int, BlockType
 )  # enum members are slow to look up
-_SLOTS: Final = [str(it) for it in range(BLOCK_BYTES // BLOCKREF.size)]
-_HEADER_SLOTS: Final = [f"{it}]" for it in range(4)]
+_SLOTS: Final = [str(index) for index in range(BLOCK_BYTES // BLOCKREF.size)]
+_HEADER_SLOTS: Final = [f"{index}]" for index in range(4)]
 _unpack_blockref: Final = BLOCKREF.unpack_from
 _new: Final = tuple.__new__  # three times as fast as the constructor of a named tuple
 
@@ -120,23 +120,25 @@ class Tree:
                 scope = _DIRECTORY if inode.objtype == DIRECTORY else _FILE
             else:
                 scope = _SUPERROOT if scope is _VOLUME else _PFS
-            data, keys = b"" if inode.op_flags & 1 else inode.body, ALL_KEYS
+            data = b"" if inode.op_flags & 1 else inode.body
+            keys = ALL_KEYS
         return _table(data, place + "/", scope, keys, (*ancestors, ref.data_off & ~63))
 
     def leaves(self, table: list[Node | Damage], keys: range = ALL_KEYS) -> Iterator[Node | Damage]:
         """Yield the entries in a range of keys, descending through indirect blocks."""
-        low, high = keys.start, keys.stop
+        low = keys.start
+        high = keys.stop
         ordered = bool(table) and isinstance(table[0], Node)
-        for it in table[bisect_right(table, low, key=lambda it: it.keys.stop) :] if ordered else table:
-            if it.keys.start >= high and ordered:
+        for child in table[bisect_right(table, low, key=lambda sibling: sibling.keys.stop) :] if ordered else table:
+            if child.keys.start >= high and ordered:
                 break
-            if it.keys.start >= high or it.keys.stop <= low:
+            if child.keys.start >= high or child.keys.stop <= low:
                 continue
-            if isinstance(it, Damage) or it.ref.type not in BRANCHES:
-                yield it
+            if isinstance(child, Damage) or child.ref.type not in BRANCHES:
+                yield child
                 continue
             try:
-                yield from self.leaves(self.children(it), keys)
+                yield from self.leaves(self.children(child), keys)
             except Damage as damage:
                 yield damage
 
@@ -170,7 +172,8 @@ class Tree:
 
     def data(self, node: Node) -> bytes:
         """Read and decompress a block of a file."""
-        stored, limit = self.volume.read(node.place, node.ref), 1 << node.ref.keybits
+        stored = self.volume.read(node.place, node.ref)
+        limit = 1 << node.ref.keybits
         try:
             data = _decompressed(node.ref.methods & 15, stored, limit)
         except (ValueError, zlib.error) as error:
@@ -190,7 +193,10 @@ def _table(data: bytes, place: str, scope: Scope, keys: range, ancestors: tuple[
     slots = _SLOTS if ancestors else _HEADER_SLOTS
     misplaced: list[Node | Damage] = []
     placed: list[Node | Damage] = []
-    end, low, high, too_deep = 0, keys.start, keys.stop, len(ancestors) > DEPTH_LIMIT
+    end = 0
+    low = keys.start
+    high = keys.stop
+    too_deep = len(ancestors) > DEPTH_LIMIT
     for key, slot, fields in used:
         ref = _new(Blockref, fields)
         span = 1 << fields[2]

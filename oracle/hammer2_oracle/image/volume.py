@@ -56,7 +56,8 @@ class Volume:
         partition: str | Sequence[str | None] | None = None,
         header: int | None = None,
     ) -> None:
-        self.name, self._progress = os.fspath(path), progress
+        self.name = os.fspath(path)
+        self._progress = progress
         self.unverified = 0
         """The number of reads of blocks whose check method is unknown. The kernel accepts such blocks too."""
         files = files_of(path)
@@ -64,8 +65,8 @@ class Volume:
         if len(wanted) != len(files):
             raise self.error(f"expected one partition for each of its {len(files)} files, got {len(wanted)}")
         with ExitStack() as stack:
-            devices = [stack.enter_context(closing(Device(it))) for it in files]
-            members = [Member(it, locate(it, name)) for it, name in zip(devices, wanted, strict=True)]
+            devices = [stack.enter_context(closing(Device(file))) for file in files]
+            members = [Member(device, locate(device, name)) for device, name in zip(devices, wanted, strict=True)]
             self.members = self._ordered(members)
             self.headers = self.members[0].headers
             self._use(self._chosen(header))
@@ -82,7 +83,9 @@ class Volume:
 
     def older(self) -> list[VolumeHeader]:
         """Return the valid headers before the current one, newest first."""
-        return [it for it in self.members[0].valid if self.current and it.mirror_tid < self.current.mirror_tid]
+        return [
+            header for header in self.members[0].valid if self.current and header.mirror_tid < self.current.mirror_tid
+        ]
 
     def under(self, header: VolumeHeader) -> Self:
         """Return a view of the same open files under another header. Raise ImageError."""
@@ -94,28 +97,37 @@ class Volume:
         """Return the invalid copies of the headers."""
         found = []
         for member in self.members:
-            for it in member.headers:
-                if reason := member.problem(it):
+            for header in member.headers:
+                if reason := member.problem(header):
                     if self.current and not member.number:
-                        older = it.magic != MAGIC or not it.sums["sect0"] or it.mirror_tid > self.current.mirror_tid
+                        older = (
+                            header.magic != MAGIC
+                            or not header.sums["sect0"]
+                            or header.mirror_tid > self.current.mirror_tid
+                        )
                         reason += f"; using header {self.current.copy}{', which may be an older state' * older}"
                     volume = f"volume[{member.number}]/" if member.number else ""
-                    found.append(Damage(f"{volume}header[{it.copy}]", reason))
+                    found.append(Damage(f"{volume}header[{header.copy}]", reason))
         return found
 
     def _ordered(self, members: list[Member]) -> list[Member]:
-        first, by_number = members[0], dict[int, Member]()
-        for it in members:
-            if (it.newest.fsid, it.newest.version, it.count) != (first.newest.fsid, first.newest.version, first.count):
-                raise self.error(f"{first.name} and {it.name} are not volumes of one set")
-            if it.number >= max(it.count, 1):
-                raise it.error(f"claims to be volume {it.number} of a multi-volume set of {it.count}")
-            if (other := by_number.setdefault(it.number, it)) is not it:
-                raise self.error(f"{other.name} and {it.name} are both volume {it.number}")
-        if missing := ", ".join(str(it) for it in range(first.count) if it not in by_number):
+        first = members[0]
+        by_number = dict[int, Member]()
+        for member in members:
+            if (member.newest.fsid, member.newest.version, member.count) != (
+                first.newest.fsid,
+                first.newest.version,
+                first.count,
+            ):
+                raise self.error(f"{first.name} and {member.name} are not volumes of one set")
+            if member.number >= max(member.count, 1):
+                raise member.error(f"claims to be volume {member.number} of a multi-volume set of {member.count}")
+            if (other := by_number.setdefault(member.number, member)) is not member:
+                raise self.error(f"{other.name} and {member.name} are both volume {member.number}")
+        if missing := ", ".join(str(number) for number in range(first.count) if number not in by_number):
             cause = f"is part of a multi-volume set of {first.count}, and lacks volume {missing}"
             raise self.error(f"{cause}; name all of its files, as in a.img:b.img")
-        return [by_number[it] for it in sorted(by_number)]
+        return [by_number[number] for number in sorted(by_number)]
 
     def _refuse_displaced(self) -> None:
         """Refuse a disk that lost its table, if the start of its partition looks like a spare header."""
@@ -124,38 +136,42 @@ class Volume:
             return
         ref = Blockref._make(BLOCKREF.unpack_from(self.current.sroot))
         if (check := CHECKS.get(ref.methods >> 4)) and ref.size == INODE_BYTES:
-            starts = (root.partition.start + it * ZONE_BYTES for it in range(HEADER_COPIES))
-            fits = [it for it in starts if ref.check.startswith(check(root.device.peek(it + ref.offset, ref.size)))]
+            starts = (root.partition.start + copy * ZONE_BYTES for copy in range(HEADER_COPIES))
+            fits = [
+                start for start in starts if ref.check.startswith(check(root.device.peek(start + ref.offset, ref.size)))
+            ]
             if fits and fits[0] != root.partition.start:
                 raise root.error(f"has a HAMMER2 volume at byte {fits[0]:,}, but no partition table that leads to it")
 
     def _chosen(self, index: int | None) -> VolumeHeader | None:
         valid = self.members[0].valid
-        chosen = next((it for it in valid if index in {None, it.copy}), None)
+        chosen = next((header for header in valid if index in {None, header.copy}), None)
         if index is not None and not chosen:
-            choices = ", ".join(str(it.copy) for it in valid) or "none"
+            choices = ", ".join(str(header.copy) for header in valid) or "none"
             raise self.error(f"has no valid header {index}; the valid ones, newest first: {choices}")
         return chosen
 
     def _use(self, header: VolumeHeader | None) -> None:
         self.current = header
         root = header or self.members[0].newest
-        sizes = [root.volu_size, *(it.newest.volu_size for it in self.members[1:])]
+        sizes = [root.volu_size, *(member.newest.volu_size for member in self.members[1:])]
         *self._starts, self.size = accumulate(sizes, initial=0)
         if len(sizes) > 1 and (list(root.volu_loff[: len(sizes)]), root.total_size) != (self._starts, self.size):
             raise self.error("the sizes of the volumes do not match the layout in the header of volume 0")
         for member, size in zip(self.members, sizes, strict=True):
             member.require(size)
         self._extents = [
-            (it.device, it.partition.start - start, start + size)
-            for it, start, size in zip(self.members, self._starts, sizes, strict=True)
+            (member.device, member.partition.start - start, start + size)
+            for member, start, size in zip(self.members, self._starts, sizes, strict=True)
         ]
         """For each volume: its file, the distance from a logical offset to one in that file, and its logical end."""
 
     def read(self, place: str, ref: Blockref) -> bytes:
         """Return a block as it is stored. Raise Damage."""
         data_off = ref.data_off
-        offset, size, method = data_off & ~63, 1 << (data_off & 63), ref.methods >> 4
+        offset = data_off & ~63
+        size = 1 << (data_off & 63)
+        method = ref.methods >> 4
         if not 64 <= size <= BLOCK_BYTES:
             raise _damage(place, ref, f"impossible block size {ref.size:,}")
         device, shift, end = self._extents[0]

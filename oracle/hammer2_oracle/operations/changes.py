@@ -116,14 +116,18 @@ class Watch:
     def changes(self) -> State:
         """Return the changes since the previous call."""
         was = self.chains
-        clusters, chains, inodes = self._see_clusters(), look(self.world.chains, was), self._see_inodes()
+        clusters = self._see_clusters()
+        chains = look(self.world.chains, was)
+        inodes = self._see_inodes()
         state = State(
             {n: _record_of_cluster(seen) for n, seen in clusters.items() if seen != self._clusters.get(n)} or UNSET,
             sorted(n for n in self.world.freed if n in self._clusters) or UNSET,
             {n: chains.change(n, was) for n in chains.differing(was)} or UNSET,
             {n: new for n, (new, old) in enumerate(zip(inodes, self._inodes, strict=True)) if new != old} or UNSET,
         )
-        self._clusters, self.chains, self._inodes = clusters, chains, inodes
+        self._clusters = clusters
+        self.chains = chains
+        self._inodes = inodes
         return state
 
 

@@ -12,7 +12,7 @@ from hammer2_spec.semantics import all_but
 
 STORED: Final = DATA / "findings" / "operations.jsonl"
 """One trace for each repair, recorded with all other repairs in force."""
-MOST_BAD: Final = 2
+MAX_BAD: Final = 2
 """The maximum number of injected faults. Every repair has a counterexample with fewer."""
 
 
@@ -28,7 +28,7 @@ def evidence(repair: str) -> Evidence | None:
     """Return the smallest counterexample with all repairs but one, or None if the bounds contain none."""
     without = all_but(repair)
     every = cases(PROGRAMS, WORLDS)
-    found = next(search(every, without, MOST_BAD, Coverage()), None)
+    found = next(search(every, without, MAX_BAD, Coverage()), None)
     if found is None:
         return None
     case = next(c for c in every if (c.program_name, c.world_name) == (found.program, found.world))

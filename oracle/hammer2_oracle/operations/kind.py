@@ -31,7 +31,8 @@ def judge(traces: Sequence[Trace], _: Decision, semantics: Semantics) -> Iterato
         if divergence is None:
             yield i, []
         else:
-            expected, got = plain(divergence.expected), plain(divergence.got)
+            expected = plain(divergence.expected)
+            got = plain(divergence.got)
             yield i, [Difference(divergence.field, expected, got, divergence.step)]
 
 
@@ -46,7 +47,8 @@ def draw_before(trace: Trace, n: int) -> list[str]:
     for step in trace.steps[:n]:
         world.become(step.state)
         world.replace_pfss(step.args)
-    args, clusters = trace.steps[n].args, world.clusters
+    args = trace.steps[n].args
+    clusters = world.clusters
     chain = world.chain(getattr(args, "chain", None))
     if chain is not None:
         return [draw_chain(chain)]

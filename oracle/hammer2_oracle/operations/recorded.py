@@ -144,7 +144,8 @@ class RecordedWorld:
             bref = Blockref(*_bref_in(record))
             chain = Chain(first + n, bref, record.bytes, record.flags, record.error, hmp=record.hmp)
             chain.pmp = self.pfs(record.pmp)
-            chain.refs, chain.locks = record.refs, record.locks
+            chain.refs = record.refs
+            chain.locks = record.locks
             chain.data = unpack(record.data)
             self.chains.append(chain)
         for n, record in enumerate(records):
@@ -166,9 +167,12 @@ class RecordedWorld:
     def set_cluster(self, cluster: Cluster, record: ClusterRecord) -> None:
         """Overwrite a cluster with a record."""
         cluster.pmp = self.pfs(record.pmp)
-        cluster.refs, cluster.flags, cluster.nchains = record.refs, record.flags, record.nchains
+        cluster.refs = record.refs
+        cluster.flags = record.flags
+        cluster.nchains = record.nchains
         cluster.focus = self.chain(record.focus)
-        cluster.error, cluster.ddflag = record.error, record.ddflag
+        cluster.error = record.error
+        cluster.ddflag = record.ddflag
         for i, item in enumerate(cluster.array):
             item.chain = self.chain(record.slots[i])
             item.cache_index = record.cache[i]
@@ -178,7 +182,8 @@ class RecordedWorld:
         changes = getattr(args, "pmp", None)
         for change in changes if isinstance(changes, list) else ():
             pfs = self.pmps[change.pmp]
-            pfs.pfs_types, pfs.pfs_nmasters = tuple(change.types), change.nmasters
+            pfs.pfs_types = tuple(change.types)
+            pfs.pfs_nmasters = change.nmasters
 
     def become(self, state: State) -> None:
         """Apply the recorded changes of a step."""
@@ -218,7 +223,8 @@ class Recorded:
 
     def expect(self, calls: Sequence[AnyCall]) -> None:
         """Set the calls that the next step must make."""
-        self._script, self._at = calls, 0
+        self._script = calls
+        self._at = 0
 
     def finish(self) -> None:
         """Raise Diverged if an expected call is missing."""
@@ -234,7 +240,8 @@ class Recorded:
         self._at += 1
         if type(recorded) is type(call):
             for name in call.__struct_fields__:
-                expected, got = getattr(call, name), getattr(recorded, name)
+                expected = getattr(call, name)
+                got = getattr(recorded, name)
                 if expected != got and name != "fx":
                     raise Diverged(f"calls[{at}].{name}", expected, got)
             return recorded
@@ -353,7 +360,8 @@ class Recorded:
         bytes: int,
         flags: int,
     ) -> int:
-        above, held = number(parent.chain), number(item.chain)
+        above = number(parent.chain)
+        held = number(item.chain)
         fx = Created(ret=0)
         call = self._next(ChainCreate(above, held, number(pmp), key, keybits, type, bytes, flags, fx))
         assert isinstance(call, ChainCreate)  # noqa: S101 - for the type checker

@@ -192,7 +192,7 @@ class Recording:
 
     def _has_failed(self, iocb: Iocb) -> bool:
         """Return whether a read has already failed."""
-        return bool(iocb.error) and all(it is not iocb for it in self._model.pending)
+        return bool(iocb.error) and all(other is not iocb for other in self._model.pending)
 
     def _begin(self, name: str, args: tuple[Any, ...]) -> tuple[int, list[Chain | None]]:
         self._calls.append(CALLS[name](*args) if name != "kmalloc" else records.Kmalloc(self._model.made))
@@ -224,8 +224,11 @@ class Recording:
 
     def _changes(self, counts: dict[int, tuple[int, int]], *, before: bool) -> dict[str, Any]:
         """Return the changes to chains since the last snapshot, minus the counting that a replay applies."""
-        was, now = self._seen, look(self.chains, self._seen)
-        new, assignments, data = [], [], []
+        was = self._seen
+        now = look(self.chains, self._seen)
+        new = []
+        assignments = []
+        data = []
         for n in sorted({*now.differing(was), *counts}):
             refs, locks = counts.get(n, (0, 0))
             if n >= len(was.fields):
@@ -291,7 +294,8 @@ class Recording:
         self._calls = []  # later calls, such as read completions, do not belong to the operation
 
     def _step(self, op: str, args: dict[str, Any], outcome: str, calls: list[Any], **result: object) -> None:
-        cls, state = records.STEPS[op], self._watch.changes()
+        cls = records.STEPS[op]
+        state = self._watch.changes()
         if self.whole:
             self._steps.append(
                 cls(args=_type_of_args(cls)(**args), outcome=outcome, calls=calls, state=state, **result)

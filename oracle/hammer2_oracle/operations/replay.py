@@ -61,11 +61,13 @@ def compare_state(recorded: State, ours: State) -> None:
 
 
 def _compare(kind: str, recorded: Args, ours: Args) -> None:
-    theirs, mine = recorded or {}, ours or {}
+    theirs = recorded or {}
+    mine = ours or {}
     if theirs == mine:
         return
     for n in sorted(theirs.keys() | mine.keys()):
-        expected, got = mine.get(n, UNSET), theirs.get(n, UNSET)
+        expected = mine.get(n, UNSET)
+        got = theirs.get(n, UNSET)
         if isinstance(expected, Struct) and isinstance(got, Struct):
             for name in expected.__struct_fields__:
                 if getattr(expected, name) != getattr(got, name):
@@ -182,7 +184,8 @@ def _rename(replay: Replay, args: Args) -> Args:
 
 
 def _resize(r: Replay, a: Args) -> Args:
-    parents, cluster = r.cluster(a.cparent), r.cluster(a.cluster)
+    parents = r.cluster(a.cparent)
+    cluster = r.cluster(a.cluster)
     return modifying.resize(r.on, r.inode(a.ip), parents, cluster, a.nradix, a.flags)
 
 

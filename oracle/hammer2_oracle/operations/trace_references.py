@@ -8,7 +8,7 @@ from msgspec import UNSET, ValidationError
 from hammer2_oracle.operations import record as records
 from hammer2_spec.vocabulary import INODE_BYTES
 
-MOST_DATA: Final = 2**20
+MAX_DATA: Final = 2**20
 """The maximum size of a chain's data. HAMMER2's largest block has 2^16 bytes."""
 
 
@@ -40,8 +40,8 @@ class Objects:
         if runs is not None:
             total = sum(count for count, _ in runs)
             least = max(INODE_BYTES, size)
-            if not least <= total <= MOST_DATA:
-                raise ValidationError(f"Expected counts that sum to {least}..{MOST_DATA}, got {total} - at `$.{path}`")
+            if not least <= total <= MAX_DATA:
+                raise ValidationError(f"Expected counts that sum to {least}..{MAX_DATA}, got {total} - at `$.{path}`")
 
     def add_chains(self, chains: Sequence[records.ChainRecord], path: str) -> None:
         """Add chains, which may be each other's parents."""

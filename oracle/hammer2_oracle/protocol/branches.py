@@ -21,21 +21,24 @@ class Branches:
         self.conditions: Final = Conditions()
         self._steps: Final[list[Any]] = [action.step for cluster in clusters for action in cluster.model.actions]
         self._watched: Final = {
-            (it.__module__, it.__name__): self.conditions.watched(it, folded(inspect.getsource(it)))
-            for it in self._functions()
+            (function.__module__, function.__name__): self.conditions.watched(
+                function, folded(inspect.getsource(function))
+            )
+            for function in self._functions()
         }
 
     def _functions(self) -> list[FunctionType]:
         """Return the functions that the actions call, directly or not, in source order."""
         modules = [module.__name__ for module in MODULES]
-        waiting, seen = list(self._steps), set[FunctionType]()
+        waiting = list(self._steps)
+        seen = set[FunctionType]()
         while waiting:
             function = waiting.pop()
             if function not in seen and function.__module__ in modules:
                 seen.add(function)
                 names = called(folded(inspect.getsource(function)))
                 waiting += [function.__globals__[name] for name in names if isfunction(function.__globals__.get(name))]
-        return sorted(seen, key=lambda it: (modules.index(it.__module__), it.__code__.co_firstlineno))
+        return sorted(seen, key=lambda function: (modules.index(function.__module__), function.__code__.co_firstlineno))
 
     @cached_property
     def _narrow(self) -> Mapping[Step, Step]:

@@ -16,7 +16,7 @@ from hammer2_spec.protocol import failures, reading, resynchronization, sessions
 from hammer2_spec.protocol.state import State
 
 MODULES: Final = (state, sessions, writing, failures, resynchronization, reading, soft)
-MOST_STATES: Final = 10_000
+MAX_STATES: Final = 10_000
 """The maximum size of the set. Beyond it the trace is undecided."""
 
 Step = Callable[..., State | None]
@@ -29,7 +29,7 @@ WIDE_NUMBERS: Final[Mapping[str, int]] = {"SEQUENCES": WIDE, "EPOCHS": WIDE}
 def steps(functions: Mapping[Name, FunctionType], constants: Mapping[str, Any]) -> Mapping[Step, Step]:
     """Map each protocol function to a copy that uses the given replacement functions and constants."""
     names = {module.__name__: vars(module) for module in MODULES}
-    return {names[module][name]: it for (module, name), it in rebound(MODULES, functions, constants).items()}
+    return {names[module][name]: value for (module, name), value in rebound(MODULES, functions, constants).items()}
 
 
 @cache
@@ -46,8 +46,10 @@ class Rules:
         self.model = cluster.model
         self.setup = self.model.setup
         chosen = ({} if cluster.rank_tids else wide_steps()) if steps is None else steps
-        self.steps: Final[dict[str, Step]] = {it.name: chosen.get(it.step, it.step) for it in self.model.actions}
-        self.over: Final = {it.name: it.over for it in self.model.actions}
+        self.steps: Final[dict[str, Step]] = {
+            action.name: chosen.get(action.step, action.step) for action in self.model.actions
+        }
+        self.over: Final = {action.name: action.over for action in self.model.actions}
         self._fields: dict[str, Field] = {}
 
     @property
@@ -86,7 +88,8 @@ class Rules:
             if event.action in (None, name):
                 given = event.index or (None,) * len(over)
                 domains = (
-                    range(self.model.sizes[it]) if n is None else (n,) for it, n in zip(over, given, strict=True)
+                    range(self.model.sizes[parameter]) if n is None else (n,)
+                    for parameter, n in zip(over, given, strict=True)
                 )
                 for index in product(*domains):
                     yield name, index
@@ -111,14 +114,15 @@ class Stop(NamedTuple):
     """Whether the set of states grew too large, leaving the trace undecided."""
 
 
-def follow(rules: Rules, trace: ProtocolTrace, most: int = MOST_STATES) -> Stop | None:
+def follow(rules: Rules, trace: ProtocolTrace, most: int = MAX_STATES) -> Stop | None:
     """Return where a trace stops being a behaviour of the specification, or None if it is one."""
     start = rules.initial
     if not rules.agrees(start, rules.seen(trace.start)):
         return Stop(-1, (start,))
     possible: dict[State, None] = {start: None}
     for number, event in enumerate(trace.events):
-        before, possible = possible, {}
+        before = possible
+        possible = {}
         seen = rules.seen(event.seen)
         ways = list(rules.ways(event))
         for one in before:

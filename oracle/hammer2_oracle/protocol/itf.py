@@ -17,8 +17,8 @@ from hammer2_oracle.protocol.following import Rules
 from hammer2_oracle.protocol.notation import TIDS, WIDE, Form, all_fields, field_of
 from hammer2_oracle.protocol.record import (
     LIMITS,
+    MAX_WRITES,
     MOST,
-    MOST_WRITES,
     SAME,
     Cluster,
     Event,
@@ -52,7 +52,7 @@ def unmarked(value: Any) -> Any:  # noqa: ANN401 - any JSON
 
 
 def _sequence(pairs: list[Any]) -> list[Any]:
-    found = dict(it for it in pairs if isinstance(it, list) and len(it) == 2 and type(it[0]) is int)
+    found = dict(pair for pair in pairs if isinstance(pair, list) and len(pair) == 2 and type(pair[0]) is int)
     keys = sorted(found)
     if keys not in ([*range(len(pairs))], [*range(1, len(pairs) + 1)]):
         raise ValidationError("Expected a #map whose keys are consecutive integers from 0 or 1")
@@ -65,7 +65,7 @@ def decode(line: bytes) -> ProtocolTrace:
     meta, states = _parts(itf)
     try:
         cluster = _cluster(unmarked(meta["setup"]), states[0])
-        if cluster.writes > (most := max(MOST_WRITES, len(states))):
+        if cluster.writes > (most := max(MAX_WRITES, len(states))):
             raise ValidationError(f"Expected at most {most} - at `$.#meta.setup.writes`")
         seen = [_seen(cluster, state, f"states[{number}]") for number, state in enumerate(states)]
         events = [Event(*_named(states[number], number), seen[number]) for number in range(1, len(states))]
@@ -107,7 +107,8 @@ def _cluster(setup: Mapping[str, Any], first: Mapping[str, Any]) -> Cluster:
         raise ValidationError(f"Expected 1 to {MOST} - at `$.#meta.setup.masters`")
     if first.get("clients", setup["views"]) == []:
         raise ValidationError("Expected at least one client - at `$.states[0].clients`")
-    nodes, clients = first.get("nodes", [{}] * setup["masters"]), first.get("clients", [{}] * len(setup["views"]))
+    nodes = first.get("nodes", [{}] * setup["masters"])
+    clients = first.get("clients", [{}] * len(setup["views"]))
     if other := [name for name in ALTERNATIVES if setup.get(name)]:
         raise ValidationError(
             f"Expected the standard protocol, without the alternative {other[0]} - at `$.#meta.setup`"
@@ -138,7 +139,8 @@ def _named(state: Mapping[str, Any], number: int) -> tuple[str | None, list[int 
 
 def _seen(cluster: Cluster, state: Mapping[str, Any], place: str) -> dict[str, Any]:
     """Convert a state's variables to observed fields."""
-    model, seen = cluster.model, {}
+    model = cluster.model
+    seen = {}
     narrow = model.setup._replace(rank_tids=True)
     for name, value in model.initial[0]._asdict().items():
         if isinstance(value, tuple) and len(state.get(name, value)) != len(value):
@@ -165,7 +167,9 @@ def _paths(state: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
         if name in (ACTION, "#meta"):
             continue
         if isinstance(value, list) and name in ("nodes", "clients", "soft"):
-            yield from ((f"{name}[{i}].{inner}", it) for i, record in enumerate(value) for inner, it in record.items())
+            yield from (
+                (f"{name}[{i}].{inner}", value) for i, record in enumerate(value) for inner, value in record.items()
+            )
         else:
             yield name, value
 
@@ -175,7 +179,8 @@ def export(trace: ProtocolTrace) -> dict[str, Any]:
     from hammer2_proofs.explorer import itf
     from hammer2_proofs.explorer.trace import Step, Trace
 
-    rules, steps = Rules(trace.cluster), []
+    rules = Rules(trace.cluster)
+    steps = []
     state = rules.initial
     for number, event in enumerate(trace.events):
         index = tuple(i for i in event.index or () if i is not None)

@@ -5,7 +5,7 @@ from textwrap import wrap
 from typing import Final
 
 from hammer2_cluster.decision.registry import Decision
-from hammer2_oracle.protocol.following import MOST_STATES, Rules, Stop, follow
+from hammer2_oracle.protocol.following import MAX_STATES, Rules, Stop, follow
 from hammer2_oracle.protocol.notation import plain
 from hammer2_oracle.protocol.record import Event, ProtocolTrace, decode
 from hammer2_oracle.protocol.verdict import (
@@ -36,7 +36,7 @@ def judge(
             yield i, []
         elif stop.too_many:
             so_far = counted(stop.event, "event")
-            yield i, Undecided(stop.event, f"more than {MOST_STATES:,} states are possible; {so_far} before it agreed")
+            yield i, Undecided(stop.event, f"more than {MAX_STATES:,} states are possible; {so_far} before it agreed")
         else:
             yield i, differences(rules, trace, stop)
 
@@ -48,7 +48,8 @@ def draw(trace: ProtocolTrace, _: Sequence[Difference]) -> list[str]:
     assert stop is not None  # noqa: S101 - it has differences
     if stop.event < 0:
         return [
-            f"the start: {path}: expected {plain(it)}, got {plain(got)}" for path, it, got in wrong_start(rules, trace)
+            f"the start: {path}: expected {plain(expected)}, got {plain(got)}"
+            for path, expected, got in wrong_start(rules, trace)
         ]
     event = trace.events[stop.event]
     return list(_drawn(rules, stop, event))
@@ -73,7 +74,7 @@ def _mismatch_reason(candidate: Candidate, event: Event) -> str:
         return f"not {actions}: {candidate.refused}"
     fields = candidate.expected.items()
     return f"not {actions}: " + ", ".join(
-        f"{path} expected {plain(it)}, got {plain(event.seen[path])}" for path, it in fields
+        f"{path} expected {plain(value)}, got {plain(event.seen[path])}" for path, value in fields
     )
 
 

@@ -84,7 +84,8 @@ def _last_line(function: Function, arguments: tuple[Any, ...]) -> tuple[int, dic
         if frame.f_code is not function.__code__:
             return None
         if event == "return":
-            last, names = frame.f_lineno, dict(frame.f_locals)
+            last = frame.f_lineno
+            names = dict(frame.f_locals)
         return watch
 
     before = sys.gettrace()
@@ -136,12 +137,12 @@ class _Scope(NamedTuple):
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 yield from self.because(operand, wanted=not wanted)
             case ast.BoolOp(op=op, values=values) if isinstance(op, ast.Or) == wanted:
-                decides = next(it for it in values if bool(self.value(it)) == wanted)
+                decides = next(value for value in values if bool(self.value(value)) == wanted)
                 yield from self.because(decides, wanted=wanted)
             case ast.BoolOp(values=values):
-                for it in values:
-                    if not self._is_setting(it):
-                        yield from self.because(it, wanted=wanted)
+                for allowed in values:
+                    if not self._is_setting(allowed):
+                        yield from self.because(allowed, wanted=wanted)
             case ast.Call(args=args) if (called := self.called(test)) is not None:
                 yield from why(self.m, called, *map(self.value, args))
             case _:
@@ -172,7 +173,7 @@ class _Scope(NamedTuple):
         value = self.value(side)
         name = next((n for n in re.findall(r"[a-z_]+", ast.unparse(side))[::-1] if n in FORMS), "")
         if isinstance(value, tuple):
-            return "(" + ", ".join(_written(self.m, name, it) for it in value) + ")"
+            return "(" + ", ".join(_written(self.m, name, element) for element in value) + ")"
         return _written(self.m, name, value)
 
 

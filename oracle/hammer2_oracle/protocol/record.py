@@ -16,7 +16,7 @@ from hammer2_spec.transition_system import Model
 
 MOST: Final = 64
 """The maximum number of masters, of slaves and of clients."""
-MOST_WRITES: Final = 4096
+MAX_WRITES: Final = 4096
 """Writes that a trace can refer to, unless it has more events than this."""
 Few: TypeAlias = Annotated[int, Meta(ge=0, le=MOST)]
 Some: TypeAlias = Annotated[int, Meta(ge=1, le=MOST)]
@@ -122,7 +122,7 @@ def decode(line: bytes) -> ProtocolTrace:
     """Decode and validate one trace. Raise msgspec.DecodeError."""
     trace = DECODER.decode(line)
     # Each write takes a bit in every state. An event begins at most one, so a larger bound changes nothing.
-    if trace.cluster.writes > (enough := max(len(trace.events) + 1, MOST_WRITES)):
+    if trace.cluster.writes > (enough := max(len(trace.events) + 1, MAX_WRITES)):
         trace = msgspec.structs.replace(trace, cluster=msgspec.structs.replace(trace.cluster, writes=enough))
     require_whole(trace)
     return trace

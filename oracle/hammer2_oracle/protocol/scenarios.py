@@ -116,7 +116,7 @@ class Scenarios:
 
     def coverage(self, features: Iterable[Feature]) -> dict[str, Any]:
         """Summarize the branch coverage of some features."""
-        return self.branches.conditions.coverage({it.branch for it in features}, UNREACHABLE)
+        return self.branches.conditions.coverage({feature.branch for feature in features}, UNREACHABLE)
 
 
 @cache
@@ -136,12 +136,15 @@ def scenarios(size: Size, seed: int) -> Scenarios:
 
 
 def _keep(found: Scenarios, name: str, rules: Rules, steps: Iterable[tuple[str, Index, State]]) -> None:
-    cluster, watched = rules.cluster, found.branches.rules(rules.cluster)
-    before, events, useful = rules.initial, list[Event](), 0
+    cluster = rules.cluster
+    watched = found.branches.rules(rules.cluster)
+    before = rules.initial
+    events = list[Event]()
+    useful = 0
     for action, index, after in steps:
         _keep_refusals(found, name, rules, watched, before, events)
         events.append(event(rules, before, action, index, after))
-        new = {Feature(action, it) for it in found.branches.of(watched, before, action, index)} - found.taken
+        new = {Feature(action, branch) for branch in found.branches.of(watched, before, action, index)} - found.taken
         if new:
             found.taken |= new
             useful = len(events)
@@ -159,10 +162,10 @@ def _keep_refusals(
         if (action, branches) in found.known or rules.take(state, action, index) is not None:
             continue
         found.known.add((action, branches))
-        new = {Feature(action, it) for it in branches} - found.refusing
+        new = {Feature(action, branch) for branch in branches} - found.refusing
         if new:
             found.refusing |= new
-            bare = [Event(it.action, it.index) for it in events]
+            bare = [Event(event.action, event.index) for event in events]
             text = f"{name}: {title(action, index)} after {len(events)} events"
             found.refused.append(ProtocolTrace(text, rules.cluster, [*bare, Event(action, list(index))]))
 
@@ -173,7 +176,8 @@ def _keep_refusals(
 def wrong(right: ProtocolTrace, number: int, seed: int) -> ProtocolTrace | None:
     """Return the trace with one illegal edit, cut after the failing event, or None if no edit makes it illegal."""
     random = Random(f"{seed} {number}")  # noqa: S311 - reproducible, not secret
-    rules, names = Rules(right.cluster), list(EDITS)
+    rules = Rules(right.cluster)
+    names = list(EDITS)
     for name in names[number % len(names) :] + names[: number % len(names)]:
         places = list(range(len(right.events)))
         random.shuffle(places)
@@ -238,7 +242,7 @@ def edited_scenarios(found: Scenarios, seed: int) -> list[ProtocolTrace]:
 def right_coverage(found: Scenarios) -> dict[str, Any]:
     """Summarize the coverage of the legal traces. The branch totals include the disabled actions."""
     every = {action.name for cluster in CLUSTERS.values() for action in cluster.model.actions}
-    actions = Counter(it.action for trace in found.legal for it in trace.events)
+    actions = Counter(event.action for trace in found.legal for event in trace.events)
     alone = found.coverage(found.taken)["branches taken"]
     return {
         "events": sum(len(trace.events) for trace in found.legal),

@@ -37,7 +37,10 @@ def differences(rules: Rules, trace: ProtocolTrace, stop: Stop) -> list[Differen
     match every:
         case [Candidate([_], "", expected)]:
             return [Difference(path, value, event.seen[path], stop.event) for path, value in expected.items()]
-    alternatives = {"possible": possible(rules, stop.before), "candidates": [it.as_json() for it in every]}
+    alternatives = {
+        "possible": possible(rules, stop.before),
+        "candidates": [divergence.as_json() for divergence in every],
+    }
     return [Difference("action", alternatives, named(event), stop.event)]
 
 
@@ -75,7 +78,7 @@ def candidates(rules: Rules, stop: Stop, event: Event) -> list[Candidate]:
             if title(action, index) not in its_actions:
                 its_actions.append(title(action, index))
     return [
-        *sorted(allowed.values(), key=lambda it: len(it.expected)),
+        *sorted(allowed.values(), key=lambda divergence: len(divergence.expected)),
         *(Candidate([_titles(*its) for its in by.items()], reason) for reason, by in refused.items()),
     ]
 
@@ -90,7 +93,7 @@ def refusal(rules: Rules, before: State, action: str, index: Index) -> str:
 def _titles(action: str, indices: list[Index]) -> str:
     """Format one action with several indices, such as ``Deliver(0, 0) (0, 1)``."""
     first, *others = indices
-    return " ".join([title(action, first), *(title("", it) for it in others)])
+    return " ".join([title(action, first), *(title("", other) for other in others)])
 
 
 def _differing_fields(rules: Rules, state: State, seen: Mapping[str, Any]) -> dict[str, Any]:

@@ -76,7 +76,8 @@ class _Watching(ast.NodeTransformer):
     """Wraps each condition in a call of the hook."""
 
     def __init__(self, names: list[str], function: str) -> None:
-        self.names, self.function = names, function
+        self.names = names
+        self.function = function
         self.times: Counter[str] = Counter()
 
     def condition(self, test: ast.expr) -> ast.expr:
@@ -103,8 +104,8 @@ class _Watching(ast.NodeTransformer):
     def visit_If(self, node: ast.If) -> ast.AST:
         """Wrap the test of a statement."""
         node.test = self.condition(node.test)
-        node.body = [self.visit(it) for it in node.body]
-        node.orelse = [self.visit(it) for it in node.orelse]
+        node.body = [self.visit(statement) for statement in node.body]
+        node.orelse = [self.visit(statement) for statement in node.orelse]
         return node
 
     def visit_IfExp(self, node: ast.IfExp) -> ast.AST:
@@ -116,7 +117,7 @@ class _Watching(ast.NodeTransformer):
     def visit_comprehension(self, node: ast.comprehension) -> ast.AST:
         """Wrap the filters."""
         node.iter = self.visit(node.iter)
-        node.ifs = [self.condition(it) for it in node.ifs]
+        node.ifs = [self.condition(condition) for condition in node.ifs]
         return node
 
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
@@ -140,5 +141,5 @@ class _Watching(ast.NodeTransformer):
             node.elt = self.condition(node.elt)
         else:
             node.elt = self.visit(node.elt)
-        node.generators = [self.visit(it) for it in node.generators]
+        node.generators = [self.visit(generator) for generator in node.generators]
         return node

@@ -195,7 +195,9 @@ def _batches(
                     row = Row(lines.file, *item)
                     if batch and (size >= BATCH_BYTES or row.kind is not batch[0].kind):
                         yield batch, lines.bytes_read - reported
-                        batch, size, reported = [], 0, lines.bytes_read
+                        batch = []
+                        size = 0
+                        reported = lines.bytes_read
                     batch.append(row)
                     size += len(row.text)
         except Unreadable as unreadable:

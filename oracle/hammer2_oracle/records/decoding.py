@@ -103,7 +103,7 @@ def _decompressed(name: str, source: Iterator[bytes], size: int) -> Iterator[byt
             if decompressor.needs_input and not (piece := next(source, b"")):
                 raise DecodingError(f"the {name} data ends too early: the file is cut short")
         # Another stream may follow, after zero bytes.
-        piece = next(filter(None, (it.lstrip(b"\0") for it in chain([decompressor.unused_data], source))), b"")
+        piece = next(filter(None, (chunk.lstrip(b"\0") for chunk in chain([decompressor.unused_data], source))), b"")
 
 
 def _transcoded(encoding: str, pieces: Iterator[bytes]) -> Iterator[bytes]:

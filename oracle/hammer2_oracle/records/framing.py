@@ -26,7 +26,8 @@ def json_texts(lines: Lines) -> Texts:
     Raises:
         Unreadable: the file has no record, or its rest cannot be read.
     """
-    framer, empty = _Framer(lines), True
+    framer = _Framer(lines)
+    empty = True
     for padded in lines:
         line = padded.strip(PADDING)
         if not (framer.parts or framer.in_array) and _is_object(line):
@@ -63,7 +64,8 @@ class _Framer:
             yield from self.abandon()  # a truncated record must not swallow the rest of the file
         at = 0
         if not (self.parts or self.in_array) and (start := prefix or ARRAY_START.match(line)):
-            at, self.in_array = start.end(), not prefix
+            at = start.end()
+            self.in_array = not prefix
         while at < len(line):
             if self.parts or line.startswith(b"{", at):
                 at = self._extend(line, at)
@@ -82,7 +84,8 @@ class _Framer:
         if self.parts:
             self.parts += b"\n"
         else:
-            self._first, self._depth = self._lines.number, 0
+            self._first = self._lines.number
+            self._depth = 0
         self._last, end = self._lines.number, len(line)
         for found in NEXT_BRACE.finditer(line, start):
             if found[1] == b'"':

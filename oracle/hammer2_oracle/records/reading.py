@@ -33,10 +33,14 @@ class Unreadable(Exception):
     """Malformed input. The message gives the file, line, field and cause."""
 
     def __init__(self, file: str, line: int | None, field: str | None, reason: str) -> None:
-        field, reason = field and shortened(field), shortened(reason)
+        field = field and shortened(field)
+        reason = shortened(reason)
         place = file if line is None else f"{file}:{line}"
         super().__init__(f"{place}: {reason}" if field is None else f"{place}: {field}: {reason}")
-        self.file, self.line, self.field, self.reason = file, line, field, reason
+        self.file = file
+        self.line = line
+        self.field = field
+        self.reason = reason
 
 
 class Lines:
@@ -90,7 +94,8 @@ class Lines:
                     raise self.unreadable(f"the line is longer than {LINE_LIMIT >> 20} MiB; {REST}")
                 yield (b"".join((*pieces, end)) if pieces else end).removeprefix(BYTE_ORDER_MARK)
                 self.number += 1
-                pieces, size = [], 0
+                pieces = []
+                size = 0
             if rest:
                 pieces.append(rest)
                 size += len(rest)

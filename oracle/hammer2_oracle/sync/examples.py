@@ -32,7 +32,7 @@ ENDS: Final = {
 @cache
 def stored() -> Mapping[str, SyncRecord]:
     """Load the runs, by the id of the finding and the name of the property."""
-    return {str(it.k): it for it in DECODER.decode_lines(STORED.read_bytes())}
+    return {str(record.k): record for record in DECODER.decode_lines(STORED.read_bytes())}
 
 
 def showing(record: SyncRecord, finding: Finding) -> bool:
@@ -46,12 +46,12 @@ def draw(case: Case, repairs: Repairs) -> Iterator[str]:
     """Draw the trees before a run, the steps that matter, and the own tree after it."""
     log, end, tree = synchronize(case, repairs)
     alike: dict[tuple[str, ...], list[str]] = {}
-    for slot in (it for it in range(len(case.types)) if it != case.own):
+    for slot in (node for node in range(len(case.types)) if node != case.own):
         alike.setdefault((*tree_lines(case.nodes[slot]),), []).append(_slot(case, slot))
     for lines, slots in alike.items():
-        yield from (f"{', '.join(slots)}:", *(f"    {it}" for it in lines))
+        yield from (f"{', '.join(slots)}:", *(f"    {line}" for line in lines))
     yield f"{_slot(case, case.own)}, before its thread runs:"
-    yield from (f"    {it}" for it in tree_lines(case.nodes[case.own]))
+    yield from (f"    {line}" for line in tree_lines(case.nodes[case.own]))
     requests: list[list[LogEntry]] = []
     for entry in log:
         if entry[0] in ("ask", "scan"):
@@ -59,20 +59,21 @@ def draw(case: Case, repairs: Repairs) -> Iterator[str]:
         requests[-1].append(entry)
     steps = []
     for number, entries in enumerate(requests):
-        steps += [event_text(it) for it in case.events if it.request == number]
+        steps += [event_text(event) for event in case.events if event.request == number]
         steps += _request_text(entries, is_fatal=end != "done" and number == len(requests) - 1)
     for step in steps[:SHOWN]:
         yield from textwrap.wrap(step, 100, initial_indent="- ", subsequent_indent="  ")
     yield from ["- ..."] * (len(steps) > SHOWN)
     place = "on disk " if case.on_disk else ""
     yield f"{_slot(case, case.own)}, {place}at the end{ENDS[end]}:"
-    yield from (f"    {it}" for it in tree_lines(tree))
+    yield from (f"    {line}" for line in tree_lines(tree))
 
 
 def _request_text(entries: list[LogEntry], *, is_fatal: bool) -> Iterator[str]:
     """Say what a request changes, and how it fails. One that does neither is left out, unless the run ends in it."""
     kind, *inode_number = entries[0]
-    inode, deeds = inode_name(*inode_number), []
+    inode = inode_name(*inode_number)
+    deeds = []
     for action, *numbers in entries[1:]:
         subject = inode if kind == "ask" else f"key {numbers[0]}"
         if action == "got" and numbers[0] not in (OK, ENOENT):

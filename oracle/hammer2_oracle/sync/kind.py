@@ -77,10 +77,13 @@ def differences(expected: Outcome, got: Outcome) -> Iterator[Difference]:
 def _first_difference(expected: Tree, got: Tree) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the path of a differing chain, with that chain of each tree, without its children."""
     for pair in zip_longest(expected.walk(), got.walk()):
-        found = [it and (it[0], it[1]._replace(children=())) for it in pair]
+        found = [entry and (entry[0], entry[1]._replace(children=())) for entry in pair]
         if found[0] != found[1]:
-            path = min(it[0] for it in found if it)
-            a, b = ({"path": path, "chain": row_of(it[1]) if it and it[0] == path else None} for it in found)
+            path = min(difference[0] for difference in found if difference)
+            a, b = (
+                {"path": path, "chain": row_of(difference[1]) if difference and difference[0] == path else None}
+                for difference in found
+            )
             return a, b
     raise ValueError("the trees are equal")
 
@@ -92,7 +95,7 @@ def draw(record: SyncRecord, found: list[Difference]) -> list[str]:
         if step is not None:
             log = record.outcome().log
             lines += [f"log[{i}]: {entry_text(log[i])}" for i in range(max(0, step - CONTEXT), step)]
-            a, b = (f"'{entry_text(it)}'" if it else "the end of the log" for it in (expected, got))
+            a, b = (f"'{entry_text(entry)}'" if entry else "the end of the log" for entry in (expected, got))
             lines.append(f"log[{step}]: expected {a}, got {b}")
         elif field == "tree":
             lines.append(tree_difference_text(expected, got))
@@ -103,7 +106,7 @@ def draw(record: SyncRecord, found: list[Difference]) -> list[str]:
 
 def tree_difference_text(expected: dict[str, Any], got: dict[str, Any]) -> str:
     """Write two versions of the chain at one path."""
-    a, b = (msgspec.json.encode(it["chain"]).decode() if it["chain"] else "no chain" for it in (expected, got))
+    a, b = (msgspec.json.encode(entry["chain"]).decode() if entry["chain"] else "no chain" for entry in (expected, got))
     return f"tree at /{'/'.join(map(str, expected['path']))}: expected {a}, got {b}"
 
 

@@ -157,7 +157,7 @@ class SyncRecord(Strict, kw_only=True):
             if getattr(self, field) is UNSET:
                 raise ValueError(f"Object missing required field `{field}`")
         size = len(self.t)
-        for path, row in (("nodes", self.nodes), *((f"turns[{i}]", it) for i, it in enumerate(self.turns or ()))):
+        for path, row in (("nodes", self.nodes), *((f"turns[{i}]", turn) for i, turn in enumerate(self.turns or ()))):
             if len(row) != size:
                 _reject(f"`array` of length {size}, like t", path)
         if self.own >= size or self.nodes[self.own] is None:
@@ -232,7 +232,7 @@ def decode(line: bytes, decoder: msgspec.json.Decoder[Any] = DECODER) -> SyncRec
             raise
         record = msgspec.json.decode(line)
         waiting = [("tree", record.get("tree"))]
-        waiting += [it for field in ("nodes", "ev") for it in _elements(field, record.get(field))]
+        waiting += [element for field in ("nodes", "ev") for element in _elements(field, record.get(field))]
         for path, row in waiting:
             if isinstance(row, list) and row and isinstance(row[0], int | str):
                 if len(row) > (most := ROW_LENGTHS.get(row[0], 2)):
@@ -244,7 +244,7 @@ def decode(line: bytes, decoder: msgspec.json.Decoder[Any] = DECODER) -> SyncRec
 
 
 def _elements(path: str, value: object) -> list[tuple[str, Any]]:
-    return [(f"{path}[{i}]", it) for i, it in enumerate(value)] if isinstance(value, list) else []
+    return [(f"{path}[{i}]", element) for i, element in enumerate(value)] if isinstance(value, list) else []
 
 
 def _reject(expected: str, path: str) -> NoReturn:
@@ -263,7 +263,7 @@ def _rows(root: ChainRow, place: str, most: int) -> Iterator[tuple[str, ChainRow
         if depth > most:
             _reject(f"at most {most} levels below the root", place)
         yield path, row
-        waiting += [(f"{path}[9][{i}]", it, depth + 1) for i, it in enumerate(_children(row))]
+        waiting += [(f"{path}[9][{i}]", child, depth + 1) for i, child in enumerate(_children(row))]
 
 
 def _check_input(root: ChainRow | None, place: str) -> None:
@@ -282,7 +282,7 @@ def _check_event(row: EventRow, place: str, size: int) -> None:
     if any(slot >= size for slot in _event(row, with_chain=False).slots):
         _reject(f"slots below {size}", f"{place}[2]")
     if isinstance(row, WriteRow):
-        for index, number in (*((3, it) for it in row.path), (4, row.key), (5, row.tid)):
+        for index, number in (*((3, key) for key in row.path), (4, row.key), (5, row.tid)):
             if number > TOP:
                 _reject(f"`int` <= {TOP}", f"{place}[{index}]")
         if row.chain and row.chain.key != row.key:
@@ -323,12 +323,12 @@ def row_of(tree: Tree | None) -> list[Any] | None:
     return [*tree[:6], *([tree.value] if tree.type == DATA else [tree.name, tree.target])]
 
 
-def _event_row(it: Event) -> list[Any]:
-    if it.kind == "flush" and it.slots:
-        return [it.kind, it.request, it.slots]
-    if it.is_write:
-        return [it.kind, it.request, it.slots, it.path, it.key, it.tid, row_of(it.chain)]
-    return [it.kind, it.request, *((*it.slots, it.after, it.code) if it.kind == "fail" else ())]
+def _event_row(event: Event) -> list[Any]:
+    if event.kind == "flush" and event.slots:
+        return [event.kind, event.request, event.slots]
+    if event.is_write:
+        return [event.kind, event.request, event.slots, event.path, event.key, event.tid, row_of(event.chain)]
+    return [event.kind, event.request, *((*event.slots, event.after, event.code) if event.kind == "fail" else ())]
 
 
 def record_of(case: Case, outcome: Outcome) -> dict[str, Any]:

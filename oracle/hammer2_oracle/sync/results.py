@@ -28,7 +28,8 @@ OF_AN_UNDISTURBED_PASS: Final = (properties.an_undisturbed_pass_converges, prope
 
 def history_of(record: SyncResult) -> History:
     """Read a record as one pass that makes all its changes at once."""
-    case, (_, end, tree) = record.case(), record.outcome()
+    case = record.case()
+    (_, end, tree) = record.outcome()
     case = case._replace(limit=case.limit or enough_requests(case))
     nodes = replaced(case.nodes, case.own, tree)
     moments = Moment("start", case.nodes), Moment("change", nodes), Moment("pass", nodes)
@@ -40,7 +41,7 @@ def verdict(record: SyncResult) -> list[Difference] | Undecided:
     history = history_of(record)
     if record.tree is UNSET:
         return [*_violations_by_the_end(history)]
-    if any(it.is_write for it in history.case.events):
+    if any(event.is_write for event in history.case.events):
         reason: str | None = "a write changes the other nodes, and the record has them only at the start"
     else:
         reason = next(broken_assumptions(history), None)
@@ -52,12 +53,16 @@ def verdict(record: SyncResult) -> list[Difference] | Undecided:
 
 
 def _violations_by_the_end(history: History) -> Iterator[Difference]:
-    return (Difference(it.__name__, "done", history.outcome.end) for it in OF_THE_END if not it(history))
+    return (Difference(prop.__name__, "done", history.outcome.end) for prop in OF_THE_END if not prop(history))
 
 
 def _violations_by_the_tree(history: History) -> Iterator[Difference]:
-    case, start, last = history.case, history.moments[0], history.moments[-1]
-    before, after, agreed = own(case, start), own(case, last), goal(case, last)
+    case = history.case
+    start = history.moments[0]
+    last = history.moments[-1]
+    before = own(case, start)
+    after = own(case, last)
+    agreed = goal(case, last)
 
     def violation(holds: Callable[[History], bool], path: Path, expected: Tree | None) -> Difference:
         return Difference(holds.__name__, _chain_at(expected, path), _chain_at(after, path))
@@ -80,11 +85,12 @@ def _violations_by_the_tree(history: History) -> Iterator[Difference]:
 
 def _first_difference(top: Path, mine: Tree, theirs: Tree) -> Path:
     """Descend from a chain that differs, for as long as a child differs too."""
-    my_chains, their_chains = chains(mine), chains(theirs)
+    my_chains = chains(mine)
+    their_chains = chains(theirs)
     path = top
     while path in my_chains and path in their_chains:
-        below = {(*path, it.key) for it in (*my_chains[path].children, *their_chains[path].children)}
-        if not (differing := [it for it in below if my_chains.get(it) != their_chains.get(it)]):
+        below = {(*path, child.key) for child in (*my_chains[path].children, *their_chains[path].children)}
+        if not (differing := [key for key in below if my_chains.get(key) != their_chains.get(key)]):
             break
         path = min(differing)
     return path

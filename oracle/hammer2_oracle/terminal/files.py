@@ -1,29 +1,58 @@
-"""Write output files atomically."""
+"""Write output files, whatever their names lead to: a file, a link, a pipe, a device or an open descriptor."""
 
+import errno
 import os
-import shutil
+import re
+import stat
+import sys
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import IO, Final
+
+from hammer2_cluster.core.streams import write_all
+from hammer2_cluster.device.file import copy_access, sync_directory, sync_file
+
+_DESCRIPTOR: Final = re.compile(r"(?:/dev|/proc/(?P<process>[0-9]+)(?:/task/[0-9]+)?)/fd/(?P<number>[0-9]{1,9})")
+_MOST_LINKS: Final = 40
+_CANNOT_SYNC: Final = {errno.EINVAL, errno.ENOTSUP, errno.EACCES}
+"""The filesystem has no sync, or the directory cannot be read."""
+
+
+@contextmanager
+def output(path: Path) -> Iterator[IO[bytes]]:
+    """Open an unbuffered output, for ``write_all``. It is synced at the end. Raise OSError, which names it.
+
+    A file is replaced completely or not at all, and keeps its mode and the symbolic links to it. Anything else is
+    written in place.
+    """
+    try:
+        target = _follow_links(path)
+        descriptor = _open_in_place(target)
+        if descriptor is None:
+            with _replacement(target) as file:
+                yield file
+        else:
+            with open(descriptor, "wb", buffering=0) as file:  # noqa: PTH123 - a descriptor
+                yield file
+                sync_output(descriptor)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None
 
 
 def write_whole(path: Path, content: bytes) -> None:
-    """Replace a file completely or not at all, keeping its mode and links to it. Raise OSError, which names it."""
-    try:
-        if path.exists() and not path.is_file():  # a device or a pipe
-            path.write_bytes(content)
-            return
-        target = Path(os.path.realpath(path))
-        unfinished = target.with_name(f".{os.getpid()}.{threading.get_native_id()}.unfinished")
-        try:
-            unfinished.write_bytes(content)
-            with suppress(FileNotFoundError):
-                shutil.copymode(target, unfinished)
-            unfinished.replace(target)
-        finally:
-            unfinished.unlink(missing_ok=True)
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
+    """Write an ``output``. Raise OSError, which names it."""
+    with output(path) as file:
+        write_all(file, content)
+
+
+def sync_output(descriptor: int) -> None:
+    """Make an output durable, if it is on a disk. Raise OSError."""
+    mode = os.fstat(descriptor).st_mode
+    if stat.S_ISREG(mode) or stat.S_ISBLK(mode):
+        with _as_far_as_supported():
+            sync_file(descriptor)
 
 
 def require_writable(path: Path) -> None:
@@ -31,3 +60,53 @@ def require_writable(path: Path) -> None:
     if path.is_dir() or not path.exists():
         path.open("a").close()
         path.resolve().unlink()
+
+
+def _follow_links(path: Path) -> Path:
+    """Resolve a path, but stop at a descriptor's name: the file behind that must not be replaced or truncated."""
+    for _ in range(_MOST_LINKS):
+        path = Path(os.path.realpath(path.parent), path.name)
+        if _DESCRIPTOR.fullmatch(str(path)) or not path.is_symlink():
+            return path
+        path = path.parent / path.readlink()
+    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
+
+
+def _open_in_place(target: Path) -> int | None:
+    """Return a new descriptor for writing, or None if the target is a file to replace."""
+    named = _DESCRIPTOR.fullmatch(str(target))
+    if named and named["process"] in (None, Path(os.path.realpath("/proc/self")).name):
+        for stream in filter(None, (sys.stdout, sys.stderr)):
+            stream.flush()  # what was printed earlier comes first
+        return os.dup(int(named["number"]))  # it shares its position with the other writers
+    if named:
+        return os.open(target, os.O_WRONLY | os.O_APPEND)
+    if target.exists() and not target.is_file():
+        return os.open(target, os.O_WRONLY)
+    return None
+
+
+@contextmanager
+def _replacement(target: Path) -> Iterator[IO[bytes]]:
+    unfinished = target.with_name(f".{os.getpid()}.{threading.get_native_id()}.unfinished")
+    try:
+        unfinished.unlink(missing_ok=True)  # a killed process may have had the same number
+        with unfinished.open("xb", buffering=0) as file:
+            with suppress(FileNotFoundError):
+                copy_access(target.stat(), file.fileno())
+            yield file
+            sync_output(file.fileno())
+        unfinished.replace(target)
+    finally:
+        unfinished.unlink(missing_ok=True)
+    with _as_far_as_supported():
+        sync_directory(target.parent)
+
+
+@contextmanager
+def _as_far_as_supported() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in _CANNOT_SYNC:
+            raise

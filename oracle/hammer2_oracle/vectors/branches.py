@@ -67,17 +67,26 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
 
 def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[str, Any]:
     """Return the branch coverage of the specification of resolve under one semantics."""
-    conditions, module, switches = Conditions(), hammer2_spec.decision.resolve, semantics._asdict()
-    functions = {name: it for name, it in vars(module).items() if isfunction(it) and it.__module__ == module.__name__}
-    trees = {name: folded(inspect.getsource(it), "semantics", switches) for name, it in functions.items()}
-    waiting, used = ["resolve"], set[str]()
+    conditions = Conditions()
+    module = hammer2_spec.decision.resolve
+    switches = semantics._asdict()
+    functions = {
+        name: member
+        for name, member in vars(module).items()
+        if isfunction(member) and member.__module__ == module.__name__
+    }
+    trees = {name: folded(inspect.getsource(function), "semantics", switches) for name, function in functions.items()}
+    waiting = ["resolve"]
+    used = set[str]()
     while waiting:
         name = waiting.pop()
         if name in trees and name not in used:
             used.add(name)
             waiting += called(trees[name])
     watched = {
-        (module.__name__, name): conditions.watched(it, trees[name]) for name, it in functions.items() if name in used
+        (module.__name__, name): conditions.watched(function, trees[name])
+        for name, function in functions.items()
+        if name in used
     }
     decide = rebound([module], watched, {HOOK: conditions.note})[module.__name__, "resolve"]
     for vector in vectors:
@@ -93,7 +102,8 @@ class Replayed:
     straight = True
 
     def __init__(self, traces: Sequence[Trace], semantics: Semantics) -> None:
-        self.traces, self.semantics = traces, semantics
+        self.traces = traces
+        self.semantics = semantics
 
     def parts(self) -> Mapping[str, int]:
         """Return the number of cases of each kind."""
@@ -136,8 +146,8 @@ def operation_branches(traces: Sequence[Trace], semantics: Semantics) -> dict[st
     return {
         "branches": len(every),
         "branches taken": len(every) - len(missed),
-        "branches that cannot be taken": {described(*it): why[it] for it in missed if it in why},
-        "branches not taken": [described(*it) for it in missed if it not in why],
+        "branches that cannot be taken": {described(*branch): why[branch] for branch in missed if branch in why},
+        "branches not taken": [described(*branch) for branch in missed if branch not in why],
     }
 
 

@@ -44,7 +44,8 @@ RECORDED: Final = DATA / "golden" / "traces-public.jsonl.xz"
 
 def covering_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) -> list[Trace]:
     """Return runs with at most ``most_bad`` injected faults that cover branches which ``kept`` does not."""
-    every, ways = every_case(), _reachable_branches(semantics)
+    every = every_case()
+    ways = _reachable_branches(semantics)
 
     def work() -> list[tuple[int, tuple[int, ...]]]:
         watch = _Watch(kept, semantics, ways)
@@ -68,7 +69,8 @@ def covering_recordings(kept: Sequence[Trace], semantics: Semantics) -> list[Tra
     ways = _reachable_branches(semantics)
 
     def work() -> list[int]:
-        watch, found = _Watch(kept, semantics, ways), []
+        watch = _Watch(kept, semantics, ways)
+        found = []
         for n, line in enumerate(_recorded()):
             if watch.has_seen_all:
                 break
@@ -114,7 +116,8 @@ def _performances(cases: Sequence[Case]) -> Iterator[tuple[str, OperationCase]]:
     for case in cases:
         trace, _ = record_case(case, [], REPAIRED, "")
         for performance in performances(trace):
-            op, calls = performance.question.op, tuple(type(it).__struct_config__.tag for it in performance.calls)
+            op = performance.question.op
+            calls = tuple(type(call).__struct_config__.tag for call in performance.calls)
             if (op, calls) not in seen:
                 seen.add((op, calls))
                 yield f"{op} on {case.world_name}, {len(seen)}", performance
@@ -125,7 +128,9 @@ def edited(question: OperationQuestion) -> Iterator[tuple[str, OperationQuestion
     yield "", question
     world = question.world
     clusters = {name: world.clusters.get(question.args.get(name, -1)) for name in ("cluster", "cparent")}
-    members = {name: [n for n in it.slots if n is not None] if it else [] for name, it in clusters.items()}
+    members = {
+        name: [n for n in cluster.slots if n is not None] if cluster else [] for name, cluster in clusters.items()
+    }
     edits: dict[str, tuple[list[int], dict[str, Any]]] = {
         "its parents have errors": (members["cparent"], {"error": int(Error.IO)}),
         "one of its parents has an error": (members["cparent"][:1], {"error": int(Error.IO)}),
@@ -143,7 +148,7 @@ def edited(question: OperationQuestion) -> Iterator[tuple[str, OperationQuestion
 
 
 def _with_chains(question: OperationQuestion, changes: Mapping[int, Mapping[str, Any]]) -> OperationQuestion:
-    chains = [structs.replace(it, **changes.get(n, {})) for n, it in enumerate(question.world.chains)]
+    chains = [structs.replace(chain, **changes.get(n, {})) for n, chain in enumerate(question.world.chains)]
     return structs.replace(question, world=structs.replace(question.world, chains=chains))
 
 
@@ -153,7 +158,8 @@ GONE: Final = records.ClusterRecord(None, 0, 0, 0, None, 0, 0, [None] * MAXCLUST
 
 def alone(performance: OperationCase, semantics: Semantics, name: str) -> records.Trace | None:
     """Return a one-step trace of an operation, or None if it makes other calls or violates a precondition."""
-    question, calls = performance.question, list(performance.calls)
+    question = performance.question
+    calls = list(performance.calls)
     given = question.world
     clusters = [given.clusters.get(n, GONE) for n in range(given.next_cluster)]
     world = records.World(given.pmps, given.inodes, given.chains, clusters)

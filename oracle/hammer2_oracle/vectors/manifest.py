@@ -137,6 +137,8 @@ KIND: Final = RecordKind(
     decode=msgspec.json.Decoder(Receipt).decode,
     path_name=from_the_root,
     judge=lambda receipts, _, __: ((i, differences(receipt)) for i, receipt in enumerate(receipts)),
-    draw=lambda _, found: [f"{it.field}: expected {it.expected}, got {it.got}" for it in found],
+    draw=lambda _, found: [
+        f"{difference.field}: expected {difference.expected}, got {difference.got}" for difference in found
+    ],
     identify=lambda receipt: str(receipt.implementation),
 )

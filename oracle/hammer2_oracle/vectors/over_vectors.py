@@ -97,13 +97,17 @@ def _executed(
     file: Entry, directory: Path, examination: Examination, semantics: Semantics, breaches: list[str]
 ) -> Executed:
     text = text_as_named(directory, file)
-    lines, part = text.splitlines(), PARTS.get(file.kind)
+    lines = text.splitlines()
+    part = PARTS.get(file.kind)
     if part is None:
         return Executed(0, 0, {f"a {file.kind} is for trace checkers, not for ports": len(lines)})
     if part not in examination.introduction.parts:
         return Executed(0, 0, {f"the implementation does not offer {part}": len(lines)})
     ask = partial(_decisions, semantics=semantics) if part == "resolve" else _operations
-    right, wrong, skipped, examples = 0, 0, Counter[str](), list[str]()
+    right = 0
+    wrong = 0
+    skipped = Counter[str]()
+    examples = list[str]()
     try:
         for line, verdict in enumerate(ask(lines, examination), 1):
             if verdict.breach:
@@ -126,14 +130,14 @@ def _executed(
 def _decisions(lines: Sequence[bytes], examination: Examination, semantics: Semantics) -> Iterator[_Verdict]:
     """Compare the implementation's answers with resolve vectors."""
     vectors = [msgspec.json.decode(line, type=Vector) for line in lines]
-    replies = examination.ask_all([it.configuration for it in vectors])
-    for it, (_, reply) in zip(vectors, replies, strict=True):
+    replies = examination.ask_all([stored.configuration for stored in vectors])
+    for vector, (_, reply) in zip(vectors, replies, strict=True):
         if isinstance(reply, Answer):
-            differs = ", ".join(_differing(it, reply))
-            yield _Verdict(accepted=not differs, differs=differs, undefined=asserts(it.configuration, semantics))
+            differs = ", ".join(_differing(vector, reply))
+            yield _Verdict(accepted=not differs, differs=differs, undefined=asserts(vector.configuration, semantics))
         elif isinstance(reply, Skipped):
             yield _Verdict(skipped=reply.reason)
-        elif it.o != Outcome.OK.text and not getattr(reply, "by_many", False):
+        elif vector.o != Outcome.OK.text and not getattr(reply, "by_many", False):
             yield _Verdict(skipped=UNDEFINED)
         else:
             yield _Verdict(breach=reply.reason if isinstance(reply, Failed) else str(reply))
@@ -142,7 +146,8 @@ def _decisions(lines: Sequence[bytes], examination: Examination, semantics: Sema
 def _differing(vector: Vector, reply: Answer) -> Iterator[str]:
     """Yield the fields in which an answer differs from the record."""
     for name, key in zip(Verdict._fields, Answer.__struct_fields__, strict=True):
-        recorded, got = getattr(vector, key), getattr(reply, key)
+        recorded = getattr(vector, key)
+        got = getattr(reply, key)
         if recorded != got:
             yield f"{name}: recorded {in_words(name, recorded)}, got {in_words(name, got)}"
 

@@ -33,7 +33,7 @@ PRIME: Final = 23
 NMASTERS: Final = (None, 0, 1, 2, 3, 4, 5, 8, 9, 255)
 RUNS_WITH_FAULTS: Final = 2
 """The number of runs with random faults for each program and world."""
-MOST_ANSWERS: Final = 60
+MAX_ANSWERS: Final = 60
 LARGEST_ANSWER: Final = 3
 
 
@@ -53,12 +53,12 @@ def parts(semantics: Semantics, size: Size, seed: int) -> Iterator[Part]:
     vectors = resolve_vectors(semantics, size)
     covered = vector_coverage(vectors) | decision_branches(vectors, semantics)
     yield Part("resolve-accept.jsonl", "resolve vector", True, encoded(vectors), covered)
-    wrong = [wrong_vector(it, n) for n, it in enumerate(vectors)]
+    wrong = [wrong_vector(vector, n) for n, vector in enumerate(vectors)]
     yield Part("resolve-reject.jsonl", "resolve vector", False, encoded(wrong), vector_coverage(wrong))
     traces = operation_traces(semantics, size, seed)
     covered = trace_coverage(traces) | operation_branches(traces, semantics)
     yield Part("traces-accept.jsonl", "operation trace", True, encoded(traces), covered)
-    edited = [*unlike(it for n, trace in enumerate(traces) for it in wrong_traces(trace, semantics, n, seed))]
+    edited = [*unlike(wrong for n, trace in enumerate(traces) for wrong in wrong_traces(trace, semantics, n, seed))]
     coverage = {"edits": dict(sorted(Counter(trace.id.rpartition(": ")[2] for trace in edited).items()))}
     yield Part("traces-reject.jsonl", "operation trace", False, encoded(edited), coverage)
     found = scenarios(size, seed)
@@ -100,8 +100,12 @@ def resolve_vectors(semantics: Semantics, size: Size) -> list[Vector]:
         asked += covering(count)
     exhaustive = len(asked)
     return [
-        vector(it, resolve(*it, semantics), "a" if n < exhaustive and len(it.slots) <= 2 else "b")
-        for n, it in enumerate(dict.fromkeys(asked))
+        vector(
+            configuration,
+            resolve(*configuration, semantics),
+            "a" if n < exhaustive and len(configuration.slots) <= 2 else "b",
+        )
+        for n, configuration in enumerate(dict.fromkeys(asked))
     ]
 
 
@@ -120,10 +124,10 @@ def wrong_vector(right: Vector, number: int) -> Vector:
 def vector_coverage(vectors: Sequence[Vector]) -> dict[str, Any]:
     """Count the vectors by their features."""
     return {
-        "slots": tallied(len(it.s) for it in vectors),
-        "outcomes": tallied(it.o for it in vectors),
-        "without a PFS": sum(it.m is None for it in vectors),
-        "foreign focus before": sum(it.p == "foreign" for it in vectors),
+        "slots": tallied(len(vector.s) for vector in vectors),
+        "outcomes": tallied(vector.o for vector in vectors),
+        "without a PFS": sum(vector.m is None for vector in vectors),
+        "foreign focus before": sum(vector.p == "foreign" for vector in vectors),
     }
 
 
@@ -143,7 +147,7 @@ def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[record
     kept = []
     for attempt in range(1 + RUNS_WITH_FAULTS if size == "full" else 1):
         for case in every_case():
-            picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MOST_ANSWERS)] if attempt else []
+            picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MAX_ANSWERS)] if attempt else []
             name = f"{case.program_name} on {case.world_name}" + (f", bad day {attempt}" if attempt else "")
             trace, whole = record_case(case, picks, semantics, name)
             new = features(trace, size) - seen
@@ -200,7 +204,8 @@ def features(trace: records.Trace, size: Size) -> set[object]:
     """Return the operation, outcome and call types of each step."""
     found: set[object] = set()
     for step in trace.steps:
-        op, calls = type(step).__struct_config__.tag, [type(call).__struct_config__.tag for call in step.calls]
+        op = type(step).__struct_config__.tag
+        calls = [type(call).__struct_config__.tag for call in step.calls]
         found.add((op, step.outcome, tuple(calls) if size == "full" else frozenset(calls)))
     return found
 

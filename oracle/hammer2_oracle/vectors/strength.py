@@ -32,16 +32,16 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
 
     A survivor may be equivalent to the specification.
     """
-    asked = [(it.configuration, it.answer) for it in vectors]
+    asked = [(vector.configuration, vector.answer) for vector in vectors]
     code = Code({"resolve": text_of(hammer2_spec.decision.resolve)}, semantics, ["resolve"])
 
     def check(mutant: Mutant) -> set[str] | None:
         with limited(CPU_SECONDS):
             wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
-        return {name for it in wrong for name in _violated_properties(*it)} if wrong else None
+        return {name for mutant in wrong for name in _violated_properties(*mutant)} if wrong else None
 
     mutants = mutate(hammer2_spec.decision.resolve).mutants[::every]
-    return score([it for it in mutants if code.is_changed_by("resolve", it.function, it.text)], check)
+    return score([mutant for mutant in mutants if code.is_changed_by("resolve", mutant.function, mutant.text)], check)
 
 
 def _violated_properties(configuration: Configuration, right: Verdict, got: Verdict | None) -> list[str]:

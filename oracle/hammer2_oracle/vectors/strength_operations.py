@@ -79,7 +79,7 @@ def strength(
     judge = Judged(right, wrong, semantics)
     code = code_of(semantics, list(OPERATIONS))
     chosen = [mutant for mutant in mutants()[::every] if belongs_to(mutant, code)]
-    results = {it.mutant: it for it in run_all(judge, coverage_of(judge), chosen, processes)}
+    results = {result.mutant: result for result in run_all(judge, coverage_of(judge), chosen, processes)}
 
     def check(mutant: Mutant) -> list[str] | None:
         result = results[mutant]

@@ -36,7 +36,8 @@ class _Mutated:
         changed: Mapping[Name, FunctionType] = {
             (mutant.module, mutant.function): getattr(load(mutant), mutant.function)
         }
-        self._wide, self._narrow = steps(changed, WIDE_NUMBERS), steps(changed, {})
+        self._wide = steps(changed, WIDE_NUMBERS)
+        self._narrow = steps(changed, {})
 
     def rules(self, trace: ProtocolTrace) -> Rules:
         """Return the mutated rules for a trace's cluster."""
@@ -44,12 +45,13 @@ class _Mutated:
 
     def judged_wrong(self, legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace]) -> list[ProtocolTrace]:
         """Return a few legal traces that the mutant rejects, or else one illegal trace that it accepts."""
-        found = list(islice((it for it in legal if follow(self.rules(it), it) is not None), LOOKED_AT))
-        return found or list(islice((it for it in illegal if follow(self.rules(it), it) is None), 1))
+        found = list(islice((trace for trace in legal if follow(self.rules(trace), trace) is not None), LOOKED_AT))
+        return found or list(islice((trace for trace in illegal if follow(self.rules(trace), trace) is None), 1))
 
     def broken(self, trace: ProtocolTrace) -> set[str]:
         """Return the invariants that the mutant violates along a trace."""
-        rules, found = self.rules(trace), set[str]()
+        rules = self.rules(trace)
+        found = set[str]()
         now: State | None = rules.initial
         for event in trace.events:
             index: Index = tuple(i for i in event.index or () if i is not None)

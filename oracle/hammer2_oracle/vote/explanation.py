@@ -51,7 +51,9 @@ def _role(call: Call, slot: Slot, repairs: Repairs) -> str:
 def _quorum(case: Case, repairs: Repairs) -> str:
     if case.nmasters is None:
         return "no PFS"
-    voters = sum(it in VOTERS for it in (case.types if isinstance(case, Run) else (s.type for s in case.slots)))
+    voters = sum(
+        pfs_type in VOTERS for pfs_type in (case.types if isinstance(case, Run) else (s.type for s in case.slots))
+    )
     if repairs.counted_masters and voters > case.nmasters:
         return f"quorum {voters // 2 + 1} of {voters}, although nmasters is {case.nmasters}"
     return f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
@@ -62,13 +64,15 @@ def draw(case: Case, answers: Answers | None, repairs: Repairs, *, numbered: boo
     quorum = _quorum(case, repairs)
     if isinstance(case, Run):
         yield f"scan on {', '.join(map(type_name, case.types)) or 'no nodes'}; {quorum}"
-        for i, line in enumerate(_draw_events(case, [it for it in answers or () if isinstance(it, Collected)])):
+        for i, line in enumerate(
+            _draw_events(case, [answer for answer in answers or () if isinstance(answer, Collected)])
+        ):
             yield f"event {i:<{len(str(len(case.events) - 1))}}  {line}" if numbered else line
         return
     yield f"vote on {'the end of the scan' if case.end else f'key {case.key}'}; {quorum}"
     words = [format_slot(slot, case.key) for slot in case.slots]
     for i, slot in enumerate(case.slots):
-        marks = "".join(f" -> {_marks(it.slot_flags[i])}" for it in answers or ())
+        marks = "".join(f" -> {_marks(answer.slot_flags[i])}" for answer in answers or ())
         yield f"slot {i}  {words[i]:{max(map(len, words))}}  {_role(case, slot, repairs)}{marks}"
     for result in answers or ():
         yield (
@@ -88,9 +92,9 @@ def _draw_events(run: Run, answers: list[Collected]) -> Iterator[str]:
         if event.kind == "collect" and not answers:
             text = "the caller collects"
         elif event.kind == "collect":
-            it = answers.pop(0)
-            entry = f", key {it.key} from slot {it.focus}" if it.code == OK else ""
-            text = f"-> {_code(it.code)}{entry}, cursor {'max' if it.cursor == TOP else it.cursor}"
+            collected = answers.pop(0)
+            entry = f", key {collected.key} from slot {collected.focus}" if collected.code == OK else ""
+            text = f"-> {_code(collected.code)}{entry}, cursor {'max' if collected.cursor == TOP else collected.cursor}"
         elif chain.key is None:
             text = f"node {event.slot} {'leaves' if event.kind == 'done' else 'ends its feed'}"
         else:
@@ -106,7 +110,9 @@ def explain(case: Case, repairs: Repairs) -> Iterator[str]:
     as_upstream = violated(case, UPSTREAM)
     for name in sorted(violated(case, repairs)):
         fixed = [
-            key for key, it in FINDINGS.items() if name not in violated(case, repairs._replace(**{it.repair: True}))
+            key
+            for key, finding in FINDINGS.items()
+            if name not in violated(case, repairs._replace(**{finding.repair: True}))
         ]
         causes = [key for key in fixed if name in FINDINGS[key].examples] or fixed
         new = "" if name in as_upstream else ", which holds upstream: these repairs are not safe without the others"
@@ -120,7 +126,10 @@ def statement(case: Case, name: str) -> str:
 
 def drawn_findings() -> dict[str, tuple[str, list[str]]]:
     """Return the title and the drawn first counterexample of each finding."""
-    return {key: (it.title, [*explain(next(iter(it.examples.values())), UPSTREAM)]) for key, it in FINDINGS.items()}
+    return {
+        key: (finding.title, [*explain(next(iter(finding.examples.values())), UPSTREAM)])
+        for key, finding in FINDINGS.items()
+    }
 
 
 def _differing_answers(case: Case, expected: Answers, got: Answers) -> Iterator[list[Difference]]:
@@ -141,7 +150,7 @@ def differences_by_field(case: Case, expected: Answers, got: Answers) -> list[Di
     """List the first difference in each field, up to the first wrong code. Later answers are its consequences."""
     first: dict[str, Difference] = {}
     for found in _differing_answers(case, expected, got):
-        first = {it.field: it for it in found} | first
+        first = {difference.field: difference for difference in found} | first
         if "code" in first:
             break
     return [first[name] for name in expected[0]._fields if name in first] if first else []

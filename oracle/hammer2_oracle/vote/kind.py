@@ -22,7 +22,8 @@ def judge(
     """Yield the index and the differing fields of each record that diverges."""
     for i, record in enumerate(records):
         case = record.case()
-        expected, got = answer(case, repairs), record.answers()
+        expected = answer(case, repairs)
+        got = record.answers()
         found = [] if expected == got else differences(case, expected, got)
         if isinstance(record, CheckRecord) and record.r != (name := code_name(expected[0].code)):
             found.append(Difference("code_name", name, record.r))
@@ -32,7 +33,8 @@ def judge(
 
 def _drawn(record: CheckRecord | CollectRecord, found: Sequence[Difference]) -> list[str]:
     """Write the differences, after the numbered events that lead to them."""
-    case, events = record.case(), []
+    case = record.case()
+    events = []
     if (step := found[0].step) is not None:
         heading, *events = draw(case, record.answers(), UPSTREAM)
         events = [heading, *events[: step + 1][-CONTEXT:]]
@@ -48,9 +50,9 @@ def _decoder(record: type, rows: str, row: object) -> Callable[[bytes], object]:
             return decoder.decode(line)
         except msgspec.ValidationError as error:
             found = msgspec.json.decode(line).get(rows) if "at most length" in str(error) else None
-            for i, it in enumerate(found if isinstance(found, list) else ()):
+            for i, element in enumerate(found if isinstance(found, list) else ()):
                 try:
-                    msgspec.convert(it, row)
+                    msgspec.convert(element, row)
                 except msgspec.ValidationError:
                     raise msgspec.ValidationError(f"{str(error).partition(' - at ')[0]} - at `$.{rows}[{i}]`") from None
             raise

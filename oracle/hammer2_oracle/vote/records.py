@@ -223,13 +223,15 @@ def answers_of(case: Call | Run, output: CheckOutput | Sequence[CollectOutput]) 
     """Convert a port's output. Raise ValueError if its shape does not fit the case."""
     answers: tuple[Result | Collected, ...]
     if isinstance(case, Call) and isinstance(output, CheckOutput):
-        slots, answers = len(case.slots), (Result._make(astuple(output)),)
+        slots = len(case.slots)
+        answers = (Result._make(astuple(output)),)
     elif isinstance(case, Run) and isinstance(output, list):
         fed = accumulate(event.kind == "feed" and event.entry.chain.key is not None for event in case.events)
         chains = [count for count, event in zip(fed, case.events, strict=True) if event.kind == "collect"]
         if len(output) != len(chains):
             raise ValueError(f"{len(output)} answers for {len(chains)} collects")
-        slots, answers = len(case.types), tuple(map(_collected, output, chains))
+        slots = len(case.types)
+        answers = tuple(map(_collected, output, chains))
     else:
         raise ValueError("expected an object for each check, and an array for each collect")  # noqa: TRY004 - bad input
     for answer in answers:

@@ -26,7 +26,8 @@ class Counted(Collected):
 
 def expected(run: Run, repairs: Repairs) -> Iterator[tuple[int, dict[int, int]]]:
     """Yield the event number of each collect, and the references after it by the event that fed the chain."""
-    state, places = xop.start(run.types, run.nmasters), {}
+    state = xop.start(run.types, run.nmasters)
+    places = {}
     for step, event in enumerate(run.events):
         if event.kind == "feed" and event.entry.chain.key is not None:
             places[step] = event.slot, len(state.queues[event.slot])
@@ -39,7 +40,9 @@ def expected(run: Run, repairs: Repairs) -> Iterator[tuple[int, dict[int, int]]]
 def violations(run: Run, got: Answers) -> dict[str, Difference]:
     """Find the first count that violates each of PROPERTIES, up to the answer that stops the caller."""
     found: dict[str, Difference] = {}
-    answers, fed, passed = iter(got), [], -1
+    answers = iter(got)
+    fed = []
+    passed = -1
     for step, event in enumerate(run.events):
         if event.kind == "feed" and event.entry.chain.key is not None:
             fed.append((step, event.slot, event.entry.chain.key))
@@ -66,7 +69,7 @@ def violations(run: Run, got: Answers) -> dict[str, Difference]:
 def differences(run: Run, repairs: Repairs, got: Answers) -> list[Difference]:
     """Find the first leak and the first release that comes too early or twice."""
     found: dict[str, Difference] = {}
-    if any(isinstance(it, Counted) for it in got):
+    if any(isinstance(answer, Counted) for answer in got):
         for (step, right), answer in zip(expected(run, repairs), got, strict=True):
             if isinstance(answer, Counted) and answer.references != tuple(right.values()):
                 for (fed, wanted), count in zip(right.items(), answer.references, strict=True):

@@ -18,10 +18,11 @@ class Timeline(NamedTuple):
 
 def timeline(run: Run, answers: Answers | None) -> Timeline:
     """Draw a run with the answers to its collects, if there are any."""
-    rest, rows = iter(answers or ()), []
+    rest = iter(answers or ())
+    rows = []
     running = [True] * len(run.types)
     for event in run.events:
-        cells = ["│" if it else "" for it in running]
+        cells = ["│" if is_running else "" for is_running in running]
         if event.kind == "collect":
             answer = next(rest, None)
             result = f" → {_answer(answer)}" if isinstance(answer, Collected) else ""

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.c_prover import prelude, words
 from hammer2_proofs.c_prover.declarations import Unit
-from hammer2_proofs.c_prover.machine import BLANK, MOST_ROUNDS, Execution, Hazard, Machine, Memory
+from hammer2_proofs.c_prover.machine import BLANK, MAX_ROUNDS, Execution, Hazard, Machine, Memory
 from hammer2_proofs.c_prover.program import (
     INT,
     TEXT,
@@ -155,7 +155,7 @@ class Function:
                 return "flags" not in self.unit.members(tag)
         return False
 
-    def run(self, case: Case, unroll: int = MOST_ROUNDS, more: Mapping[Place, int] | None = None) -> Answer:
+    def run(self, case: Case, unroll: int = MAX_ROUNDS, more: Mapping[Place, int] | None = None) -> Answer:
         """Execute one call. Raise Unsupported if it touches a member that is neither an input nor an output."""
         caller = _Caller(self)
         return (caller.check if isinstance(case, Call) else caller.resolve)(case, unroll, more or {})

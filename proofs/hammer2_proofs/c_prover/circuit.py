@@ -32,7 +32,7 @@ class OutOfTime(Exception):
 
 def _conjuncts(literals: Iterable[Literal]) -> tuple[Literal, ...]:
     found = {*literals} - {TRUE}
-    return (FALSE,) if FALSE in found or any(-it in found for it in found) else tuple(sorted(found))
+    return (FALSE,) if FALSE in found or any(-literal in found for literal in found) else tuple(sorted(found))
 
 
 class Circuit:
@@ -71,7 +71,7 @@ class Circuit:
 
     def any(self, *literals: Literal) -> Literal:
         """Return the disjunction."""
-        return -self.all(*(-it for it in literals))
+        return -self.all(*(-literal for literal in literals))
 
     def choose(self, test: Literal, x: Literal, y: Literal) -> Literal:
         """Return ``x if test else y``."""
@@ -121,7 +121,9 @@ class Circuit:
             if len(operands) < 2 or twin in self._merged:
                 self._merged[gate] = self._standing_for(twin)
                 continue
-            self._solver.append_formula([[gate, *(-it for it in operands)], *([-gate, it] for it in operands)])
+            self._solver.append_formula(
+                [[gate, *(-operand for operand in operands)], *([-gate, operand] for operand in operands)]
+            )
             self._gates[operands] = self._merged[gate] = gate
             self._loaded[gate] = None
             if sweep:
@@ -142,12 +144,12 @@ class Circuit:
                 self._signatures[gate] = reduce(and_, map(self._signature, operands))
         self._care = reduce(and_, map(self._signature, self._facts), (1 << PATTERNS) - 1)
         self._classes, self._history, self._models = {}, [0] * len(self._operands), 0
-        for it in (TRUE, *patterns, *(gate for gate in self._loaded if self._merged[gate] == gate)):
-            self._enter(it)
+        for known in (TRUE, *patterns, *(gate for gate in self._loaded if self._merged[gate] == gate)):
+            self._enter(known)
 
     def _enter(self, literal: Literal) -> None:
-        for it in (literal, -literal):
-            self._classes.setdefault(self._signature(it) & self._care, []).append(it)
+        for signed in (literal, -literal):
+            self._classes.setdefault(self._signature(signed) & self._care, []).append(signed)
 
     def _equal(self, gate: int) -> Literal:
         """Return an earlier literal that is proved equal to a gate, or else the gate."""

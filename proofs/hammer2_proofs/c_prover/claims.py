@@ -79,7 +79,7 @@ class Standard(NamedTuple):
             return
         first, other = any_configuration(slots), any_configuration(slots, "other_")
         masters: Lifted = first.configuration.pfs_nmasters
-        for case in (first.configuration._replace(pfs_nmasters=it) for it in (masters.value, None)):
+        for case in (first.configuration._replace(pfs_nmasters=count) for count in (masters.value, None)):
             if self.properties_only:
                 yield case, other.configuration, [*first.domain, *other.domain]
             else:
@@ -121,9 +121,9 @@ class Standard(NamedTuple):
         if self.one_node:
             yield partial(_equals_for_one_node, self.semantics)
         elif isinstance(self.semantics, Repairs):
-            yield from (partial(_equals_check, self.semantics, it) for it in Result._fields)
+            yield from (partial(_equals_check, self.semantics, field) for field in Result._fields)
         else:
-            yield from (partial(_equals_resolve, self.semantics, it) for it in Verdict._fields)
+            yield from (partial(_equals_resolve, self.semantics, field) for field in Verdict._fields)
             yield partial(_asserts_like_resolve, self.semantics)
 
 
@@ -185,7 +185,7 @@ def _check_goals(holds: Callable[..., bool], slots: int, *, one_node: bool) -> l
         )
 
     # Swaps of neighbours generate every order, and each changes little of the computation.
-    return [partial(swapped, it) for it in range(slots - 1)] if holds is slot_order_is_irrelevant else [single]
+    return [partial(swapped, slot) for slot in range(slots - 1)] if holds is slot_order_is_irrelevant else [single]
 
 
 class _Upstream:

@@ -19,10 +19,10 @@ from hammer2_proofs.c_prover.tokens import Preprocessed, Sources, decoded, read
 
 CPU_SECONDS: Final = 3
 WALL_SECONDS: Final = 60
-MOST_MEMORY: Final = 2**30
-MOST_OUTPUT: Final = 16 * 2**20
-MOST_MISSING: Final = 1000
-MOST_PARENTS: Final = 8
+MAX_MEMORY: Final = 2**30
+MAX_OUTPUT: Final = 16 * 2**20
+MAX_MISSING: Final = 1000
+MAX_PARENTS: Final = 8
 """The number of ``../`` that the name of a missing include may start with."""
 
 QUOTED_INCLUDE: Final = re.compile(rb'^([ \t]*#[ \t]*include[ \t]*)"([^"\n]+)"', re.MULTILINE)
@@ -39,8 +39,8 @@ def preprocess(command: Sequence[str], sources: Sources) -> Preprocessed:
 def _limit_resources() -> None:
     for kind, most in (
         (resource.RLIMIT_CPU, CPU_SECONDS),
-        (resource.RLIMIT_DATA, MOST_MEMORY),
-        (resource.RLIMIT_FSIZE, MOST_OUTPUT),
+        (resource.RLIMIT_DATA, MAX_MEMORY),
+        (resource.RLIMIT_FSIZE, MAX_OUTPUT),
         (resource.RLIMIT_CORE, 0),
     ):
         with contextlib.suppress(ValueError, OSError):  # the limit is lower already
@@ -64,12 +64,12 @@ class _Compiler:
 
     def __init__(self, command: Sequence[str], sources: Sources, scratch: Path) -> None:
         self._command, self._sources, self._scratch = command, sources, scratch
-        self._stand_ins = scratch.joinpath("missing", *["_"] * MOST_PARENTS)
+        self._stand_ins = scratch.joinpath("missing", *["_"] * MAX_PARENTS)
         self._stand_ins.mkdir(parents=True)
         self._reader = OutputReader(shlex.join([*command, "-E"]), sources)
         self._arguments = [
-            *(f"-D{it}" for it in sources.defines),
-            *(f"-I{it.absolute()}" for it in sources.include_dirs),
+            *(f"-D{define}" for define in sources.defines),
+            *(f"-I{include_dir.absolute()}" for include_dir in sources.include_dirs),
         ]
         self._arguments += ["-idirafter", str(self._stand_ins), "-x", "c"]
         self._converted: list[str] = []
@@ -90,7 +90,7 @@ class _Compiler:
         given = path.absolute()
         if not path.is_file() or data != path.read_bytes():
             # The directory and its parents are empty, so no include is found there by accident.
-            given = self._scratch.joinpath(f"copy-{len(self._converted)}", *["_"] * MOST_PARENTS, "copy.c")
+            given = self._scratch.joinpath(f"copy-{len(self._converted)}", *["_"] * MAX_PARENTS, "copy.c")
             given.parent.mkdir(parents=True)
             given.write_bytes(_with_includes_beside(path, data.removeprefix(codecs.BOM_UTF8)))
             self._converted.append(str(path))
@@ -115,9 +115,9 @@ class _Compiler:
         if not succeeded and not rule:
             raise self._failure(messages)
         words = re.findall(r"(?:\\.|[^\s\\])+", rule.replace("\\\n", " "))
-        names = [re.sub(r"\\(.)", r"\1", it).replace("$$", "$") for it in words if not it.startswith("/")]
-        if len(names) > MOST_MISSING:
-            raise Unsupported(str(self._sources.source), f"more than {MOST_MISSING:,} includes are missing")
+        names = [re.sub(r"\\(.)", r"\1", word).replace("$$", "$") for word in words if not word.startswith("/")]
+        if len(names) > MAX_MISSING:
+            raise Unsupported(str(self._sources.source), f"more than {MAX_MISSING:,} includes are missing")
         for name in names:
             path = Path(os.path.normpath(self._stand_ins / name))
             if path.is_relative_to(self._scratch / "missing"):
@@ -152,7 +152,7 @@ class _Compiler:
         if error := ERROR.search(messages):
             hint = "; --define sets a macro" if error[3].startswith("#error") else ""
             return Unsupported(f"{self._reader.shown(error[1])}:{error[2]}", error[3][:200] + hint)
-        limits = f"{CPU_SECONDS} CPU-seconds, {MOST_MEMORY >> 30} GiB of memory or {MOST_OUTPUT >> 20} MiB of text"
+        limits = f"{CPU_SECONDS} CPU-seconds, {MAX_MEMORY >> 30} GiB of memory or {MAX_OUTPUT >> 20} MiB of text"
         said = "".join(f": {line[:200]}" for line in messages.strip().splitlines()[:1])
         return Unsupported(
             str(self._sources.source), f"{self._command[0]} -E failed, or needs more than {limits}{said}"

@@ -53,14 +53,14 @@ class _OpenFile:
 def _conditions(path: Path, shown: str) -> list[_Condition]:
     """Find the conditions of a file, which the output does not show. Those in skipped groups count too."""
     lines = list(lines_of(decoded(read(path)), shown))
-    directives = [it for it in lines[bool(include_guard(lines)) :] if len(it) > 2 and it[0].text == "#"]
-    renumbered = any(it[1].text == "line" or it[1].text.isdigit() for it in directives)
+    directives = [line for line in lines[bool(include_guard(lines)) :] if len(line) > 2 and line[0].text == "#"]
+    renumbered = any(directive[1].text == "line" or directive[1].text.isdigit() for directive in directives)
     found = []
-    for start, kind, *rest in (it for it in directives if it[1].text in CONDITIONS):
-        text = "".join(f"{' ' * it.spaced}{it.text}" for it in rest)
+    for start, kind, *rest in (directive for directive in directives if directive[1].text in CONDITIONS):
+        text = "".join(f"{' ' * token.spaced}{token.text}" for token in rest)
         text = f"defined {text}" if kind.text.endswith("def") else text
         tested = [name or header for name, header in TEST.findall(text)]
-        expanded = [it.text for it in split(TEST.sub("", text), start.place) if NAME.fullmatch(it.text)]
+        expanded = [token.text for token in split(TEST.sub("", text), start.place) if NAME.fullmatch(token.text)]
         found.append(_Condition(0 if renumbered else start.place.line, start.place, tested, expanded))
     return found
 
@@ -128,7 +128,7 @@ class OutputReader:
         if not self.names or not (ENTER in flags or starts_source) or path.startswith("<") or path in self.own_files:
             return
         own = (self._sources.source.parent, *self._sources.include_dirs)
-        if SYSTEM in flags and not any(Path(path).is_relative_to(it.absolute()) for it in own):
+        if SYSTEM in flags and not any(Path(path).is_relative_to(directory.absolute()) for directory in own):
             self._result.system_headers[path] = None
         elif Path(path).is_file():
             self._result.files[file.place.file] = None
@@ -173,5 +173,5 @@ class OutputReader:
                     continue
                 definition = self._result.macros[name]
                 parameters = definition.partition(")")[0] if definition.startswith("(") else ""
-                used = {it.text for it in split(definition, place) if NAME.fullmatch(it.text)}
+                used = {token.text for token in split(definition, place) if NAME.fullmatch(token.text)}
                 ahead += sorted(used - {*NAME.findall(parameters), "__VA_ARGS__"})

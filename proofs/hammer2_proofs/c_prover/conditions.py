@@ -86,7 +86,7 @@ def _applied(name: str, left: _Number, right: _Number) -> _Number:
             raise Uncertain("it shifts a negative number, or too far")
         return _fitted(ARITHMETIC[name](left.value, right.value), unsigned=left.unsigned)
     unsigned = left.unsigned or right.unsigned
-    a, b = (_fitted(it.value, unsigned=unsigned).value for it in (left, right))
+    a, b = (_fitted(operand.value, unsigned=unsigned).value for operand in (left, right))
     if name in COMPARISONS:
         return _Number(int(COMPARISONS[name](a, b)))
     if name in ("/", "%") and (a < 0 or b <= 0):

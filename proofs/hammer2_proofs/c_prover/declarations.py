@@ -122,7 +122,7 @@ class Unit:
     @property
     def constants_read(self) -> list[str]:
         """HAMMER2's constants that the port defines."""
-        return sorted(it for it in self.constants if it in self.text.macros or it in self.enumerators)
+        return sorted(name for name in self.constants if name in self.text.macros or name in self.enumerators)
 
     def declares(self, name: str, *kinds: Kind) -> bool:
         """Test whether the port declares a name as one of some kinds."""
@@ -147,9 +147,9 @@ class Unit:
         for item in found if kind == "variable" or len(found) > 1 else ():
             _require_certain(item)
         if kind == "variable":
-            found = [item for item in found if any(it.text == "=" for it in item)] or found[:1]
+            found = [item for item in found if any(token.text == "=" for token in item)] or found[:1]
         if len(found) > 1:
-            place = next(it.place for item in found[::-1] for it in item)
+            place = next(token.place for item in found[::-1] for token in item)
             raise Unsupported(place, f"{name} has two different definitions")
         if found and not self.declares(name, kind):
             self.assumptions.types.add(name if kind == "type" else f"struct {name}")
@@ -161,7 +161,7 @@ class Unit:
         """Supply macros such as PRIx64 beside a string, where no other name could stand."""
         for i, token in enumerate(tokens):
             macro = prelude.TEXT_MACROS.fullmatch(token.text)
-            if macro and any(it.text.startswith('"') for it in tokens[max(i - 1, 0) : i + 2]):
+            if macro and any(token.text.startswith('"') for token in tokens[max(i - 1, 0) : i + 2]):
                 self.assumptions.functions.add(token.text)
                 yield token._replace(text=f'"{macro[1] or ""}"')
             else:
@@ -170,16 +170,22 @@ class Unit:
     def _parse(self, tokens: Tokens) -> list[Node]:
         _require_certain(tokens)
         tokens = list(self._with_text_macros(tokens))
-        names = {it for it in {it.text for it in tokens} if self.is_type(it) or re.fullmatch(r"[a-z_]\w+_t", it)}
+        names = {
+            word
+            for word in {token.text for token in tokens}
+            if self.is_type(word) or re.fullmatch(r"[a-z_]\w+_t", word)
+        }
         # One token on each line, so that a node's line number is the index of its token.
-        text = "".join(f"typedef int {it};" for it in sorted(names)) + "\n" + "\n".join(it.text for it in tokens)
+        text = (
+            "".join(f"typedef int {name};" for name in sorted(names)) + "\n" + "\n".join(token.text for token in tokens)
+        )
         parser: Node = c_parser.CParser(lexer=_Lexer)
         try:
             nodes: list[Node] = parser.parse(text).ext[len(names) :]
         except c_parser.ParseError as error:
             line = re.search(r":(\d+)", str(error))
             at = min((int(line[1]) if line else parser.clex.line_reached) - 2, len(tokens) - 1)
-            near = " ".join(it.text for it in tokens[max(at - 2, 0) : at + 2])
+            near = " ".join(token.text for token in tokens[max(at - 2, 0) : at + 2])
             raise Unsupported(
                 tokens[at].place, f"cannot parse `{near}`: a syntax error, or an unknown type or macro"
             ) from None
@@ -196,9 +202,9 @@ class Unit:
         if (kind, name) not in self._parsed:
             item, node = self._find(kind, name), None
             if item and kind == "function":
-                body = next(i for i, it in enumerate(item) if it.text == "{")
-                item = [it for it in item[:body] if not FUNCTION_ATTRIBUTES.fullmatch(it.text)] + item[body:]
-            if item and (node := next((it for it in self._parse(item) if _name(it) == name), None)) is None:
+                body = next(i for i, token in enumerate(item) if token.text == "{")
+                item = [token for token in item[:body] if not FUNCTION_ATTRIBUTES.fullmatch(token.text)] + item[body:]
+            if item and (node := next((node for node in self._parse(item) if _name(node) == name), None)) is None:
                 raise outside(item[0].place, f"this declaration of {name}")
             self._parsed[kind, name] = node
         return self._parsed[kind, name]
@@ -207,10 +213,10 @@ class Unit:
         """Return the attributes that the declarations of a function give it. Refuse all that cannot be checked."""
         tables, found = self._index.tables, set()
         for item in (*tables["prototype"].get(function, []), *tables["function"].get(function, [])):
-            head = item[: next((i for i, it in enumerate(item) if it.text == "{"), None)]
-            found |= {it.text[1:] for it in head if FUNCTION_ATTRIBUTES.fullmatch(it.text)}
+            head = item[: next((i for i, token in enumerate(item) if token.text == "{"), None)]
+            found |= {token.text[1:] for token in head if FUNCTION_ATTRIBUTES.fullmatch(token.text)}
             # Only the definition's restrict counts, and parsing refuses that.
-            _require_certain([it for it in head if it.doubt or it.text[1:] not in (*found, "restrict")])
+            _require_certain([token for token in head if token.doubt or token.text[1:] not in (*found, "restrict")])
         return found
 
     def is_replaced(self, name: str) -> bool:
@@ -268,15 +274,21 @@ class Unit:
 
     def _member_declarations(self, tag: str) -> list[Tokens]:
         body = self._find("tag", tag) or []
-        _require_certain([it for i, it in enumerate(body) if i == 0 or it.text in ("", MISSING_INCLUDE)])
-        return [[it for it in item if it.text != "@packed"] for item in separated(body, ";")]
+        _require_certain([token for i, token in enumerate(body) if i == 0 or token.text in ("", MISSING_INCLUDE)])
+        return [[token for token in item if token.text != "@packed"] for item in separated(body, ";")]
 
     def member(self, tag: str, name: str) -> Node:
         """Return the declaration of a member of a structure, or None."""
         if (f"struct {tag}", name) not in self._parsed:
-            items = [it for it in self._member_declarations(tag) if name in dict(declared(it))]
-            nodes = [node for it in items for node in self._body("struct", it + split(";", OURS), it[0].place).decls]
-            self._parsed[f"struct {tag}", name] = next((it for it in nodes if it.name == name), None)
+            items = [
+                declaration for declaration in self._member_declarations(tag) if name in dict(declared(declaration))
+            ]
+            nodes = [
+                node
+                for declaration in items
+                for node in self._body("struct", declaration + split(";", OURS), declaration[0].place).decls
+            ]
+            self._parsed[f"struct {tag}", name] = next((node for node in nodes if node.name == name), None)
         return self._parsed[f"struct {tag}", name]
 
     def members(self, tag: str) -> list[str]:

@@ -27,7 +27,7 @@ from hammer2_proofs.c_prover.tokens import (
 )
 from hammer2_proofs.c_prover.unread_headers import ADVICE, USED_BY_THE_SYSTEM
 
-MOST_DEPTH: Final = 30
+MAX_DEPTH: Final = 30
 INCLUDE_WORK: Final = 100
 """The cost of looking for a file, in tokens."""
 PREDEFINED: Final = re.compile(r"__(?!cplusplus$)\w+|_(LP64|WIN\d+|MSC_VER|STDC_\w+|\w+_SOURCE)|linux|unix|true|false")
@@ -73,7 +73,9 @@ class Preprocessor:
         if path not in self._lines:
             text = decoded(read(path))
             self._lines[path] = list(lines_of(text, str(path)))
-            code = "\n".join("".join(it.text for it in line if it.text[0] != '"') for line in self._lines[path])
+            code = "\n".join(
+                "".join(token.text for token in line if token.text[0] != '"') for line in self._lines[path]
+            )
             if "??/" in text or TRIGRAPH.search(code):
                 raise Unsupported(str(path), "a trigraph needs a compiler; install one, or set $CC")
             if guard := include_guard(self._lines[path]):
@@ -103,7 +105,7 @@ class Preprocessor:
 
     def _emit(self, text: Tokens, doubt: str) -> None:
         expanded = self._macros.expand(text)
-        self._result.add([it._replace(doubt=it.doubt or doubt) for it in expanded] if doubt else expanded)
+        self._result.add([token._replace(doubt=token.doubt or doubt) for token in expanded] if doubt else expanded)
 
     def _conditional(self, kind: Token, rest: Tokens, groups: list[_Group]) -> None:
         if kind.text.startswith("if"):
@@ -133,11 +135,11 @@ class Preprocessor:
         while ahead:
             token = ahead.pop()
             if token.text == "defined" and ahead:
-                size = 3 if [it.text for it in ahead[-1:-4:-2]] == ["(", ")"] else 1
+                size = 3 if [token.text for token in ahead[-1:-4:-2]] == ["(", ")"] else 1
                 token = Token(str(int(self._is_defined(ahead[-1 - size // 2]))), token.place)
                 del ahead[-size:]
             tested.append(token)
-        return conditions.holds([self._operand(it) for it in self._macros.expand(tested)])
+        return conditions.holds([self._operand(token) for token in self._macros.expand(tested)])
 
     def _is_defined(self, name: Token) -> bool:
         if name.text in self._macros.doubts:
@@ -170,7 +172,7 @@ class Preprocessor:
             self._result.ambiguous.add(words[0].text)
 
     def _directive(self, kind: Token, rest: Tokens, path: Path, depth: int, doubt: str) -> None:
-        text, place = " ".join(it.text for it in rest), kind.place
+        text, place = " ".join(token.text for token in rest), kind.place
         match kind.text:
             case "define" | "undef" if rest and NAME.fullmatch(rest[0].text):
                 self._result.changed.add(rest[0].text)
@@ -193,14 +195,14 @@ class Preprocessor:
     def _include(self, rest: Tokens, includer: Path, depth: int, doubt: str) -> None:
         place = rest[0].place
         words = rest if rest[0].text[0] in '<"' else self._macros.expand(rest)
-        text = "".join(it.text for it in words)
-        if not re.fullmatch(r'<[^>]+>|"[^"]+"', text) or any(it.doubt for it in words):
+        text = "".join(word.text for word in words)
+        if not re.fullmatch(r'<[^>]+>|"[^"]+"', text) or any(word.doubt for word in words):
             raise outside(place, "this #include")
-        if depth >= MOST_DEPTH:
-            raise Unsupported(place, f"includes are nested more than {MOST_DEPTH} deep")
+        if depth >= MAX_DEPTH:
+            raise Unsupported(place, f"includes are nested more than {MAX_DEPTH} deep")
         self._macros.spend(INCLUDE_WORK, place)
         directories = [*([includer.parent] if text[0] == '"' else []), *self._sources.include_dirs]
-        if found := next((path for it in directories if (path := it / text[1:-1]).is_file()), None):
+        if found := next((path for directory in directories if (path := directory / text[1:-1]).is_file()), None):
             self._file(found, depth + 1, doubt)
         else:
             self._result.add_missing(text[1:-1], place)

@@ -44,7 +44,7 @@ from hammer2_proofs.c_prover.program import (
 from hammer2_proofs.c_prover.typing_rules import ONE, ZERO, Types, converted, is_null, literal, operation, size_of
 
 VOID: Final = Constant(None, 0)
-MOST_INSTRUCTIONS: Final = 50_000
+MAX_INSTRUCTIONS: Final = 50_000
 CONSTRUCTS: Final = {"Compound": "the value of a statement expression", "CompoundLiteral": "a compound literal"}
 
 
@@ -90,8 +90,8 @@ class Expressions(ABC):
 
     def emit(self, place: Place, instruction: Instruction) -> None:
         """Append an instruction."""
-        if len(self.code) >= MOST_INSTRUCTIONS:
-            raise Unsupported(place, f"the function has more than {MOST_INSTRUCTIONS:,} instructions with its helpers")
+        if len(self.code) >= MAX_INSTRUCTIONS:
+            raise Unsupported(place, f"the function has more than {MAX_INSTRUCTIONS:,} instructions with its helpers")
         if isinstance(instruction, Label):
             instruction.scopes = frozenset(self.scopes)
         self.code.append((place, instruction))
@@ -135,8 +135,8 @@ class Expressions(ABC):
 
     def effects_since(self, start: int, value: Expression | None = None) -> sequencing.Effects:
         """Return the effects of the latest instructions, without writes to variables whose scope has ended."""
-        reads, writes = sequencing.effects([it for _, it in self.code[start:]], value)
-        return sequencing.Effects(reads, {it for it in writes if it is None or it.scope in self.scopes})
+        reads, writes = sequencing.effects([instruction for _, instruction in self.code[start:]], value)
+        return sequencing.Effects(reads, {region for region in writes if region is None or region.scope in self.scopes})
 
     @contextmanager
     def aside(self) -> Iterator[Code]:
@@ -203,7 +203,9 @@ class Expressions(ABC):
             case c_ast.UnaryOp(op="*"):
                 return self.value(node.expr)
             case c_ast.ArrayRef():
-                x, y = self.unsequenced(place, [partial(self.value, it) for it in (node.name, node.subscript)])
+                x, y = self.unsequenced(
+                    place, [partial(self.value, operand) for operand in (node.name, node.subscript)]
+                )
                 return operation("+", x, y, place)
             case c_ast.StructRef():
                 base = self.value(node.name)
@@ -264,7 +266,7 @@ class Expressions(ABC):
             case c_ast.BinaryOp(op="/", left=c_ast.UnaryOp(op="sizeof"), right=c_ast.UnaryOp(op="sizeof")):
                 return self._ratio_of_sizes(self.type_of(node.left.expr), self.type_of(node.right.expr), place)
             case c_ast.BinaryOp():
-                x, y = self.unsequenced(place, [partial(self.value, it) for it in (node.left, node.right)])
+                x, y = self.unsequenced(place, [partial(self.value, operand) for operand in (node.left, node.right)])
                 return operation(node.op, x, y, place)
             case c_ast.TernaryOp():
                 return self._conditional(node.cond, partial(self.value, node.iftrue), partial(self.value, node.iffalse))
@@ -301,8 +303,8 @@ class Expressions(ABC):
             self.block(node)
             return
         if isinstance(node, c_ast.ExprList):
-            for it in node.exprs:
-                self.discard(it)
+            for operand in node.exprs:
+                self.discard(operand)
             return
         value = self.value(node)
         # Neither `(void)unused;` nor a call whose result is ignored reads a value.

@@ -30,7 +30,7 @@ TYPE_WORDS: Final = {
 }
 QUALIFIERS: Final = {"typedef", "static", "extern", "register", "auto", "inline", "const", "volatile", "_Thread_local"}
 SPELLINGS: Final = {
-    **{f"__{it}{end}": it for it in ("inline", "const", "volatile", "signed") for end in ("", "__")},
+    **{f"__{keyword}{end}": keyword for keyword in ("inline", "const", "volatile", "signed") for end in ("", "__")},
     **dict.fromkeys(("restrict", "__restrict", "__restrict__"), "@restrict"),
     "_Noreturn": "@noreturn",
     "__thread": "_Thread_local",
@@ -96,7 +96,7 @@ def _attributes(inside: Tokens) -> Iterator[str]:
     for first, *arguments in separated(inside, ","):
         name = first.text.removeprefix("__").removesuffix("__")
         if name not in HARMLESS_ATTRIBUTES or (arguments and closing(arguments, 0) != len(arguments) - 1):
-            yield f"@{name}{''.join(it.text for it in arguments)}"
+            yield f"@{name}{''.join(argument.text for argument in arguments)}"
 
 
 def _stands_for_attribute(tokens: Tokens, i: int, end: int) -> bool:
@@ -130,7 +130,7 @@ def normalized(tokens: Tokens, assumed: set[str]) -> Tokens:
             texts = [*_attributes(tokens[i + is_call + 2 : end - 1])]
         elif extension := EXTENSIONS.fullmatch(token.text):
             end = closing(tokens, i + 1) if is_call else i
-            operand = "".join(it.text.strip('"') for it in tokens[i + 1 : end + 1])
+            operand = "".join(token.text.strip('"') for token in tokens[i + 1 : end + 1])
             texts = ["@typeof" if extension[1] == "typeof" else f"@{token.text}{operand}"]
         elif token.text in ("__extension__", "__BEGIN_DECLS", "__END_DECLS"):
             texts = []
@@ -142,7 +142,7 @@ def normalized(tokens: Tokens, assumed: set[str]) -> Tokens:
         if texts == [token.text]:
             kept.append(token)
         else:
-            doubt = next((it.doubt for it in tokens[i : end + 1] if it.doubt), "")
+            doubt = next((token.doubt for token in tokens[i : end + 1] if token.doubt), "")
             kept += [Token(text, token.place, doubt) for text in texts or ([""] if doubt else [])]
         i = end + 1
     return kept
@@ -173,15 +173,15 @@ def _items(tokens: Tokens) -> Iterator[Tokens]:
 
 def declared(item: Tokens) -> Iterator[tuple[str, Tokens]]:
     """Yield each name that a declaration may introduce, with the rest of its declarator."""
-    has_type, is_typedef = False, any(it.text == "typedef" for it in item)
-    for piece in separated([it for it in item if it.text not in ("", ";")], ","):
+    has_type, is_typedef = False, any(token.text == "typedef" for token in item)
+    for piece in separated([token for token in item if token.text not in ("", ";")], ","):
         named = False
         for i in _outermost(piece):
             text, after = piece[i].text, _text(piece, i + 1)
             if text in ("=", "{"):
                 break
             if text == "(" and not named:
-                inner = next((it.text for it in piece[i : closing(piece, i)] if _is_name(it.text)), None)
+                inner = next((token.text for token in piece[i : closing(piece, i)] if _is_name(token.text)), None)
                 yield from [(inner, [])] if inner else []
                 named = True
             elif _is_name(text) and _text(piece, i - 1) not in TAGS:
@@ -193,7 +193,7 @@ def declared(item: Tokens) -> Iterator[tuple[str, Tokens]]:
 
 
 def _is_prototype(rest: Tokens) -> bool:
-    return _text(rest, 0) == "(" and all(it.text.startswith("@") for it in rest[closing(rest, 0) + 1 :])
+    return _text(rest, 0) == "(" and all(token.text.startswith("@") for token in rest[closing(rest, 0) + 1 :])
 
 
 class Index:
@@ -202,13 +202,15 @@ class Index:
     def __init__(self, tokens: Tokens) -> None:
         """Take normalized tokens. Raise Unsupported."""
         self.tables: dict[Kind, dict[str, list[Tokens]]] = {
-            it: {} for it in ("function", "prototype", "type", "variable", "tag")
+            kind: {} for kind in ("function", "prototype", "type", "variable", "tag")
         }
         self.enumerators: dict[str, str] = {}
         """The tag of each enumerator."""
         self.order: dict[tuple[Kind, str], int] = {}
         """The position of the first declaration of each name."""
-        self.assembler_names = {name for it in tokens if re.match("@_*asm", it.text) for name in NAME.findall(it.text)}
+        self.assembler_names = {
+            name for token in tokens if re.match("@_*asm", token.text) for name in NAME.findall(token.text)
+        }
         """Assembler can define these under another name."""
         self._anonymous: dict[object, str] = {}
         for item in _items(tokens):
@@ -222,21 +224,24 @@ class Index:
                 self._add("function", name, head + item[body:])
             return
         item = self._without_bodies(item)
-        is_type = any(it.text == "typedef" for it in item)
+        is_type = any(token.text == "typedef" for token in item)
         for name, rest in declared(item):
             self._add("type" if is_type else "prototype" if _is_prototype(rest) else "variable", name, item)
 
     def _add(self, kind: Kind, name: str, item: Tokens) -> None:
         self.order.setdefault((kind, name), len(self.order))
         known = self.tables[kind].setdefault(name, [])
-        if all([(it.text, it.doubt) for it in item] != [(it.text, it.doubt) for it in other] for other in known):
+        if all(
+            [(token.text, token.doubt) for token in item] != [(token.text, token.doubt) for token in other]
+            for other in known
+        ):
             known.append(item)
 
     def _without_bodies(self, item: Tokens) -> Tokens:
         """Index each definition of a structure, union or enumeration, at any depth, and leave only its tag."""
         kept, i = Tokens(), 0
         while i < len(item):
-            keywords = [k for k, it in enumerate(kept) if it.text in TAGS] if _opens_tag(item, i) else []
+            keywords = [k for k, token in enumerate(kept) if token.text in TAGS] if _opens_tag(item, i) else []
             if not keywords:
                 if item[i].text.startswith("@") and _text(item, i - 1) == "enum" and _is_name(_text(item, i + 1)):
                     self._add("tag", item[i + 1].text, [item[i]])
@@ -248,26 +253,30 @@ class Index:
                 after += 1
             keyword, *head = kept[keywords[-1] :]
             body = self._without_bodies(item[i + 1 : end - 1])
-            unknown = [it for it in item[after : after + 1] if keyword.text == "enum" and it.text.startswith("__")]
+            unknown = [
+                token for token in item[after : after + 1] if keyword.text == "enum" and token.text.startswith("__")
+            ]
             tag = self._add_tag(keyword, head, body, [*item[end:after], *unknown], item[i])
             kept[keywords[-1] + 1 :], i = [tag], after
         return kept
 
     def _add_tag(self, keyword: Token, head: Tokens, body: Tokens, tail: Tokens, brace: Token) -> Token:
         """Index a body. Its attributes go in front of it, where they lead to a refusal."""
-        names = [it for it in head if _is_name(it.text)]
+        names = [token for token in head if _is_name(token.text)]
         extras = [
-            it for it in (*head, *tail) if it not in names[:1] and (it.text, keyword.text) != ("@packed", "struct")
+            token
+            for token in (*head, *tail)
+            if token not in names[:1] and (token.text, keyword.text) != ("@packed", "struct")
         ]
-        extras = [it._replace(text=f"@{it.text.lstrip('@')}") if it.text else it for it in extras]
+        extras = [token._replace(text=f"@{token.text.lstrip('@')}") if token.text else token for token in extras]
         extras += [Token("", brace.place, brace.doubt)] if brace.doubt else []
         if not names:
-            key = (keyword.place, *(it.text for it in (*extras, *body)))
+            key = (keyword.place, *(token.text for token in (*extras, *body)))
             names = [Token(self._anonymous.setdefault(key, f"anonymous${len(self._anonymous)}"), keyword.place)]
         for name in names:
             self._add("tag", name.text, extras + body)
         for piece in separated(body, ",") if keyword.text == "enum" else ():
-            for enumerator in [it.text for it in piece if _is_name(it.text)][:1]:
+            for enumerator in [token.text for token in piece if _is_name(token.text)][:1]:
                 if self.enumerators.setdefault(enumerator, names[0].text) != names[0].text:
                     self._add("tag", self.enumerators[enumerator], body)
         return names[0]

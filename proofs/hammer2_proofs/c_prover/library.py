@@ -44,7 +44,9 @@ TOTAL_OPERATORS: Final = ("&", "|", "^", "==", "!=", "<", ">", "<=", ">=")
 
 def _substituted(node: Node, arguments: dict[str, Node]) -> Node:
     """Copy a tree, and replace the names in it."""
-    return copy.deepcopy(node, {id(it): arguments[it.name] for it in descendants(node) if isinstance(it, c_ast.ID)})
+    return copy.deepcopy(
+        node, {id(child): arguments[child.name] for child in descendants(node) if isinstance(child, c_ast.ID)}
+    )
 
 
 def _formats(node: Node) -> Iterator[str]:
@@ -128,7 +130,7 @@ class Library(Expressions):
         if name in prelude.MACROS and len(arguments) == len(parameters := prelude.MACROS[name][0].split()):
             body = unit.expression(prelude.MACROS[name][1], place)
             return self.value(_substituted(body, dict(zip(parameters, arguments, strict=True))))
-        if name in prelude.SUFFIXES and [type(it) for it in arguments] == [c_ast.Constant]:
+        if name in prelude.SUFFIXES and [type(argument) for argument in arguments] == [c_ast.Constant]:
             return self.value(unit.expression(arguments[0].value + prelude.SUFFIXES[name], place))
         if name == "__builtin_expect" and len(arguments) == 2:
             self.constant(arguments[1])
@@ -174,7 +176,7 @@ class Library(Expressions):
 
     def _stop(self, message: list[Node], place: Place) -> None:
         """Fail an assertion. The message is not evaluated, so it must have no way to jump elsewhere."""
-        if any(isinstance(it, c_ast.Compound) for argument in message for it in descendants(argument)):
+        if any(isinstance(child, c_ast.Compound) for argument in message for child in descendants(argument)):
             raise outside(place, "a statement expression in the message of a panic")
         self.emit(place, Stop())
 
@@ -243,8 +245,10 @@ class Library(Expressions):
         self.unsequenced(
             place,
             [
-                partial(self._printed_text, it) if i in texts else partial(self._printed, it, floats=not texts)
-                for i, it in enumerate(arguments)
+                partial(self._printed_text, argument)
+                if i in texts
+                else partial(self._printed, argument, floats=not texts)
+                for i, argument in enumerate(arguments)
                 if roles[i : i + 1] != ("stream",)
             ],
         )
@@ -268,7 +272,7 @@ class Library(Expressions):
             case c_ast.Constant() if floats or not _is_float(node):
                 pass
             case c_ast.Cast() | c_ast.UnaryOp(op="sizeof") if any(
-                isinstance(it, c_ast.ArrayDecl) for it in descendants(node)
+                isinstance(child, c_ast.ArrayDecl) for child in descendants(node)
             ):
                 self.discard(node)
             case c_ast.UnaryOp(op="sizeof"):
@@ -280,7 +284,7 @@ class Library(Expressions):
             case c_ast.UnaryOp(op="!" | "~"):
                 printed(node.expr)
             case c_ast.BinaryOp() if node.op in TOTAL_OPERATORS or _is_float(node):
-                self.unsequenced(place, [partial(printed, it) for it in (node.left, node.right)])
+                self.unsequenced(place, [partial(printed, operand) for operand in (node.left, node.right)])
             case c_ast.TernaryOp():
                 otherwise, end = Label(), Label()
                 self.branch(node.cond, otherwise, when=False)

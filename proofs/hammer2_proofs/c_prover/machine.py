@@ -40,9 +40,9 @@ Memory: TypeAlias = dict[Variable, dict[Path, Word]]
 """The inner dictionaries are shared between states, and never changed."""
 
 BLANK: Final[Word] = {UNSET: True}
-MOST_ROUNDS: Final = 300
+MAX_ROUNDS: Final = 300
 """The limit for a loop, each time that it is entered."""
-MOST_STEPS: Final = 2_000_000
+MAX_STEPS: Final = 2_000_000
 
 
 class Hazard(NamedTuple):
@@ -91,7 +91,7 @@ class Machine:
     def __init__(self, code: Code, outputs: frozenset[Address], unroll: int, more: Mapping[Place, int]) -> None:
         """Only ``outputs`` may be written among the caller's objects. ``more`` overrides ``unroll`` for some loops."""
         self._code, self._outputs, self._unroll, self._more = code, outputs, unroll, more
-        self._labels = {it: at for at, (_, it) in enumerate(code) if isinstance(it, Label)}
+        self._labels = {instruction: at for at, (_, instruction) in enumerate(code) if isinstance(instruction, Label)}
         self._waiting: dict[int, list[State]] = {}
         self._rounds: dict[int, _Rounds] = {}
         self._ended: list[State] = []
@@ -103,7 +103,7 @@ class Machine:
     def run(self, memory: Memory) -> Execution:
         """Execute the code. The earliest waiting instruction goes first, so that all paths to a label meet there."""
         self._waiting[0] = [State(paths.ALWAYS, dict(memory))]
-        for _ in range(MOST_STEPS):
+        for _ in range(MAX_STEPS):
             if not self._waiting:
                 self._execution.memory = _merged(self._ended).memory if self._ended else memory
                 return self._execution
@@ -120,7 +120,7 @@ class Machine:
                 self._step(at)
             except _NoValue:
                 continue
-        raise Unsupported(self._place, f"the function takes more than {MOST_STEPS:,} steps")
+        raise Unsupported(self._place, f"the function takes more than {MAX_STEPS:,} steps")
 
     def _step(self, at: int) -> None:
         state = self._state
@@ -152,13 +152,15 @@ class Machine:
         if target <= at:
             before = self._rounds.get(at, _Rounds())
             total, earlier = before.total, before.earlier
-            self._rounds = {k: it for k, it in self._rounds.items() if not target <= k < at}  # inner loops start again
+            self._rounds = {
+                k: rounds for k, rounds in self._rounds.items() if not target <= k < at
+            }  # inner loops start again
             concrete = state.guard == paths.ALWAYS
             if concrete and earlier is not None and _identical(earlier, state.memory):
                 self._execution.hazards.append(Hazard(self._place, "a loop that never ends", when=True))
                 return
             open_ = before.open + (not concrete and state.guard != before.guard)
-            if total >= MOST_ROUNDS or open_ > self._more.get(self._place, self._unroll):
+            if total >= MAX_ROUNDS or open_ > self._more.get(self._place, self._unroll):
                 self._execution.overruns.append((self._place, paths.condition_of(state.guard)))
                 return
             if total.bit_count() <= 1:  # Brent's cycle detection
@@ -200,15 +202,15 @@ class Machine:
         if found is None and source.variable.scope is None:
             raise Unsupported(self._place, f"a read of {source}, which is not an input of the function")
         found = BLANK if found is None else found
-        is_slot = source.variable.scope is None and any(isinstance(it, Index) for it in source.path)
+        is_slot = source.variable.scope is None and any(isinstance(step, Index) for step in source.path)
         beyond = ", beyond the last slot" if is_slot else ""
         self._report(conjunction(condition, found.get(UNSET, False)), f"an uninitialized read of {source}{beyond}")
-        return [(it, conjunction(condition, c)) for it, c in found.items() if it is not UNSET]
+        return [(content, conjunction(condition, c)) for content, c in found.items() if content is not UNSET]
 
     def _parts(self, address: Address) -> dict[Path, Word]:
         size = len(address.path)
         cells = self._state.memory.get(address.variable, {})
-        return {path[size:]: it for path, it in cells.items() if path[:size] == address.path}
+        return {path[size:]: cell for path, cell in cells.items() if path[:size] == address.path}
 
     def _copy(self, targets: list[tuple[Address, Truth]], source: Expression | None) -> None:
         new: dict[Path, Word] = {}
@@ -234,9 +236,9 @@ class Machine:
             case Constant(_, value):
                 return {value: True}
             case Load(_, address):
-                return words.word([it for source in self._targets(address) for it in self._read(*source)])
+                return words.word([content for source in self._targets(address) for content in self._read(*source)])
             case Part(_, address, step):
-                return {it.at(step): condition for it, condition in self._targets(address)}
+                return {target.at(step): condition for target, condition in self._targets(address)}
             case Convert(type, operand):
                 x = self._value(operand)
                 if isinstance(operand.type, Integer):
@@ -248,7 +250,9 @@ class Machine:
                 x, y = self._value(left), self._value(right)
                 if isinstance(left.type, Pointer):
                     self._check_pointers(name, x, y)
-                self._require_numbers(*(it for it, side in ((x, left), (y, right)) if isinstance(side.type, Integer)))
+                self._require_numbers(
+                    *(value for value, side in ((x, left), (y, right)) if isinstance(side.type, Integer))
+                )
                 if name in ("==", "!="):
                     return words.of_truth(words.equal(x, y) if name == "==" else negation(words.equal(x, y)))
                 if name in ("<", ">="):
@@ -260,7 +264,7 @@ class Machine:
                 return words.binary(name, x, y, type, self._report)
 
     def _require_numbers(self, *integers: Word) -> None:
-        if any(Address(TEXT) in it for it in integers):
+        if any(Address(TEXT) in value for value in integers):
             raise Unsupported(self._place, "the value of __LINE__ needs a compiler; install one, or set $CC")
 
     def _reinterpreted(self, pointer: Word, before: Type, after: Pointer) -> Word:
@@ -274,7 +278,7 @@ class Machine:
 
     def _check_pointers(self, operator: str, x: Word, y: Word) -> None:
         """Rule out the results that depend on where the compiler puts objects."""
-        texts = [Address(TEXT) in it for it in (x, y)]
+        texts = [Address(TEXT) in value for value in (x, y)]
         if all(texts) or (any(texts) and operator not in ("==", "!=")):
             raise outside(self._place, "a comparison of strings, or an index into one,")
         if operator in ("==", "!="):
@@ -283,32 +287,35 @@ class Machine:
 
 def _within(state: State, label: Label) -> State:
     """End the variables of closed scopes. Pointers to them become uninitialized."""
-    ended = {it for it in state.memory if it.scope is not None and it.scope not in label.scopes}
-    memory = {it: cells for it, cells in state.memory.items() if it not in ended}
+    ended = {region for region in state.memory if region.scope is not None and region.scope not in label.scopes}
+    memory = {region: cells for region, cells in state.memory.items() if region not in ended}
 
     def dangles(x: words.Alternative) -> bool:
         return isinstance(x, Address) and x.variable in ended
 
-    if any(it.escapes for it in ended):
+    if any(region.escapes for region in ended):
         for variable, cells in memory.items():
             stale = {path: x for path, x in cells.items() if any(map(dangles, x))}
             for path, x in stale.items():
-                fresh = words.word((UNSET if dangles(it) else it, c) for it, c in x.items())
+                fresh = words.word((UNSET if dangles(content) else content, c) for content, c in x.items())
                 memory[variable] = memory[variable] | {path: fresh}
     return State(state.guard, memory)
 
 
 def _chosen(condition: Truth, x: dict[Path, Word], y: dict[Path, Word]) -> dict[Path, Word]:
-    return x if x is y else {it: words.choose(condition, x.get(it, BLANK), y.get(it, BLANK)) for it in x | y}
+    return x if x is y else {path: words.choose(condition, x.get(path, BLANK), y.get(path, BLANK)) for path in x | y}
 
 
 def _merged(states: Sequence[State]) -> State:
     if len(states) == 1:
         return states[0]
-    guards = [it.guard for it in states]
+    guards = [state.guard for state in states]
     memory = states[-1].memory
     for state, condition in reversed(list(zip(states, paths.distinctions(guards), strict=True))[:-1]):
-        memory = {it: _chosen(condition, state.memory.get(it, {}), memory.get(it, {})) for it in state.memory | memory}
+        memory = {
+            region: _chosen(condition, state.memory.get(region, {}), memory.get(region, {}))
+            for region in state.memory | memory
+        }
     return State(paths.union(guards), memory)
 
 
@@ -317,5 +324,6 @@ def _identical(a: Memory, b: Memory) -> bool:
         return x is y or (len(x) == 1 and x.keys() == y.keys())
 
     return a.keys() == b.keys() and all(
-        a[it].keys() == b[it].keys() and all(same(x, b[it][path]) for path, x in a[it].items()) for it in a
+        a[region].keys() == b[region].keys() and all(same(x, b[region][path]) for path, x in a[region].items())
+        for region in a
     )

@@ -4,7 +4,7 @@ import re
 from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover.program import Place, Unsupported
-from hammer2_proofs.c_prover.tokens import MOST_TOKENS, NAME, TOKEN, Token, Tokens
+from hammer2_proofs.c_prover.tokens import MAX_TOKENS, NAME, TOKEN, Token, Tokens
 from hammer2_proofs.c_prover.unread_headers import ADVICE, UnreadHeaders, is_foreign_to
 
 OF_THE_COMPILER: Final = ("_Pragma", "__VA_OPT__")
@@ -21,17 +21,17 @@ class Macro(NamedTuple):
 def _definition(name: Token, rest: Tokens) -> Macro:
     if not rest or rest[0].text != "(" or rest[0].spaced:
         return Macro(None, variadic=False, body=rest)
-    texts = [it.text for it in rest]
+    texts = [token.text for token in rest]
     if ")" not in texts:
         raise Unsupported(name.place, f"the parameters of the macro {name.text} are not closed")
     inside = texts[1 : texts.index(")")]
-    parameters = [it for it in inside if NAME.fullmatch(it)]
+    parameters = [word for word in inside if NAME.fullmatch(word)]
     parameters += ["__VA_ARGS__"] if inside[-2:] in (["..."], [",", "..."]) else []
     return Macro(parameters, "..." in inside, rest[len(inside) + 2 :])
 
 
 def _quoted(argument: Tokens, place: Place) -> Token:
-    text = "".join(f"{' ' * it.spaced}{it.text}" for it in argument).strip()
+    text = "".join(f"{' ' * token.spaced}{token.text}" for token in argument).strip()
     return Token('"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"', place)
 
 
@@ -40,9 +40,9 @@ def _pasted(left: Token, right: Token) -> Token:
     if len(text) > 1000 or (text and not TOKEN.fullmatch(text)):
         raise Unsupported(left.place, f"## does not make a token of {text[:40]}")
     doubt = left.doubt or right.doubt
-    if any(re.fullmatch(r"__[A-Z_]+__", it.text) for it in (left, right)):
+    if any(re.fullmatch(r"__[A-Z_]+__", token.text) for token in (left, right)):
         doubt = f"## on a macro of the compiler makes {text}; install a compiler, or set $CC"
-    elif name := next((it.text for it in (left, right) if it.may_be_macro), None):
+    elif name := next((token.text for token in (left, right) if token.may_be_macro), None):
         doubt = f"## on {name} needs a compiler: a header that was not read may define it; {ADVICE}"
     return Token(text, left.place, doubt, left.spaced)
 
@@ -93,8 +93,8 @@ class Macros:
     def spend(self, work: int, place: Place) -> None:
         """Count tokens towards the limit on time and memory."""
         self._work += work
-        if self._work > MOST_TOKENS:
-            raise Unsupported(place, f"preprocessing handles more than {MOST_TOKENS:,} tokens")
+        if self._work > MAX_TOKENS:
+            raise Unsupported(place, f"preprocessing handles more than {MAX_TOKENS:,} tokens")
 
     def expand(self, tokens: Tokens) -> Tokens:
         """Expand all macros."""
@@ -109,12 +109,12 @@ class Macros:
                 continue
             arguments, used = ({}, [token]) if macro.parameters is None else self._arguments(token, macro, ahead)
             hidden = token.hidden & used[-1].hidden | {token.text}
-            doubt = self.doubts.get(token.text) or next((it.doubt for it in (token, *used) if it.doubt), "")
+            doubt = self.doubts.get(token.text) or next((source.doubt for source in (token, *used) if source.doubt), "")
             body = self._substituted(macro, arguments, token.place)
-            self.spend(len(used) + sum(1 + len(it.hidden) // 8 for it in body) + len(hidden), token.place)
+            self.spend(len(used) + sum(1 + len(part.hidden) // 8 for part in body) + len(hidden), token.place)
             ahead += [
-                Token(it.text, token.place, it.doubt or doubt, it.spaced, it.hidden | hidden, it.may_be_macro)
-                for it in body[::-1]
+                Token(part.text, token.place, part.doubt or doubt, part.spaced, part.hidden | hidden, part.may_be_macro)
+                for part in body[::-1]
             ]
             done += [Token("", token.place, doubt)] if doubt else []
         return done
@@ -143,8 +143,10 @@ class Macros:
 
     def _expanded_argument(self, argument: Tokens) -> Tokens:
         return [
-            it._replace(may_be_macro=True) if NAME.fullmatch(it.text) and self.may_come_from_header(it.text) else it
-            for it in self.expand(argument)
+            part._replace(may_be_macro=True)
+            if NAME.fullmatch(part.text) and self.may_come_from_header(part.text)
+            else part
+            for part in self.expand(argument)
         ]
 
     def _substituted(self, macro: Macro, arguments: dict[str, Tokens], place: Place) -> Tokens:
@@ -169,4 +171,4 @@ class Macros:
                 done[-1:] = [done[-1], *piece] if piece else []
             elif piece:
                 done[-1:] = [_pasted(done[-1], piece[0]) if done[-1].text else piece[0], *piece[1:]]
-        return [it for it in done if it.text or it.doubt]
+        return [token for token in done if token.text or token.doubt]

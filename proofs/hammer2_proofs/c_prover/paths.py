@@ -35,7 +35,7 @@ def condition_of(guard: Guard) -> Truth:
 
 def split(guard: Guard, test: Truth) -> tuple[Guard, Guard]:
     """Return the guards with and without a test."""
-    yes, no = (Side(guard, it, conjunction(condition_of(guard), it)) for it in (test, negation(test)))
+    yes, no = (Side(guard, branch, conjunction(condition_of(guard), branch)) for branch in (test, negation(test)))
     yes.other, no.other = no, yes
     return (yes,), (no,)
 
@@ -50,19 +50,19 @@ def union(guards: Iterable[Guard]) -> Guard:
             ahead += side.before
         else:
             sides.add(side)
-    return tuple(sorted(sides, key=lambda it: it.serial))
+    return tuple(sorted(sides, key=lambda side: side.serial))
 
 
 def distinctions(guards: Sequence[Guard]) -> list[Truth]:
     """Return conditions that tell disjoint guards apart, without the tests that all of them share."""
     frontier = dict.fromkeys(guards)
     while len(frontier) > 1:
-        newest = max(frontier, key=lambda it: it[-1].serial)
+        newest = max(frontier, key=lambda guard: guard[-1].serial)
         del frontier[newest]
         frontier |= dict.fromkeys(side.before for side in newest)
 
     @cache
     def relative(guard: Guard) -> Truth:
-        return guard in frontier or disjunction(*(conjunction(relative(it.before), it.test) for it in guard))
+        return guard in frontier or disjunction(*(conjunction(relative(side.before), side.test) for side in guard))
 
     return list(map(relative, guards))

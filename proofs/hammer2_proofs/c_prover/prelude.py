@@ -127,7 +127,7 @@ def _of_vote(*names: str) -> dict[str, int]:
 _COMMON: Final = {
     DEBUG: "0",
     "HAMMER2_MAXCLUSTER": str(vocabulary.MAXCLUSTER),
-    **_named("", {it: getattr(vocabulary, it) for it in ("TID_MIN", "TID_MAX", "KEY_MIN", "KEY_MAX")}, "ULL"),
+    **_named("", {name: getattr(vocabulary, name) for name in ("TID_MIN", "TID_MAX", "KEY_MIN", "KEY_MAX")}, "ULL"),
     **_named("PFSTYPE_", vocabulary.PfsType.__members__),
     **_named("BREF_TYPE_", vocabulary.BrefType.__members__),
     **_named("CHAIN_", _of_vote("PFSBOUNDARY")),
@@ -138,7 +138,7 @@ CONSTANTS: Final = {
         **_COMMON,
         **_named("ERROR_", vocabulary.Error.__members__),
         **_named("CLUSTER_", vocabulary.ClusterFlag.__members__),
-        **_named("CLUSTER_", {it: getattr(vocabulary, f"CLUSTER_{it}") for it in ("ZFLAGS", "RDOK", "WROK")}),
+        **_named("CLUSTER_", {name: getattr(vocabulary, f"CLUSTER_{name}") for name in ("ZFLAGS", "RDOK", "WROK")}),
     },
     "check": {
         **_COMMON,

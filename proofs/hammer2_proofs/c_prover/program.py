@@ -103,7 +103,7 @@ def promoted(type: Integer) -> Integer:
 
 def common(a: Integer, b: Integer) -> Integer:
     """Apply the usual arithmetic conversions: the wider type wins, and then the unsigned one."""
-    return max(promoted(a), promoted(b), key=lambda it: (it.width, not it.signed))
+    return max(promoted(a), promoted(b), key=lambda integer: (integer.width, not integer.signed))
 
 
 # ---------------------------------------------------------------- objects
@@ -145,7 +145,7 @@ class Address(NamedTuple):
         return Address(self.variable, self.path + steps)
 
     def __str__(self) -> str:
-        steps = (f".{it}" if isinstance(it, str) else f"[{it.position}]" for it in self.path)
+        steps = (f".{step}" if isinstance(step, str) else f"[{step.position}]" for step in self.path)
         return self.variable.name + "".join(steps)
 
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
 from hammer2_proofs.c_prover.claims import Claim, Goal, Hypothesis, Standard
-from hammer2_proofs.c_prover.machine import MOST_ROUNDS
+from hammer2_proofs.c_prover.machine import MAX_ROUNDS
 from hammer2_proofs.c_prover.program import Place
 from hammer2_proofs.c_prover.propositional import Abstraction
 from hammer2_proofs.smt.lift import Lifter
@@ -78,7 +78,7 @@ class _Concrete:
         if self.calls[case].execution.hazards:
             raise _Undefined(case)
         for place, _ in self.calls[case].execution.overruns:
-            raise _Undecided(f"{place}: the loop may take more than {MOST_ROUNDS} rounds")
+            raise _Undecided(f"{place}: the loop may take more than {MAX_ROUNDS} rounds")
         return self.calls[case].outputs
 
     def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
@@ -106,7 +106,7 @@ class _Symbolic:
         if key not in self._known:
             lifter = Lifter()
             value = lifter.lift(function, *arguments)
-            self._known[key] = arguments, (value, disjunction(*(it.when for it in lifter.demanded)))
+            self._known[key] = arguments, (value, disjunction(*(demand.when for demand in lifter.demanded)))
         return self._known[key][1][0]
 
     def holds(self, predicate: Callable[..., object], *arguments: object) -> Truth:
@@ -119,7 +119,7 @@ class _Symbolic:
         unroll = len(case.slots) + 1
         while (key := (id(case),)) not in self._known:
             outputs, execution = self._function.run(case, unroll, more)
-            read = self.refute(negation(disjunction(*(it.when for it in execution.hazards))))
+            read = self.refute(negation(disjunction(*(hazard.when for hazard in execution.hazards))))
             read = read or self.refute(negation(disjunction(*(when for _, when in execution.overruns))))
             if read is None:
                 self._known[key] = case, outputs
@@ -130,9 +130,9 @@ class _Symbolic:
             loops = {place for place, when in execution.overruns if read(when)}
             if not loops:
                 raise NotReproduced(f"{self._function.name} has no undefined behaviour on {read(case)}")
-            if exact.overruns or any(more.get(it, unroll) >= MOST_ROUNDS for it in loops):
-                raise _Undecided(f"{min(loops)}: the loop may take more than {MOST_ROUNDS} rounds")
-            more |= {it: 2 * more.get(it, unroll) for it in loops}
+            if exact.overruns or any(more.get(loop, unroll) >= MAX_ROUNDS for loop in loops):
+                raise _Undecided(f"{min(loops)}: the loop may take more than {MAX_ROUNDS} rounds")
+            more |= {loop: 2 * more.get(loop, unroll) for loop in loops}
         return self._known[key][1]
 
     def refute(self, goal: Truth) -> Callable[[Lifted], Lifted] | None:
@@ -159,7 +159,7 @@ class Proof:
     ) -> None:
         """The first claim is that of defined behaviour. The others mean nothing where it fails."""
         self.function, self.standard, self.sizes, self._shrink = function, standard, sizes, shrink
-        self.standings = [Standing(it) for it in claims]
+        self.standings = [Standing(claim) for claim in claims]
         self.assertion: Counterexample | None = None
         """A call of check that the properties apply to, and on which the port does not return."""
         self._samples: list[Case] = []
@@ -213,7 +213,7 @@ class Proof:
         """Look for a counterexample among random calls of the sizes whose proof takes too long to wait for."""
         if not self._samples and self.function.decision == "check":
             random = Random(SAMPLED_FROM)  # noqa: S311 - not a secret
-            for slots in (it for it in self.sizes for _ in range(SAMPLES) if it >= SAMPLED_FROM):
+            for slots in (size for size in self.sizes for _ in range(SAMPLES) if size >= SAMPLED_FROM):
                 types = random.choices([MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT], [12, 2, 1, 1, 1], k=slots)
                 self._samples.append(random_call(random, tuple(types), random.randint(1, slots)))
         for call in self._samples:
@@ -276,7 +276,7 @@ class Proof:
 
         if evaluated(case) is None:
             raise NotReproduced(f"{standing.claim.name} holds for {case}")
-        standing.counterexample = evaluated(self._shrink(case, lambda it: evaluated(it) is not None))
+        standing.counterexample = evaluated(self._shrink(case, lambda smaller: evaluated(smaller) is not None))
         standing.status = Status.REFUTED
         standing.slots = len(case.slots)
         if goals := standing.claim.goals_where_upstream_holds:

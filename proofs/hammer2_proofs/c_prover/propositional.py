@@ -34,15 +34,15 @@ Atom: TypeAlias = int | Table | str
 Alternatives: TypeAlias = dict[Atom, Literal]
 """A number, as the condition under which it equals each atom. Exactly one of the conditions is true."""
 
-MOST_ALTERNATIVES: Final = 64
-MOST_ORDERED: Final = 32
+MAX_ALTERNATIVES: Final = 64
+MAX_ORDERED: Final = 32
 """A larger group of terms gets no laws, because their number is cubic."""
-MOST_LEMMAS: Final = 60
+MAX_LEMMAS: Final = 60
 """After this many spurious models, the original query goes to z3."""
 NUMERALS: Final = {z3.Z3_OP_ADD: operator.add, z3.Z3_OP_SUB: operator.sub, z3.Z3_OP_MUL: operator.mul}
 BYTE_VALUES: Final = tuple(range(256))
 BYTE: Final = "byte"
-MOST_THRESHOLDS: Final = 4
+MAX_THRESHOLDS: Final = 4
 """A comparison of tables that changes its truth more often becomes an input of its own."""
 
 
@@ -92,7 +92,7 @@ class Abstraction:
         self._add_laws()
         patterns = self._patterns()
         try:
-            for _ in range(MOST_LEMMAS):
+            for _ in range(MAX_LEMMAS):
                 model = circuit.model(query, patterns)
                 if model is None:
                     circuit.assume(-query)  # a lemma for later queries
@@ -199,7 +199,7 @@ class Abstraction:
         elif kind in NUMERALS or _divides(term, kind):
             found = self._combined(kind, parts)
         possible = {atom: condition for atom, condition in found.items() if condition != FALSE}
-        if 0 < len(possible) <= MOST_ALTERNATIVES:
+        if 0 < len(possible) <= MAX_ALTERNATIVES:
             return possible
         name = f"t{len(self._terms)}"
         self._terms[name] = term
@@ -214,7 +214,7 @@ class Abstraction:
             ways: dict[Atom, list[Literal]] = {}
             for (left, if_left), (right, if_right) in product(result.items(), operand.items()):
                 ways.setdefault(self._computed(kind, left, right), []).append(self._circuit.all(if_left, if_right))
-            if len(ways) > MOST_ALTERNATIVES:
+            if len(ways) > MAX_ALTERNATIVES:
                 return {}
             result = {atom: self._circuit.any(*conditions) for atom, conditions in ways.items()}
         return result
@@ -235,7 +235,7 @@ class Abstraction:
         """Express ``left < right`` by comparisons of the byte with constants, if a few are enough."""
         truths = [TRUE if is_less else FALSE for is_less in map(operator.lt, _table(left), _table(right))]
         thresholds = [value for value in BYTE_VALUES[1:] if truths[value] != truths[value - 1]]
-        if len(thresholds) > MOST_THRESHOLDS:
+        if len(thresholds) > MAX_THRESHOLDS:
             return None
         literal = truths[-1]
         for threshold in reversed(thresholds):
@@ -286,7 +286,7 @@ class Abstraction:
         less = self._less
         law = self._circuit.law
         for group in self._groups():
-            if group in self._ordered or len(group) > MOST_ORDERED:
+            if group in self._ordered or len(group) > MAX_ORDERED:
                 continue
             self._ordered.append(group)
             atoms = sorted(group, key=str)

@@ -76,7 +76,7 @@ def effects(instructions: Iterable[Instruction], value: Expression | None) -> Ef
 
 def _overlap(some: set[Region], others: set[Region]) -> bool:
     def reachable(regions: set[Region]) -> bool:
-        return any(it is None or it.escapes for it in regions)
+        return any(region is None or region.escapes for region in regions)
 
     return bool(some & others) or (INDIRECT in some and reachable(others)) or (INDIRECT in others and reachable(some))
 
@@ -88,9 +88,9 @@ def conflict(operands: Sequence[Effects]) -> bool:
 
 def writes_twice(operands: Sequence[Instruction], target: Expression) -> bool:
     """Test whether the operands of an assignment may write its target, as in ``i = i++``."""
-    for it in operands:
-        if isinstance(it, Store | Copy) and _overlap({_region(it.address)}, {_region(target)}):
-            members = {x.step for x in (it.address, target) if isinstance(x, Part) and isinstance(x.step, str)}
-            if len(members) < 2 or isinstance(it, Copy):
+    for operand in operands:
+        if isinstance(operand, Store | Copy) and _overlap({_region(operand.address)}, {_region(target)}):
+            members = {x.step for x in (operand.address, target) if isinstance(x, Part) and isinstance(x.step, str)}
+            if len(members) < 2 or isinstance(operand, Copy):
                 return True
     return False

@@ -92,7 +92,7 @@ class Translator(Library):
         function = self.unit.declaration("function", name)
         if function is None:
             raise Unsupported(str(self.unit.source), f"no definition of {name}; see --decision and --function")
-        parameters = [(Variable(it, self.scopes[0]), type) for it, type in self._parameters(function)]
+        parameters = [(Variable(name, self.scopes[0]), type) for name, type in self._parameters(function)]
         returns, result = self.types.of(function.decl.type.type), Variable(f"the result of {name}", self.scopes[0])
         arguments = [Load(type, pointer_to(variable, type)) for variable, type in parameters]
         value = self._inline(function, arguments)
@@ -111,12 +111,12 @@ class Translator(Library):
 
     def _parameters(self, function: Node) -> list[tuple[str, Type]]:
         found: list[tuple[str, Type]] = []
-        for it in function.decl.type.args or ():
-            if isinstance(it, c_ast.EllipsisParam | c_ast.ID):
-                raise outside(it.coord, f"the variadic or old-style function {function.decl.name}")
-            type = self.types.of(it, length=1)
+        for parameter in function.decl.type.args or ():
+            if isinstance(parameter, c_ast.EllipsisParam | c_ast.ID):
+                raise outside(parameter.coord, f"the variadic or old-style function {function.decl.name}")
+            type = self.types.of(parameter, length=1)
             if type is not None:
-                found.append((it.name, Pointer(type.element) if isinstance(type, Array) else type))
+                found.append((parameter.name, Pointer(type.element) if isinstance(type, Array) else type))
         return found
 
     def _inline(self, function: Node, arguments: Sequence[Expression]) -> Expression:
@@ -124,7 +124,7 @@ class Translator(Library):
         _require_no_local_types(function)
         returns, promises = self.types.of(function.decl.type.type), self.unit.promises(name)
         frame = Frame(name, None if returns is None else self.temporary(returns, f"the result of {name}"))
-        frame.labels = {it.name: Label() for it in descendants(function.body) if isinstance(it, c_ast.Label)}
+        frame.labels = {node.name: Label() for node in descendants(function.body) if isinstance(node, c_ast.Label)}
         if frame.result:
             self.emit(place, Copy(frame.result, None))
         outer, self.names = self.names, ChainMap()
@@ -147,7 +147,7 @@ class Translator(Library):
         return Load(returns, frame.result) if frame.result else VOID
 
     def _require_non_null(self, function: Node, promises: set[str]) -> None:
-        for promise in sorted(it for it in promises if it.startswith("nonnull")):
+        for promise in sorted(promise for promise in promises if promise.startswith("nonnull")):
             numbers = list(map(int, re.findall(r"\d+", promise)))
             for number, (name, type) in enumerate(self._parameters(function), 1):
                 if isinstance(type, Pointer) and (number in numbers or not numbers):
@@ -173,7 +173,7 @@ class Translator(Library):
             self.emit(place, Undefined(f"a return from the noreturn function {name}"))
         for promise in sorted(promises & {"pure", "const"}):
             reads, writes = self.effects_since(body)
-            stops = any(isinstance(it, Stop) for _, it in self.code[body:])
+            stops = any(isinstance(instruction, Stop) for _, instruction in self.code[body:])
             if stops or sequencing.INDIRECT in (writes | reads if promise == "const" else writes):
                 raise outside(place, f"the attribute {promise} on {name}, which may not keep to it,")
 
@@ -191,7 +191,7 @@ class Translator(Library):
 
     def _call_helper(self, name: str, arguments: Sequence[Expression], place: Place) -> Expression:
         function = self.unit.declaration("function", name)
-        if any(it.name == name for it in self._frames):
+        if any(frame.name == name for frame in self._frames):
             raise outside(place, f"the recursive call of {name}")
         if len(arguments) != len(self._parameters(function)):
             raise Unsupported(place, f"{name} is called with the wrong number of arguments")
@@ -245,7 +245,7 @@ class Translator(Library):
     def _declare(self, node: Node, scope: object) -> Expression:
         length = len(node.init.exprs) if isinstance(node.init, c_ast.InitList) else None
         if length and getattr(node.type, "dim", True) is None:
-            if any(isinstance(it, c_ast.NamedInitializer) for it in node.init.exprs):
+            if any(isinstance(initializer, c_ast.NamedInitializer) for initializer in node.init.exprs):
                 raise outside(node.coord, "a designator in an array without a size")
         if length and node.name in _names_used(node.init):
             raise outside(node.coord, f"an initializer of {node.name} that uses it")
@@ -266,19 +266,19 @@ class Translator(Library):
         if isinstance(type, Array):
             steps = {i: (Index(i, type.length), type.element) for i in range(type.length)}
         elif isinstance(type, Struct):
-            steps = {it: (it, self.types.member(type, it, place)) for it in self.unit.members(type.tag)}
+            steps = {name: (name, self.types.member(type, name, place)) for name in self.unit.members(type.tag)}
         elif node is None:
             self.assign(address, ZERO, place)
             return
         given, keys, position = {}, list(steps), 0
-        for it in node.exprs if node else ():
-            if isinstance(it, c_ast.NamedInitializer):
-                first = it.name[0]
+        for initializer in node.exprs if node else ():
+            if isinstance(initializer, c_ast.NamedInitializer):
+                first = initializer.name[0]
                 key = self.constant(first.expr) if isinstance(first, c_ast.ArrayDesignator) else first.name
-                position = keys.index(key) if key in keys and len(it.name) == 1 else len(keys)
+                position = keys.index(key) if key in keys and len(initializer.name) == 1 else len(keys)
             if position >= len(keys):
                 raise outside(place, "this initializer")
-            value = it.expr if isinstance(it, c_ast.NamedInitializer) else it
+            value = initializer.expr if isinstance(initializer, c_ast.NamedInitializer) else initializer
             is_zero = isinstance(value, c_ast.Constant) and value.value == "0" and len(node.exprs) == 1
             given[keys[position]] = None if is_zero else value
             position += 1
@@ -286,16 +286,18 @@ class Translator(Library):
         for key, (step, part) in steps.items():
             start = len(self.code)
             self.initialize(Part(Pointer(part), address, step), given.get(key), place)
-            effects.append(sequencing.effects([it for _, it in self.code[start:]], None))
+            effects.append(sequencing.effects([instruction for _, instruction in self.code[start:]], None))
             effects[-1].writes.difference_update(sequencing.effects([Copy(address, None)], None).writes)
-        self.orders.append((place, partial(sequencing.conflict, [it for it in effects if it.reads or it.writes])))
+        self.orders.append(
+            (place, partial(sequencing.conflict, [effect for effect in effects if effect.reads or effect.writes]))
+        )
 
     # ------------------------------------------------------------ statements
 
     def block(self, node: Node) -> None:
         """Translate a statement expression whose value is not used, as that of glibc's assert."""
         jumps = c_ast.Return | c_ast.Goto | c_ast.Label | c_ast.Break | c_ast.Continue | c_ast.Case | c_ast.Default
-        if not self._frames or any(isinstance(it, jumps) for it in descendants(node)):
+        if not self._frames or any(isinstance(child, jumps) for child in descendants(node)):
             raise outside(node.coord, "a jump or label in a statement expression")
         self._statement(node)
 
@@ -307,15 +309,15 @@ class Translator(Library):
             case c_ast.Decl():
                 self._declare(node, self.scopes[-1])
             case c_ast.DeclList():
-                for it in node.decls:
-                    self._statement(it)
+                for child in node.decls:
+                    self._statement(child)
             case c_ast.Label():
                 self.emit(place, frame.labels[node.name])
                 self._statement(node.stmt)
             case c_ast.Case() | c_ast.Default() if node in frame.cases:
                 self.emit(place, frame.cases[node])
-                for it in node.stmts or ():
-                    self._statement(it)
+                for child in node.stmts or ():
+                    self._statement(child)
             case c_ast.Goto() if node.name in frame.labels:
                 self.emit(place, Jump(ONE, frame.labels[node.name]))
             case c_ast.Break() if frame.breaks:
@@ -335,8 +337,8 @@ class Translator(Library):
     def _scoped(self, node: Node, frame: Frame, place: Place) -> None:
         match node:
             case c_ast.Compound():
-                for it in node.block_items or ():
-                    self._statement(it)
+                for statement in node.block_items or ():
+                    self._statement(statement)
             case c_ast.If():
                 otherwise, end = Label(), Label()
                 self.branch(node.cond, otherwise, when=False)
@@ -390,15 +392,15 @@ class Translator(Library):
         if not isinstance(subject.type, Integer):
             raise outside(place, "a switch on anything but an integer")
         otherwise = end = Label()
-        for it in descendants(node.stmt, skip=c_ast.Switch):
-            if isinstance(it, c_ast.Default):
-                otherwise = frame.cases[it] = Label()
-            elif isinstance(it, c_ast.Case):
-                frame.cases[it] = Label()
+        for label in descendants(node.stmt, skip=c_ast.Switch):
+            if isinstance(label, c_ast.Default):
+                otherwise = frame.cases[label] = Label()
+            elif isinstance(label, c_ast.Case):
+                frame.cases[label] = Label()
                 value = converted(
-                    Constant(Integer(128, signed=True), self.constant(it.expr)), promoted(subject.type), place
+                    Constant(Integer(128, signed=True), self.constant(label.expr)), promoted(subject.type), place
                 )
-                self.emit(place, Jump(operation("==", subject, value, place), frame.cases[it]))
+                self.emit(place, Jump(operation("==", subject, value, place), frame.cases[label]))
         self.emit(place, Jump(ONE, otherwise))
         frame.breaks.append(end)
         self._statement(node.stmt)

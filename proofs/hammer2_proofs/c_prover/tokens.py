@@ -11,8 +11,8 @@ from typing import Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.c_prover.program import Place, Unsupported, outside
 
-MOST_BYTES: Final = 4 * 2**20
-MOST_TOKENS: Final = 1_000_000
+MAX_BYTES: Final = 4 * 2**20
+MAX_TOKENS: Final = 1_000_000
 
 NO_BREAK_SPACE: Final = b"\xc2\xa0"
 NAME: Final = re.compile(r"(?!\d)(?:[\w$]|\\[uU])+")
@@ -104,8 +104,8 @@ class Preprocessed:
             if token.text in ("#", "##") or UNREADABLE.match(token.text):
                 raise Unsupported(token.place, f"cannot read the token {token.text[:30]!r}")
         self.tokens += tokens
-        if len(self.tokens) > MOST_TOKENS:
-            raise Unsupported(tokens[-1].place, f"the file has more than {MOST_TOKENS:,} tokens with its headers")
+        if len(self.tokens) > MAX_TOKENS:
+            raise Unsupported(tokens[-1].place, f"the file has more than {MAX_TOKENS:,} tokens with its headers")
 
     def add_missing(self, name: str, place: Place) -> None:
         """Note an include that was not found."""
@@ -124,9 +124,9 @@ def require_harmless(pragma: str, place: Place) -> None:
 def read(path: Path) -> bytes:
     """Read C text as editors and browsers save it. A file that a compiler can read is returned unchanged."""
     with path.open("rb") as file:
-        data = file.read(MOST_BYTES + 1)
-    if len(data) > MOST_BYTES:
-        raise Unsupported(str(path), f"the file is larger than {MOST_BYTES // 2**20} MiB")
+        data = file.read(MAX_BYTES + 1)
+    if len(data) > MAX_BYTES:
+        raise Unsupported(str(path), f"the file is larger than {MAX_BYTES // 2**20} MiB")
     if data[:2] in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE):
         data = data.decode("utf-16", "replace").encode()
     if b"\0" in data:
@@ -151,7 +151,7 @@ def decoded(data: bytes) -> str:
 
 def split(text: str, place: Place) -> Tokens:
     """Split one line without comments."""
-    return [Token(DIGRAPHS.get(it, it), place) for it in TOKEN.findall(text)]
+    return [Token(DIGRAPHS.get(word, word), place) for word in TOKEN.findall(text)]
 
 
 def lines_of(text: str, file: str) -> Iterator[Tokens]:
@@ -174,7 +174,7 @@ def lines_of(text: str, file: str) -> Iterator[Tokens]:
 
 def include_guard(lines: Sequence[Tokens]) -> str | None:
     """Return the macro that keeps a header from being read twice."""
-    match [[it.text for it in line] for line in (*lines[:2], *lines[-1:])]:
+    match [[token.text for token in line] for line in (*lines[:2], *lines[-1:])]:
         case [
             ["#", "ifndef", name] | ["#", "if", "!", "defined", name] | ["#", "if", "!", "defined", "(", name, ")"],
             ["#", "define", defined, *value],

@@ -33,7 +33,7 @@ from hammer2_proofs.c_prover.program import (
 )
 
 WIDTHS: Final = {"char": 8, "short": 16, "long": 64}
-MOST_ELEMENTS: Final = 256
+MAX_ELEMENTS: Final = 256
 ZERO: Final = Constant(INT, 0)
 ONE: Final = Constant(INT, 1)
 
@@ -57,14 +57,14 @@ class Types:
                 return Pointer(self.of(node.type, constant))
             case c_ast.ArrayDecl():
                 length = (constant or self._constant)(node.dim) if node.dim else length
-                if length is None or not 0 < length <= MOST_ELEMENTS:
-                    raise outside(node.coord, f"an array without a size of 1 to {MOST_ELEMENTS}")
+                if length is None or not 0 < length <= MAX_ELEMENTS:
+                    raise outside(node.coord, f"an array without a size of 1 to {MAX_ELEMENTS}")
                 return Array(self.of(node.type, constant), length)
             case c_ast.Struct(decls=None):
                 return Struct(node.name)
             case c_ast.Enum(values=None) if enumerators := self._unit.enumeration(node.name):
                 self._require_int_enums(node.coord)
-                return INT if any(self.enumerator(it.name) < 0 for it in enumerators) else UINT
+                return INT if any(self.enumerator(enumerator.name) < 0 for enumerator in enumerators) else UINT
             case c_ast.IdentifierType():
                 return self.named(node.names, node.coord)
         names = {c_ast.FuncDecl: "a function pointer or local prototype", c_ast.Union: "a union"}
@@ -87,7 +87,7 @@ class Types:
         if set(names) <= {*WIDTHS, "int", "signed", "unsigned"}:
             unsigned = "unsigned" in names or (names == ["char"] and "__CHAR_UNSIGNED__" in self._unit.text.macros)
             return Integer(
-                next((WIDTHS[it] for it in names if it in WIDTHS), 32), not unsigned, names.count("long") > 1
+                next((WIDTHS[name] for name in names if name in WIDTHS), 32), not unsigned, names.count("long") > 1
             )
         definition = self._unit.declaration("type", names[0]) if len(names) == 1 else None
         if definition is None:
@@ -125,11 +125,11 @@ class Types:
     def enumerator(self, name: str) -> int:
         """Return the value of an enumerator."""
         value = -1
-        for it in () if name in self._enumerators else self._unit.enumeration(self._unit.enumerators[name]):
-            value = self._enumerators[it.name] = self._constant(it.value) if it.value else value + 1
+        for member in () if name in self._enumerators else self._unit.enumeration(self._unit.enumerators[name]):
+            value = self._enumerators[member.name] = self._constant(member.value) if member.value else value + 1
             if not INT.low <= value <= INT.high:
-                raise outside(it.coord, f"the enumerator {it.name}, which is no int,")
-            if it.name == name:
+                raise outside(member.coord, f"the enumerator {member.name}, which is no int,")
+            if member.name == name:
                 break
         return self._enumerators[name]
 

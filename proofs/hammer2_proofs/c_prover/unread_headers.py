@@ -74,6 +74,6 @@ def doubt_declared_names(tokens: Tokens, declared: Collection[str]) -> Tokens:
             reason = f"{name} needs a compiler: a header that was not read may define it as a macro; {ADVICE}"
             marked[i] = token._replace(doubt=token.doubt or reason)
         elif name in declared and name not in seen and not NEVER_OF_THE_SYSTEM.fullmatch(name):
-            is_bracketed = [it.text for it in tokens[i - 1 : i + 2]] == ["(", name, ")"]
+            is_bracketed = [token.text for token in tokens[i - 1 : i + 2]] == ["(", name, ")"]
             (exposed if is_bracketed and is_after_header else seen).add(name)
     return marked

@@ -43,7 +43,7 @@ Word: TypeAlias = dict[Alternative, Truth]
 Report: TypeAlias = Callable[[Truth, str], None]
 """``report(condition, behaviour)`` records undefined behaviour."""
 
-MOST_ALTERNATIVES: Final = 48
+MAX_ALTERNATIVES: Final = 48
 """A number with more alternatives becomes one term."""
 
 ARITHMETIC: Final = {"+": operator.add, "-": operator.sub, "*": operator.mul}
@@ -65,22 +65,22 @@ def word(alternatives: Iterable[tuple[Alternative, Truth]]) -> Word:
 
 
 def _compact(x: Word) -> Word:
-    if len(x) > 1 and any(isinstance(it, Bits) for it in x):
+    if len(x) > 1 and any(isinstance(option, Bits) for option in x):
         x = _joined_flags(x)
-    numbers: Word = {it: c for it, c in x.items() if isinstance(it, Scalar)}
-    if len(numbers) > MOST_ALTERNATIVES:
-        ends = [end for it in numbers for end in _bounds(_scalar(it))]
+    numbers: Word = {option: c for option, c in x.items() if isinstance(option, Scalar)}
+    if len(numbers) > MAX_ALTERNATIVES:
+        ends = [end for number in numbers for end in _bounds(_scalar(number))]
         whole = bounded(as_number(numbers), min(ends), max(ends))
-        x = {it: c for it, c in x.items() if it not in numbers} | {whole: disjunction(*numbers.values())}
+        x = {option: c for option, c in x.items() if option not in numbers} | {whole: disjunction(*numbers.values())}
     return dict.fromkeys(x, True) if len(x) == 1 else x
 
 
 def _joined_flags(x: Word) -> Word:
-    flags = [(_bits(it), c) for it, c in x.items() if isinstance(it, int | Bits)]
+    flags = [(_bits(option), c) for option, c in x.items() if isinstance(option, int | Bits)]
     if len(flags) < 2:
         return x
-    whole = reduce(lambda rest, it: values.choose_bits(it[1], it[0], rest), flags[1:], flags[0][0])
-    others: Word = {it: c for it, c in x.items() if not isinstance(it, int | Bits)}
+    whole = reduce(lambda rest, flag: values.choose_bits(flag[1], flag[0], rest), flags[1:], flags[0][0])
+    others: Word = {option: c for option, c in x.items() if not isinstance(option, int | Bits)}
     return others | {whole: disjunction(*(c for _, c in flags)) if others else True}
 
 
@@ -88,19 +88,19 @@ def choose(condition: Truth, x: Word, y: Word) -> Word:
     """Return ``condition ? x : y``."""
     if x is y or condition is True:
         return x
-    merged = ((it, choose_truth(condition, x.get(it, False), y.get(it, False))) for it in x | y)
-    return _compact({it: c for it, c in merged if c is not False})
+    merged = ((option, choose_truth(condition, x.get(option, False), y.get(option, False))) for option in x | y)
+    return _compact({option: c for option, c in merged if c is not False})
 
 
 def as_number(x: Word) -> Number:
     """Return the value of an integer as one term."""
-    *others, (last, _) = ((_number(it), c) for it, c in x.items() if isinstance(it, Scalar))
-    return reduce(lambda rest, it: z3.If(it[1], it[0], rest), others, last)
+    *others, (last, _) = ((_number(option), c) for option, c in x.items() if isinstance(option, Scalar))
+    return reduce(lambda rest, case: z3.If(case[1], case[0], rest), others, last)
 
 
 def as_flags(x: Word) -> int | Bits:
     """Return the value of an integer bit by bit, unless it is a constant."""
-    [whole] = _joined_flags({_bits(it): c for it, c in x.items() if isinstance(it, Scalar)})
+    [whole] = _joined_flags({_bits(option): c for option, c in x.items() if isinstance(option, Scalar)})
     return _folded(_bits(_scalar(whole)))
 
 
@@ -137,7 +137,7 @@ def _bits(x: Scalar) -> Bits:
 
 def _folded(x: Bits) -> int | Bits:
     """Keep constants concrete, so that a loop over a mask ends without the solver."""
-    return int(_number(x)) if all(isinstance(it, bool) for it in (x.sign, *x.bit.values())) else x
+    return int(_number(x)) if all(isinstance(bit, bool) for bit in (x.sign, *x.bit.values())) else x
 
 
 def _pairs(x: Word, y: Word) -> Iterator[tuple[Alternative, Alternative, Truth]]:
@@ -166,12 +166,12 @@ def _equal(a: Alternative, b: Alternative) -> Truth:
         return False
     if isinstance(a, Term) and isinstance(b, Term) and a.identity > b.identity:
         a, b = b, a
-    return values.equal(*(it.term if isinstance(it, Term) else it for it in (a, b)))
+    return values.equal(*(operand.term if isinstance(operand, Term) else operand for operand in (a, b)))
 
 
 def _holds(test: Callable[[Alternative, Alternative], Truth], x: Word, y: Word) -> Truth:
     table = [[test(a, b) for b in y] for a in x]
-    if all(it is True for row in table for it in row):
+    if all(cell is True for row in table for cell in row):
         return True
     rows = (disjunction(*map(conjunction, y.values(), row)) for row in table)
     return disjunction(*map(conjunction, x.values(), rows))
@@ -206,9 +206,9 @@ def convert(x: Word, type: Integer) -> Word:
     """Convert an integer. A value that does not fit wraps around, as with GCC and Clang."""
     if type == BOOL:
         return of_truth(truth(x))
-    if all(_fits(_scalar(it), type) for it in x):
+    if all(_fits(_scalar(option), type) for option in x):
         return x
-    return word((_wrapped(_scalar(it), type), c) for it, c in x.items())
+    return word((_wrapped(_scalar(option), type), c) for option, c in x.items())
 
 
 def _fits(x: Scalar, type: Integer) -> bool:

@@ -97,7 +97,9 @@ def main(functions: Sequence[str], most: int | None, seconds: float | None, seed
     draw = Draw(mutants, None, seed, seconds)
     score = measure("the functions with contracts", in_workers(_judge, draw, None), draw.count)
     untried = Counter(name for name, _ in mutants) - Counter(name for name, _ in draw.chosen[: score.mutants])
-    idle = {it for it, _ in mutants if found[it].ensures and not score.properties[it.removeprefix("operations.")]}
+    idle = {
+        name for name, _ in mutants if found[name].ensures and not score.properties[name.removeprefix("operations.")]
+    }
     vacuous = idle - untried.keys()
     not_judged = f", {len(idle - vacuous)} not judged" if idle - vacuous else ""
     none = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"

@@ -36,7 +36,7 @@ def _failure(index: int, slots: int, case: int) -> tuple[Question, z3.BoolRef]:
 
 
 def _under(condition: z3.BoolRef, switches: Switches) -> z3.BoolRef:
-    return z3.substitute(condition, *((z3.Bool(it), z3.BoolVal(it in switches)) for it in RESOLVE_REPAIRS))
+    return z3.substitute(condition, *((z3.Bool(repair), z3.BoolVal(repair in switches)) for repair in RESOLVE_REPAIRS))
 
 
 def pair_slots(most_slots: int) -> int:
@@ -47,7 +47,7 @@ def pair_slots(most_slots: int) -> int:
 def suspects(most_slots: int, before: Switches, after: Switches) -> Iterator[Instance]:
     """Ask z3 about each property that the matrix does not already prove under the new repairs."""
     enough = {row["property"]: row["enough"] for row in stored_matrix.load()["rows"]}
-    unproved = [i for i, it in enumerate(PROPERTIES) if not any(map(after.issuperset, enough.get(it.name, ())))]
+    unproved = [i for i, prop in enumerate(PROPERTIES) if not any(map(after.issuperset, enough.get(prop.name, ())))]
     # A trailing absent slot changes nothing (``sizes``), so the largest size covers the others. Two slots are quicker.
     for size in sorted({0, min(2, most_slots), most_slots}):
         for index in unproved:

@@ -32,13 +32,13 @@ def obligations(
         counts = Counts()
         lifter = Lifter({specification.votes_at: counts.votes_at})
         single = [prop for prop in properties if isinstance(prop, Property)]
-        said = [_condition(lifter, prop, inputs.configuration, it) for it in (one, other) for prop in single]
-        ends = [disjunction(*(equal(it.outcome, outcome) for outcome in Outcome)) for it in (one, other)]
+        said = [_condition(lifter, prop, inputs.configuration, verdict) for verdict in (one, other) for prop in single]
+        ends = [disjunction(*(equal(verdict.outcome, outcome) for outcome in Outcome)) for verdict in (one, other)]
         known = (*inputs.domain, *ends, *said, *counts.facts())
 
         def reproduce(read: Read, shown: Sequence[Any] = (inputs.configuration, one, other)) -> str:
-            configuration, *verdicts = (cast("Any", read(it)) for it in shown)
-            return "\n".join(told(Configuration(*configuration), [Verdict(*it) for it in verdicts]))
+            configuration, *verdicts = (cast("Any", read(value)) for value in shown)
+            return "\n".join(told(Configuration(*configuration), [Verdict(*fields) for fields in verdicts]))
 
         yield Obligation(name, known, same(inputs.configuration, one, other), reproduce)
 

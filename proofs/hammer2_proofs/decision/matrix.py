@@ -89,7 +89,9 @@ def enough_repairs(prop: AnyProperty, examples: list[Example]) -> tuple[list[lis
     """
     proved_sets: list[list[str]] = []
     while True:
-        candidates = [it for it in smallest_enough(refuted_choices(prop, examples)) if it not in proved_sets]
+        candidates = [
+            repairs for repairs in smallest_enough(refuted_choices(prop, examples)) if repairs not in proved_sets
+        ]
         if not candidates:
             return proved_sets, []
         for candidate in candidates:

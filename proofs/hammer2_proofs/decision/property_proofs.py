@@ -85,7 +85,7 @@ def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, cou
         case_of = (*case_of, second, _lifted(deciding, decision, *second, semantics))
     known = [*inputs.domain, *(other.domain if other else ())]
     if semantics.counted_masters and prop not in INTERSECTION:  # master_count.py reduces other counts to these
-        known += [equal(saying.lift(with_raised_count, it), it) for it in case_of[::2]]
+        known += [equal(saying.lift(with_raised_count, case), case) for case in case_of[::2]]
     given = _truth(saying.lift(prop.given, *case_of))
     to_show = [_truth(saying.lift(prop.holds, *case_of))]
     if counts:

@@ -45,7 +45,9 @@ def row_digests() -> dict[str, str]:
     statements: dict[str, list[tuple[str, frozenset[str]]]] = {}
     for node in ast.parse(Path(properties.__file__).read_bytes()).body:
         syntax = syntax_of(ast.unparse(node).encode())
-        bound = {it.id for it in ast.walk(node) if isinstance(it, ast.Name) and isinstance(it.ctx, ast.Store)}
+        bound = {
+            child.id for child in ast.walk(node) if isinstance(child, ast.Name) and isinstance(child.ctx, ast.Store)
+        }
         for name in [node.name] if isinstance(node, ast.FunctionDef | ast.ClassDef) else bound or [""]:
             statements.setdefault(name, []).extend([(syntax.logic, syntax.names)] if syntax.logic else [])
         for dotted, local in syntax.imports:
@@ -55,8 +57,8 @@ def row_digests() -> dict[str, str]:
         used, waiting = set[str](), {name, ""}
         while waiting := (waiting & statements.keys()) - used:
             used |= waiting
-            waiting = {other for it in waiting for _, names in statements[it] for other in names}
-        own = [logic for it in sorted(used) for logic, _ in statements[it]]
+            waiting = {other for name in waiting for _, names in statements[name] for other in names}
+        own = [logic for name in sorted(used) for logic, _ in statements[name]]
         return sha256(" ".join([common, *RESOLVE_REPAIRS, *own]).encode()).hexdigest()[:16]
 
     return {prop.name: of(prop.name) for prop in properties.PROPERTIES}
@@ -93,7 +95,7 @@ def example_from_json(row: Mapping[str, Any]) -> Example:
 def examples_of(row: Row) -> list[Example]:
     """Return all stored examples of a property."""
     first = [row["seed"]["example"]] if row["seed"]["example"] else []
-    return [example_from_json(it) for it in (*first, *row["refuted_without"].values(), *row["more_examples"])]
+    return [example_from_json(example) for example in (*first, *row["refuted_without"].values(), *row["more_examples"])]
 
 
 def load() -> Row:

@@ -45,24 +45,26 @@ class DaskWorkers:
     def __init__(self, cluster: DaskCluster, plan: Plan) -> None:
         self._cluster = cluster
         addresses = [*cluster.threads][: plan.workers]
-        self._futures = [cluster.client.submit(_Actor, actor=True, workers=[it], pure=False) for it in addresses]
+        self._futures = [
+            cluster.client.submit(_Actor, actor=True, workers=[address], pure=False) for address in addresses
+        ]
         self._actors = self._all(self._futures)
-        self._all(it.start(plan, number, self._actors) for number, it in enumerate(self._actors))
+        self._all(actor.start(plan, number, self._actors) for number, actor in enumerate(self._actors))
 
     def _all(self, calls: Iterable[Any]) -> list[Any]:
         try:
             futures = [*calls]
         except RuntimeError as error:  # a call on an actor that is known to be lost
             raise WorkerLost("a Dask worker was lost") from error
-        return [self._cluster.result(it, all) for it in futures]
+        return [self._cluster.result(future, all) for future in futures]
 
     def step(self, next_level: bool) -> Sequence[Tally]:
         """Run one round on every partition."""
-        return self._all(it.step(next_level) for it in self._actors)
+        return self._all(actor.step(next_level) for actor in self._actors)
 
     def row(self, worker: int, index: int) -> tuple[tuple[int, ...], int]:
         """Return Partition.row of one partition."""
-        [(words, parent)] = self._all(it.row(index) for it in self._actors[worker : worker + 1])
+        [(words, parent)] = self._all(actor.row(index) for actor in self._actors[worker : worker + 1])
         return tuple(words), parent
 
     def close(self) -> None:

@@ -32,9 +32,9 @@ LOG_STEPS = 3
 """For each step invariant, the first state from which a step violates it."""
 LOG_ROWS = 35
 """For each successor, the action and its index in the fair domain."""
-MOST_STEP_INVARIANTS = LOG_ROWS - LOG_STEPS
+MAX_STEP_INVARIANTS = LOG_ROWS - LOG_STEPS
 
-MOST_CLAIMS = 256
+MAX_CLAIMS = 256
 """Table entries that a thread claims before it publishes them."""
 
 ACT_PARAMETERS = "m: ints, s: values, w: values, rows: words, log: ints, symmetry: int, me: int"
@@ -181,7 +181,7 @@ def insert(table: links, size: int, store: words, parents: links, known: ints, o
     j = 0
     while j < many:
         claims = 0
-        while j < many and claims < {MOST_CLAIMS}:
+        while j < many and claims < {MAX_CLAIMS}:
             if j + 48 < many:
                 prefetch(table, int(hashes[j + 48]) & mask)
                 ahead = (acquire(table, int(hashes[j + 16]) & mask) ^ int(hashes[j + 16] >> 32) & ~mask) - 1
@@ -369,7 +369,7 @@ class Kernels:
 
         Packing comes after all actions: reading a word right after writing part of it would stall the processor.
         """
-        acts = (f"n = act{it}(m, s, w, rows, log, symmetry, me, n)" for it in range(len(self._model.actions)))
+        acts = (f"n = act{index}(m, s, w, rows, log, symmetry, me, n)" for index in range(len(self._model.actions)))
         after, normalize = f"w[j * {vector_size(self.layout)}:]", self._model.normalize
         within_bounds = "True" if normalize is None else f"{self._predicates.function(normalize).name}(m, {after})"
         return f"""def successors({ACT_PARAMETERS}) -> int:

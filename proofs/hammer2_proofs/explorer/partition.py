@@ -32,7 +32,7 @@ class Partition:
         self._round = self._exchanged = 0
         self._full = False
         initial = initial_rows(plan, kernels)
-        own = initial[[owner_of(mix(it), plan.workers) == number for it in initial.tolist()]]
+        own = initial[[owner_of(mix(row), plan.workers) == number for row in initial.tolist()]]
         self._insert(Batch(0, 0, own, np.full(len(own), NO_PARENT, dtype=np.uint32)))
 
     def receive(self, batch: Batch) -> None:
@@ -42,7 +42,7 @@ class Partition:
     def step(self, next_level: bool, send: Callable[[int, Batch], object]) -> Tally:
         """Insert the batches of the last round, expand more of the level, and send the successors to their owners."""
         pool, own = self.pool, self._expander
-        for batch in sorted(self._inbox.pop(self._round, ()), key=lambda it: it.sender):
+        for batch in sorted(self._inbox.pop(self._round, ()), key=lambda received: received.sender):
             self._insert(batch)
         self._round += 1
         if pool.known * self._plan.workers > self._plan.few:

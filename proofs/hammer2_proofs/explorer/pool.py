@@ -12,7 +12,7 @@ from hammer2_proofs.explorer.generate import (
     LOG_OUTSIDE,
     LOG_ROWS,
     LOG_STEPS,
-    MOST_STEP_INVARIANTS,
+    MAX_STEP_INVARIANTS,
     Kernels,
     recent_size,
     vector_size,
@@ -109,8 +109,8 @@ class Notes:
         self.reached: Numbers = _private(len(model.witnesses) + 1, np.int64, -1)
         self.log: Numbers = _private(LOG_ROWS + 2 * (instances + 1), np.int64, -1)
         self.log[LOG_OUTSIDE] = 0
-        if len(model.step_invariants) > MOST_STEP_INVARIANTS:
-            raise ValueError(f"{len(model.step_invariants)} step invariants: expected at most {MOST_STEP_INVARIANTS}")
+        if len(model.step_invariants) > MAX_STEP_INVARIANTS:
+            raise ValueError(f"{len(model.step_invariants)} step invariants: expected at most {MAX_STEP_INVARIANTS}")
 
     @property
     def stepped(self) -> Numbers:
@@ -161,8 +161,8 @@ def scratch(layout: Layout, instances: int) -> tuple[Values, Values, Words]:
 def initial_rows(plan: Plan, kernels: Kernels) -> Words:
     """Return the packed initial states."""
     model, alike = plan.model, kernels.alike if plan.symmetry else ()
-    normal = (it if model.normalize is None else model.normalize(model.setup, it) for it in model.initial)
-    return np.array([kernels.layout.pack(it, alike) for it in normal], dtype=np.uint64)
+    normal = (state if model.normalize is None else model.normalize(model.setup, state) for state in model.initial)
+    return np.array([kernels.layout.pack(state, alike) for state in normal], dtype=np.uint64)
 
 
 class Expander:

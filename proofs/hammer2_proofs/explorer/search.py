@@ -37,7 +37,7 @@ FEW = 20_000
 WORD = 2**64
 INDEX_LIMIT = int(FULLEST * 2**32)
 """States per pool: a table entry has 32 bits."""
-MOST_WORKERS = 256
+MAX_WORKERS = 256
 """No more workers are used: a parent's owner is stored in one byte."""
 
 
@@ -157,7 +157,7 @@ def search(  # noqa: PLR0913 - keyword options
     """
     if workers < 1:
         raise ValueError(f"workers is {workers}: expected a positive number")
-    workers = min(workers, MOST_WORKERS)
+    workers = min(workers, MAX_WORKERS)
     kernels = kernels or Kernels(model)
     setup = np.array([*setup_vector(model.setup)[1], 0], dtype=np.int64)
     found = Found(model, kernels.layout, kernels, kernels.begin() if few else kernels.load(), workers, symmetry, setup)
@@ -198,7 +198,7 @@ class _Run:
 
     def broken(self) -> bool:
         """Return whether any invariant is violated so far."""
-        return any((it.notes.broken >= 0).any() or (it.notes.stepped >= 0).any() for it in self.tallies)
+        return any((tally.notes.broken >= 0).any() or (tally.notes.stepped >= 0).any() for tally in self.tallies)
 
     def level(self) -> None:
         """Expand one level."""
@@ -206,7 +206,7 @@ class _Run:
         before = found.states, found.frontier, found.hash
         self._round(next_level=True)
         self._show()
-        while any(it.busy for it in self.tallies):
+        while any(tally.busy for tally in self.tallies):
             self._round(next_level=False)
             self._show()
         if found.stopped:  # the stored part of the next level depends on the workers, and is unchecked
@@ -222,16 +222,16 @@ class _Run:
                 raise FieldOverflow(_overflow(found, worker, tally.notes))
             if tally.full:
                 found.stopped = "out of memory"
-        found.states = sum(it.known for it in self.tallies)
-        found.frontier = sum(it.known - it.done for it in self.tallies)
-        found.hash = sum(it.hash for it in self.tallies) % WORD
-        found.stored_bytes = sum(it.bytes for it in self.tallies)
+        found.states = sum(tally.known for tally in self.tallies)
+        found.frontier = sum(tally.known - tally.done for tally in self.tallies)
+        found.hash = sum(tally.hash for tally in self.tallies) % WORD
+        found.stored_bytes = sum(tally.bytes for tally in self.tallies)
 
     def _show(self) -> None:
         found, now = self.found, time.perf_counter()
         if self.progress and now - self.shown >= 0.1:
             self.shown = now
-            transitions = sum(int(it.notes.counts.sum()) for it in self.tallies)
+            transitions = sum(int(tally.notes.counts.sum()) for tally in self.tallies)
             self.progress(
                 Progress(found.states, transitions, found.depth, found.frontier, now - self.began, found.stored_bytes)
             )
@@ -270,9 +270,9 @@ def successors(model: Model[Any, Any], action: Action[Any, Any], state: Any) -> 
 
 
 def _conclude(found: Found, tallies: Sequence[Tally], began: float) -> None:
-    model, notes = found.model, [it.notes for it in tallies]
+    model, notes = found.model, [tally.notes for tally in tallies]
     found.seconds = time.perf_counter() - began
-    found.exchanged_bytes = sum(it.exchanged for it in tallies)
+    found.exchanged_bytes = sum(tally.exchanged for tally in tallies)
     found.transitions = sum(int(note.counts.sum()) for note in notes)
     found.outside = sum(int(note.log[LOG_OUTSIDE]) for note in notes)
     for number, action in enumerate(model.actions):

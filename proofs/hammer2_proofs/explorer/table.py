@@ -74,9 +74,9 @@ def _format_field(model: Model[Any, Any], path: str, state: Mapping[str, object]
     record, name = path.rpartition(".")[::2]
     version, part = name.rpartition("_")[::2]
     if version in VERSIONS and part in ("tid", "content"):
-        both = [f"{record}.{version}_{it}".lstrip(".") for it in ("tid", "content")]
-        if all(it in state for it in both) and model.shown:
-            return " ".join([version, *(shown(model, it, state[it]) for it in both)])
+        both = [f"{record}.{version}_{suffix}".lstrip(".") for suffix in ("tid", "content")]
+        if all(field in state for field in both) and model.shown:
+            return " ".join([version, *(shown(model, field, state[field]) for field in both)])
     words = _name(path)
     if isinstance(state[path], bool):
         return words if state[path] else f"not {words}"

@@ -14,7 +14,7 @@ from hammer2_proofs.explorer.pool import NO_PARENT, Expander, Plan, Pool, Tally,
 
 ROUND_SECONDS: Final = 0.2
 SMALLEST_SLICE: Final = 512
-MOST_SPARE: Final = 2**20
+MAX_SPARE: Final = 2**20
 """The most states that all threads together insert at once."""
 
 
@@ -45,7 +45,7 @@ class Threads:
         # Every thread may insert a batch after it saw the pool below the limit. The space for that is the same for any
         # number of threads, so that they all run out of memory at the same depth.
         least = max(kernels.instances, 1)
-        spare = max(min(plan.most // 16, MOST_SPARE), least)
+        spare = max(min(plan.most // 16, MAX_SPARE), least)
         threads = min(plan.workers, spare // least)
         batch = min(plan.batch, spare // threads)
         self._limit, self._coming = plan.most - spare, threads * batch
@@ -70,8 +70,8 @@ class Threads:
             pool.make_room(self._machine, self._coming, self._divide)
         end = time.monotonic() + ROUND_SECONDS
         self._on_all(lambda number: self._work(self._expanders[number], end))
-        done = self._taken - sum(it.last - it.first for it in self._expanders)
-        first, *others = (it.notes for it in self._expanders)
+        done = self._taken - sum(expander.last - expander.first for expander in self._expanders)
+        first, *others = (expander.notes for expander in self._expanders)
         return [
             Tally(first, pool.known, done, done < self._level, self._full(), int(pool.total[0]), pool.bytes(), 0),
             *(Tally(notes, known=0, done=0, busy=False, full=False, hash=0, bytes=0, exchanged=0) for notes in others),

@@ -90,7 +90,7 @@ def in_workers(check: Callable[[Item], Result], items: Iterable[Item], processes
             free.acquire()
             while pending and pending[0].ready():
                 yield pending.popleft().get()
-        yield from (it.get() for it in pending)
+        yield from (result.get() for result in pending)
 
 
 def _start_worker(check: Callable[[Any], Any]) -> None:

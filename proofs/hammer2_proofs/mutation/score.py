@@ -97,7 +97,7 @@ class MutationScore:
     def as_json(self) -> dict[str, Any]:
         """Return the results as JSON."""
         counts = {name: dict(sorted(getattr(self, name).items())) for name in ("properties", "functions")}
-        unfinished = {it.name.lower(): self.outcomes[it] for it in (Outcome.TIMED_OUT, Outcome.CRASHED)}
+        unfinished = {outcome.name.lower(): self.outcomes[outcome] for outcome in (Outcome.TIMED_OUT, Outcome.CRASHED)}
         totals = {name: getattr(self, name) for name in ("mutants", "killed", "survivors", "inconclusive")}
         return totals | unfinished | counts
 

@@ -80,9 +80,9 @@ def made_again(places: Collection[Place]) -> Mapping[Place, Mutant]:
     """Recreate the mutants at these places, except those whose source has changed."""
     modules = [importlib.import_module(name) for name in sorted({place.module for place in places})]
 
-    def possible(it: Mutant) -> bool:  # place_of is slow
-        afters = (place.after.splitlines() for place in places if place.function == it.function)
-        return any(all(line in it.text for line in after) for after in afters)
+    def possible(mutant: Mutant) -> bool:  # place_of is slow
+        afters = (place.after.splitlines() for place in places if place.function == mutant.function)
+        return any(all(line in mutant.text for line in after) for after in afters)
 
-    mutants = {place_of(it): it for module in modules for it in mutate(module).mutants if possible(it)}
+    mutants = {place_of(mutant): mutant for module in modules for mutant in mutate(module).mutants if possible(mutant)}
     return {place: mutants[place] for place in places if place in mutants}

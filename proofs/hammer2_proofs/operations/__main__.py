@@ -1,8 +1,8 @@
 """Run every test program against every answer of the chain layer, up to bounds.
 
-    python -m hammer2_proofs.operations [MOST_BAD [SHARE]] [--quick]
+    python -m hammer2_proofs.operations [MAX_BAD [SHARE]] [--quick]
 
-A "bad" answer is a fault, or any other answer but the usual one. MOST_BAD limits the bad answers in one run. Only one
+A "bad" answer is a fault, or any other answer but the usual one. MAX_BAD limits the bad answers in one run. Only one
 in SHARE of the cases gets the full limit; the others get one less.
 """
 
@@ -16,7 +16,7 @@ from hammer2_proofs.operations.programs import PROGRAMS, UNDER_A_PARENT, WORLDS,
 from hammer2_proofs.operations.search import Case, Counterexample, Coverage, cases, late_cases, search
 from hammer2_spec.semantics import REPAIRED_2
 
-MOST_BAD = 2
+MAX_BAD = 2
 SHARE = 4
 
 MOST_QUESTIONS = frozenset({"climb", "use the parent"})
@@ -98,7 +98,7 @@ def varies_another(case: Case) -> bool:
     return case.program_name in VARIANTS or case.world_name in MUCH_LIKE_OTHERS
 
 
-def main(most_bad: int = MOST_BAD, share: int = SHARE, *, quick: bool = False) -> int:
+def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) -> int:
     """Run all cases. Return 0 if every rule held and every possible answer was given, else 1."""
 
     def up_to(bad: int, some: Sequence[Case], coverage: Coverage) -> list[Counterexample]:
@@ -137,7 +137,7 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE, *, quick: bool = False) -
 
 
 @click.command(help=__doc__)
-@click.argument("most_bad", type=click.IntRange(min=0), default=MOST_BAD)
+@click.argument("most_bad", type=click.IntRange(min=0), default=MAX_BAD)
 @click.argument("share", type=click.IntRange(min=1), default=SHARE)
 @click.option("--quick", is_flag=True, help="Exhaust one world only, and give one in SHARE of the cases a late node.")
 def command(most_bad: int, share: int, quick: bool = False) -> None:

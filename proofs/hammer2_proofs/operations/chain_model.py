@@ -29,7 +29,7 @@ from hammer2_spec.vocabulary import (
 
 NO_SPACE: Final = 28
 """ENOSPC."""
-MOST_MOVES: Final = 3
+MAX_MOVES: Final = 3
 """Limit on concurrent changes during lock waits in one run. Without it, parent() could retry forever."""
 NEW_DIRECTORY: Final = 0x80
 """A meaningless flag on new directories, which shows whether an operation preserves unrelated flags."""
@@ -380,7 +380,7 @@ class Model:
 
     def _meanwhile(self, chain: Chain, parent: Chain) -> None:
         """Simulate what other clients may do to an unlocked chain while a lock is awaited."""
-        if self.moves >= MOST_MOVES or chain is self.node_of(chain).root:
+        if self.moves >= MAX_MOVES or chain is self.node_of(chain).root:
             return
         # An indirect block with children may move, but is not deleted.
         match self.choose("wait for a lock", 3 if chain.bref.type == BrefType.INDIRECT else None):

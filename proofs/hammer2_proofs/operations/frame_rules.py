@@ -24,9 +24,11 @@ class Frame:
 
     def __init__(self, operation: Callable[..., Any], args: Sequence[object]) -> None:
         self._operation, self._args = operation, args
-        self._clusters = [it for it in args if isinstance(it, Cluster)]
-        self._errored = {chain: _state(chain) for it in self._clusters for _, chain in it.members() if chain.error}
-        self._before = [(it.pmp, it.nchains, it.ddflag, it.error) for it in self._clusters]
+        self._clusters = [argument for argument in args if isinstance(argument, Cluster)]
+        self._errored = {
+            chain: _state(chain) for cluster in self._clusters for _, chain in cluster.members() if chain.error
+        }
+        self._before = [(cluster.pmp, cluster.nchains, cluster.ddflag, cluster.error) for cluster in self._clusters]
 
     def violations(self, result: object) -> Iterator[str]:
         """Yield the frame conditions that the operation has violated."""
@@ -46,7 +48,9 @@ class Frame:
                 yield CLEARED
 
     def _without_errored_members(self) -> object:
-        hidden = [(item, item.chain) for it in self._clusters for item in it.array if item.chain in self._errored]
+        hidden = [
+            (item, item.chain) for cluster in self._clusters for item in cluster.array if item.chain in self._errored
+        ]
         for item, _ in hidden:
             item.chain = None
         try:

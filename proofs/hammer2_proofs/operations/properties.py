@@ -15,7 +15,7 @@ from hammer2_proofs.operations.search import Case, Coverage, cases, late_cases, 
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_spec.semantics import REPAIRED_2
 
-MOST_BAD: Final = 1
+MAX_BAD: Final = 1
 """The most bad answers in one run."""
 WORLDS_WITH_MORE_BAD: Final = ("two masters", "three masters")
 """The worlds that get one more."""
@@ -75,7 +75,7 @@ class Properties:
     semantics = REPAIRED_2
     straight = False
 
-    def __init__(self, most_bad: int = MOST_BAD) -> None:
+    def __init__(self, most_bad: int = MAX_BAD) -> None:
         some = {name: WORLDS[name] for name in WORLDS_WITH_MORE_BAD}
         others = {name: world for name, world in WORLDS.items() if name not in some}
         late = late_cases(PROGRAMS, {name: WORLDS[name] for name in LATE_WORLDS})

@@ -160,7 +160,10 @@ INSTEAD: Final = (
 
 
 def _row(situation: Situation, attempt: Attempt) -> dict[str, Any]:
-    switches = {*(f"without-{name}" for name in attempt.without), *(it.replace("_", "-") for it in attempt.instead)}
+    switches = {
+        *(f"without-{name}" for name in attempt.without),
+        *(switch.replace("_", "-") for switch in attempt.instead),
+    }
     return _described(situation, attempt.without, attempt.instead, frozenset(switches))
 
 
@@ -188,7 +191,7 @@ def ablate(attempt: Attempt) -> dict[str, Any]:
     found = search(model_of(row), symmetry=situation.symmetry)
     broken = traces(found)
     if broken:
-        name, trace = min(broken.items(), key=lambda it: len(it[1].steps))
+        name, trace = min(broken.items(), key=lambda entry: len(entry[1].steps))
         return {**row, "standing": BROKEN, "sentence": name, "steps": _steps(trace)}
     if not found.complete:
         raise click.ClickException(f"{situation.name} without {', '.join(attempt.without)}: {found.stopped}")

@@ -77,4 +77,6 @@ def proved_equivalent(mutant: Mutant, function: Callable[..., Any]) -> bool:
         asked = list(obligations(mutant, function))
     except (Refused, TypeError):
         return False
-    return bool(asked) and all(discharge(it, timeout=TIMEOUT_SECONDS).status is Status.PROVED for it in asked)
+    return bool(asked) and all(
+        discharge(obligation, timeout=TIMEOUT_SECONDS).status is Status.PROVED for obligation in asked
+    )

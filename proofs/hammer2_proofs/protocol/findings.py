@@ -33,7 +33,9 @@ NOT_EXPLORED: Final = ("findings.py", "inductive.py", "notation.py")
 @cache
 def digest() -> str:
     """Hash the explored part of the protocol's specification."""
-    return source_hash(it for it in Path(str(protocol.__file__)).parent.glob("*.py") if it.name not in NOT_EXPLORED)
+    return source_hash(
+        path for path in Path(str(protocol.__file__)).parent.glob("*.py") if path.name not in NOT_EXPLORED
+    )
 
 
 def model_of(row: Mapping[str, Any]) -> Model[Any, Any]:
@@ -188,7 +190,7 @@ def format_row(row: Mapping[str, Any]) -> str:
     """Format a row as one line."""
     what = {HOLDS: f"holds ({row.get('states', 0):,} states)", STUCK: "no progress", BROKEN: "broken"}[row["standing"]]
     traces = [] if row["standing"] == HOLDS else [row, *row.get("also", ())]
-    ends = (f" after {len(it['steps'])} steps: {it['sentence']}" for it in traces)
+    ends = (f" after {len(trace['steps'])} steps: {trace['sentence']}" for trace in traces)
     return for_display(f"{describe_ablation(row)}: {what}{';'.join(ends)}")
 
 

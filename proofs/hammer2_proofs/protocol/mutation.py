@@ -49,7 +49,7 @@ BATCH: Final = 150
 """Mutants per set of kernels."""
 SECONDS_PER_MUTANT: Final = 2
 """With --seconds, a batch has one mutant for each of these. The budget is checked only between batches."""
-MOST_STATES: Final = 3
+MAX_STATES: Final = 3
 """A mutant's search stops at this multiple of the original's states."""
 NO_PART: Final = (
     *("fault_possible", "few_epochs", "epochs_in_use", "after_fault"),
@@ -231,7 +231,7 @@ def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
     """Return what detects the selected mutant: "" for nothing, "counts" if only the counts differ."""
     each = 8 * base.layout.words + 4 + 20  # bytes, with the table just doubled
     try:
-        found = bounds.found(kernels, MOST_STATES * base.states * each + MEBIBYTE)
+        found = bounds.found(kernels, MAX_STATES * base.states * each + MEBIBYTE)
     except FieldOverflow:
         return "overflow: a field left its range"
     for name in (*found.broken, *found.stepped):

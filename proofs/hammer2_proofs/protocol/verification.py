@@ -211,9 +211,11 @@ def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[s
     undecided = len(runs) - sum(result["complete"] or bool(result["problems"]) for result in results)
     states, transitions = (sum(result[name] for result in results) for name in ("states", "transitions"))
     largest: dict[str, int] = {}
-    for name, bound in (it for run in runs for it in build(run.model, run.bounds, run.switches).bounds.items()):
+    for name, bound in (bound for run in runs for bound in build(run.model, run.bounds, run.switches).bounds.items()):
         largest[name] = max(largest.get(name, 0), bound)
-    bounds = ", ".join(f"{name} {'unlimited' if it >= UNLIMITED else it}" for name, it in largest.items() if it)
+    bounds = ", ".join(
+        f"{name} {'unlimited' if limit >= UNLIMITED else limit}" for name, limit in largest.items() if limit
+    )
     print(
         f"largest bounds (not all in one run): {bounds}; "
         f"explored {states:,} states and {transitions:,} transitions in {len(results)} runs: "

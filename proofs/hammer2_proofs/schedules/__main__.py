@@ -27,7 +27,7 @@ from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
 HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
-MOST_ELECTIONS, MOST_FAULTS = 4, 6
+MAX_ELECTIONS, MAX_FAULTS = 4, 6
 """The largest bounds at which the visited states are compared with the protocol model."""
 
 
@@ -70,7 +70,9 @@ def trial(*, deep: bool) -> Iterator[str]:
         broken.append(wrong.sentence)
         if wrong.sentence:
             print(f"noticed by {wrong.sentence}: {plant.why}")
-    yield from (f"{it.__name__}: no injected bug violates it" for it in SENTENCES if it.__name__ not in broken)
+    yield from (
+        f"{sentence.__name__}: no injected bug violates it" for sentence in SENTENCES if sentence.__name__ not in broken
+    )
     print(f"self-test: {len(broken)} injected bugs are found; {time.process_time() - began:.1f} CPU-s")
     if deep:
         yield from _reductions()
@@ -138,7 +140,7 @@ def compared(found: Found) -> Visited | str:
         return "nothing was visited"
     elections = max(state.elections for state in found.abstract)
     faults = max(state.faults for state in found.abstract)
-    if elections > MOST_ELECTIONS or faults > MOST_FAULTS:
+    if elections > MAX_ELECTIONS or faults > MAX_FAULTS:
         return f"{elections} elections and {faults} faults are too many for the explorer"
     beside = visited(found)
     if beside.outside and beside.undecided:
@@ -168,7 +170,7 @@ def as_json(found: Found, beside: Visited | str, plant: str) -> dict[str, object
 
 
 def _scenarios(names: Sequence[str], plant: InjectedBug | None, *, deep: bool) -> list[Scenario]:
-    known = EVERY | {it.scenario.name: it.scenario for it in PLANTS.values()}
+    known = EVERY | {bug.scenario.name: bug.scenario for bug in PLANTS.values()}
     for name in names:
         if name not in known:
             raise click.UsageError(f"there is no scenario {name!r}; there are: {', '.join(known)}")
@@ -287,7 +289,10 @@ def _all(
 
 
 def _largest(scenarios: Sequence[Scenario]) -> str:
-    sizes = [(it.masters + it.slaves, len(it.programs), max(map(len, it.programs)), it.faults) for it in scenarios]
+    sizes = [
+        (scenario.masters + scenario.slaves, len(scenario.programs), max(map(len, scenario.programs)), scenario.faults)
+        for scenario in scenarios
+    ]
     words = "; each has at most {} nodes, {} clients, {} operations per client and {} faults"
     return words.format(*map(max, zip(*sizes, strict=True))) if sizes else ""
 
@@ -296,8 +301,8 @@ def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, skipped
     limited = sum(found.stopped == OUT_OF_TIME and found.scenario in DEEP for found in runs) if deep else 0
     undecided = wanted - limited - sum(found.complete or found.counterexample is not None for found in runs)
     print()
-    for it in wrong:
-        print(f"wrong: {it}")
+    for problem in wrong:
+        print(f"wrong: {problem}")
     print(
         f"schedules: {sum(found.schedules for found in runs):,} schedules and {sum(found.states for found in runs):,} "
         f"states in {len(runs)} scenarios, {len(wrong)} problems, {undecided + limited} incomplete"

@@ -42,7 +42,7 @@ from hammer2_proofs.support.options import report_option, seed_option
 from hammer2_spec.protocol.state import MECHANISMS, Setup, State
 from hammer2_spec.semantics import Semantics, all_but
 
-MOST_BAD: Final = 1
+MAX_BAD: Final = 1
 """Failing answers of the chain layer per run. One exposes every repair."""
 SCENARIOS: Final = (
     Scenario("one-write", (W,), delays=1),
@@ -55,7 +55,7 @@ SCENARIOS: Final = (
     EVERY["a-copy-finds-no-room"],
 )
 """Explored in this order until one has a violation."""
-MOST_GUIDED_RUNS: Final = 20_000
+MAX_GUIDED_RUNS: Final = 20_000
 """The search for a violation that must exist is given up after so many."""
 
 Shown = tuple[Scenario, Counterexample]
@@ -133,7 +133,7 @@ class _Ablation:
         scenarios = [replace(scenario, without=self.repair) for scenario in GUIDED]
         runs = cycle([(weak, guided(weak, self.seed)) for weak in scenarios])
         until = time.process_time() + self.seconds
-        for weak, its in islice(runs, MOST_GUIDED_RUNS):
+        for weak, its in islice(runs, MAX_GUIDED_RUNS):
             self.schedules += 1
             if (wrong := next(its)) is not None:
                 return weak, wrong
@@ -195,7 +195,7 @@ def bite_operations(repair: str) -> Tooth:
     """Search for a violation without a repair of the operations, under every answer of the chain layer."""
     began, coverage = time.process_time(), Coverage()
     without = all_but(repair)
-    found = next(search_operations(cases(PROGRAMS, WORLDS), without, MOST_BAD, coverage), None)
+    found = next(search_operations(cases(PROGRAMS, WORLDS), without, MAX_BAD, coverage), None)
     spent = round(time.process_time() - began, 1)
     if found is None:
         return Tooth(repair, "undecided", "it breaks no rule of the operations", "", 0, coverage.runs, spent)
@@ -246,8 +246,8 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
     if report:
         report.write_text(json.dumps([result._asdict() for result in results], indent=1) + "\n", encoding="utf-8")
     verdicts = Counter(result.verdict for result in results)
-    for it in wrong:
-        print(f"wrong: {it}")
+    for problem in wrong:
+        print(f"wrong: {problem}")
     print(f"schedule ablations: {len(results)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
     sys.exit(exit_status(len(results), total, passed=verdicts["found"] > 0 and not wrong))
 

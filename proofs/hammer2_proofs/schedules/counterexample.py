@@ -106,7 +106,9 @@ def rows(scenario: Scenario, moves: Sequence[Move]) -> list[Row]:
 
 def folded(found: Iterable[Row]) -> Iterator[tuple[str, Row]]:
     """Number the rows, and merge consecutive quiet steps of one node."""
-    for _, group in groupby(enumerate(found, start=1), key=lambda it: it[1].move if it[1].is_quiet else it[0]):
+    for _, group in groupby(
+        enumerate(found, start=1), key=lambda numbered: numbered[1].move if numbered[1].is_quiet else numbered[0]
+    ):
         (first, row), *more = group
         if not more:
             yield f"{first}", row
@@ -131,7 +133,7 @@ def _does(world: World, move: Move) -> dict[int, list[str]]:
 def _words(step: Any) -> str:  # noqa: ANN401 - a function, or a partial one
     """Name a step. A wrapper takes the name of the step that it carries."""
     cells = [cell.cell_contents for cell in getattr(step, "__closure__", None) or ()]
-    carried = next((it for it in cells if isinstance(it, partial)), step)
+    carried = next((content for content in cells if isinstance(content, partial)), step)
     function = carried.func if isinstance(carried, partial) else carried
     return str(function.__qualname__).rpartition(".")[2].strip("_").replace("_", " ")
 

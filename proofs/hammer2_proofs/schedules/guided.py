@@ -15,7 +15,7 @@ from hammer2_proofs.schedules.walks import make_or_step
 from hammer2_proofs.schedules.world import FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import State
 
-MOST_MOVES: Final = 80
+MAX_MOVES: Final = 80
 """Moves after the starting state: about one session and one write."""
 NEW_ORDER: Final = (0.03, 0.1, 0.3)
 FAULT: Final = (0.0, 0.1, 0.3)
@@ -30,10 +30,16 @@ def situation(state: State) -> Hashable:
         return bool(state.known & ~content), bool(content & ~state.known)
 
     nodes = [
-        (it.promised == epoch, it.durable_tid == tid, beside_the_known(it.durable_content), it.blank, it.media_lost)
-        for it in state.nodes
+        (
+            node.promised == epoch,
+            node.durable_tid == tid,
+            beside_the_known(node.durable_content),
+            node.blank,
+            node.media_lost,
+        )
+        for node in state.nodes
     ]
-    clients = [(it.phase, it.epoch >= epoch, beside_the_known(it.content)) for it in state.clients]
+    clients = [(client.phase, client.epoch >= epoch, beside_the_known(client.content)) for client in state.clients]
     return tuple(sorted(nodes)), tuple(sorted(clients))
 
 
@@ -59,16 +65,16 @@ def guided(
         before = ways.setdefault(now, way)
         if way.spent < before.spent:
             visits[now] = 0
-        ways[now] = min(before, way, key=lambda it: (it.spent, len(it.moves)))
+        ways[now] = min(before, way, key=lambda path: (path.spent, len(path.moves)))
         return now
 
     def go_on(world: World) -> None:
-        [start] = chance.choices([*ways], [(1 + visits[it]) ** -2 for it in ways])
+        [start] = chance.choices([*ways], [(1 + visits[key]) ** -2 for key in ways])
         for move in ways[start].moves:
             world.make(move, judged=False)
         visits[start] += 1
         met = set()
-        for move in islice(_by_priority(world, chance), MOST_MOVES):
+        for move in islice(_by_priority(world, chance), MAX_MOVES):
             before = world.judge.state
             make_or_step(world, move)
             note(world)

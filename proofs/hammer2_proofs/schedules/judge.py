@@ -30,9 +30,9 @@ class Violation(Exception):
     """Raised when a property is violated."""
 
 
-MOST_IN_A_STEP: Final = 100
+MAX_IN_A_STEP: Final = 100
 """More protocol actions in one step indicate an endless loop."""
-MOST_COUNTED: Final = UNLIMITED - 2
+MAX_COUNTED: Final = UNLIMITED - 2
 """The counts of elections and faults saturate here, because a slow node can be evicted again and again."""
 
 
@@ -59,9 +59,9 @@ REMEMBERED: Final = 1 << 16
 def _specified(action: str, setup: Setup, state: State, indices: tuple[int, ...]) -> State | None:
     """Return the state after an action according to the specification, or None if its guard is false."""
     after: State | None = SPECIFIED[action].step(setup, state, *indices)
-    if after is None or max(after.elections, after.faults) <= MOST_COUNTED:
+    if after is None or max(after.elections, after.faults) <= MAX_COUNTED:
         return after
-    return after._replace(elections=min(after.elections, MOST_COUNTED), faults=min(after.faults, MOST_COUNTED))
+    return after._replace(elections=min(after.elections, MAX_COUNTED), faults=min(after.faults, MAX_COUNTED))
 
 
 @lru_cache(REMEMBERED)
@@ -97,7 +97,7 @@ class Recorded(Control):
         if not super().attempt(action, *indices, when=when):
             return False
         self.actions.append((action, indices))
-        if len(self.actions) > self.before_this_step + MOST_IN_A_STEP:
+        if len(self.actions) > self.before_this_step + MAX_IN_A_STEP:
             raise Violation("an endless step")
         return True
 
@@ -294,11 +294,14 @@ class Judge:
     def restart_loses_nothing(self) -> None:
         """After a power loss, a session on any majority gets a new epoch and reads all that is known."""
         masters, (state, epochs, _) = self._control.setup.masters, self._control.now
-        won = max((epochs[it.epoch] for it in state.clients if it.phase not in (Phase.IDLE, Phase.ELECT)), default=0)
+        won = max(
+            (epochs[client.epoch] for client in state.clients if client.phase not in (Phase.IDLE, Phase.ELECT)),
+            default=0,
+        )
         for left in combinations(range(masters), masters // 2 + 1):
             try:
                 epoch, found = restarted(
-                    [it if n in left or n >= masters else None for n, it in enumerate(self._media)]
+                    [disk if n in left or n >= masters else None for n, disk in enumerate(self._media)]
                 )
             except FilesystemError as error:
                 raise Violation(f"nodes {left} cannot restart: {error}") from error
@@ -336,7 +339,11 @@ class Judge:
         ``roots`` are the nodes' roots, referenced once each. ``clusters`` are the clients' clusters over them.
         """
         nodes = self._control.state.nodes
-        there = [it for n, it in enumerate(self._chains.volumes) if it and not it.failed and nodes[n].connected]
+        there = [
+            volume
+            for n, volume in enumerate(self._chains.volumes)
+            if volume and not volume.failed and nodes[n].connected
+        ]
         held = [*unaccounted(there, roots, clusters), *self._running_passes()]
         if held:
             raise Violation("; ".join(held))

@@ -58,7 +58,7 @@ class _Writer(pickle.Pickler):
     """Objects that each world has of its own. Only their index in this list is pickled."""
 
     def persistent_id(self, obj: object) -> int | None:
-        return next((place for place, it in enumerate(self.outside) if it is obj), None)
+        return next((place for place, candidate in enumerate(self.outside) if candidate is obj), None)
 
 
 class _Reader(pickle.Unpickler):

@@ -55,7 +55,7 @@ def _has_occurred(end: str, moves: Sequence[Move], actions: Sequence[tuple[str, 
     """Return whether a move or action has occurred. An action matches by a prefix of its indices."""
     name, *given = end.split()
     indices = tuple(map(int, given))
-    return end in map(str, moves) or any((name, indices) == (it, of[: len(indices)]) for it, of in actions)
+    return end in map(str, moves) or any((name, indices) == (action, of[: len(indices)]) for action, of in actions)
 
 
 SCRIPTS: Final = {

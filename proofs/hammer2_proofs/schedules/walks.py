@@ -11,10 +11,10 @@ from hammer2_proofs.schedules.scenarios import WALKS
 from hammer2_proofs.schedules.search import Counterexample, must_end, what_breaks
 from hammer2_proofs.schedules.world import Move, Scenario, Void, World
 
-MOST_STEPS: Final = 12
+MAX_STEPS: Final = 12
 """The most default moves before a random one."""
-MOST_TURNS: Final = 60
-MOST_CHOICES: Final = 40
+MAX_TURNS: Final = 60
+MAX_CHOICES: Final = 40
 
 
 class Turn(NamedTuple):
@@ -26,8 +26,8 @@ class Turn(NamedTuple):
 
 def drawn(chance: random.Random) -> list[Turn]:
     """Draw a walk."""
-    most = chance.randint(0, MOST_STEPS)
-    return [Turn(chance.randint(0, most), chance.randrange(MOST_CHOICES)) for _ in range(chance.randint(1, MOST_TURNS))]
+    most = chance.randint(0, MAX_STEPS)
+    return [Turn(chance.randint(0, most), chance.randrange(MAX_CHOICES)) for _ in range(chance.randint(1, MAX_TURNS))]
 
 
 def drawn_for(seconds: float, first: int) -> Iterator[tuple[Scenario, list[Turn]]]:

@@ -126,7 +126,7 @@ _DEVICE_FAULTS: Final = {
 }
 STRIKES: Final = (*_DEVICE_FAULTS, "no-room")
 """Faults that occur during a node's step."""
-MOST_CALLS: Final = 24
+MAX_CALLS: Final = 24
 """The most device calls of one kind that a step may make under ``every_call``."""
 
 
@@ -237,7 +237,7 @@ class World:
         self.sim = Simulation(masters + scenario.slaves, instant_answers=not scenario.in_flight)
         nodes = self.sim.nodes
         self.media = [Medium(image) for image in images(masters, scenario.slaves)]
-        self.devices = [FaultyDevice(cast("Device", it), node) for it, node in zip(self.media, nodes, strict=True)]
+        self.devices = [FaultyDevice(cast("Device", disk), node) for disk, node in zip(self.media, nodes, strict=True)]
         self.chains, self.root, inode = mounted(self.devices, nodes, scenario.slaves)
         without = scenario.without
         of_operations = without in Semantics._fields and without not in MECHANISMS
@@ -379,7 +379,7 @@ class World:
 
     def _has_ended(self, moves: list[Move]) -> bool:
         """Return whether only silent steps are left. No fault strikes then, whether or not they were taken first."""
-        is_silent = all(it.what == "step" and self.sim.is_silent(Event("step", it.node)) for it in moves)
+        is_silent = all(move.what == "step" and self.sim.is_silent(Event("step", move.node)) for move in moves)
         return is_silent and all(self.sim.has_ended(c) for c in range(len(self.clients)))
 
     def _faults(self, events: list[Event]) -> list[Move]:
@@ -405,7 +405,7 @@ class World:
             for kind in kinds
             for event in events
             if event.what == "step"
-            for after in range(MOST_CALLS + 1 if self.scenario.every_call and kind in _DEVICE_FAULTS else 1)
+            for after in range(MAX_CALLS + 1 if self.scenario.every_call and kind in _DEVICE_FAULTS else 1)
         ]
 
     def make(self, move: Move, *, judged: bool = True) -> None:
@@ -459,8 +459,8 @@ class World:
                 self.sim.take(Event("step", move.node))
                 if fault.times:
                     raise Void(move)
-                if move.after == MOST_CALLS:
-                    raise Violation("a step makes more device calls than MOST_CALLS")
+                if move.after == MAX_CALLS:
+                    raise Violation("a step makes more device calls than MAX_CALLS")
                 self.devices[move.node].faults.clear()
             case "step" if self.control.judged and self.sim.is_silent(Event("step", move.node)):
                 before = self._shared_state()
@@ -507,7 +507,9 @@ class World:
         self.judge.nobody_is_stuck("" if all_ended else self.sim.describe_waits())
         roots = [self.failures.root(n) for n in range(len(self.media))]
         self.judge.nothing_is_held(roots, [client.root for client in self.clients])
-        tried = [n for n, it in enumerate(self.watchers) if it.is_within_bounds() and not it.has_given_up]
+        tried = [
+            n for n, watcher in enumerate(self.watchers) if watcher.is_within_bounds() and not watcher.has_given_up
+        ]
         self.judge.nobody_is_left_behind(tried)
 
 

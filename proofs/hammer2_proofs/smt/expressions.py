@@ -473,7 +473,7 @@ def _members(items: list[tuple[Truth, Value]]) -> Members:
     """Build a set from conditionally present elements."""
     holds: dict[int, Truth] = {}
     for there, x in items:
-        if isinstance(x, values.Bits) and x.sign is False and max(x.bit, default=0) <= values.MOST_SHIFT_BIT:
+        if isinstance(x, values.Bits) and x.sign is False and max(x.bit, default=0) <= values.MAX_SHIFT_BIT:
             candidates: Sequence[int] = range(2 << max(x.bit, default=0))
         elif isinstance(x, int) and not isinstance(x, bool):
             candidates = [x]

@@ -81,7 +81,7 @@ class Finite:
         if isinstance(condition, bool):
             return condition
         term, functions = self._expand(condition)
-        return conjunction(term, *map(self._closure, sorted(functions, key=lambda it: it.name())))
+        return conjunction(term, *map(self._closure, sorted(functions, key=lambda function: function.name())))
 
     def _closure(self, function: z3.FuncDeclRef) -> Truth:
         """Return the condition that a function's values are members."""

@@ -61,7 +61,7 @@ class Unbounded(ABC):
 
 Value: TypeAlias = Truth | Number | Bits | Optional | Members | Unbounded | tuple["Value", ...] | None
 
-MOST_SHIFT_BIT: Final = 6
+MAX_SHIFT_BIT: Final = 6
 """The highest bit of a symbolic shift count, which allows shifts up to 127."""
 
 SHIFT_BELOW_0: Final = "a shift by less than 0"
@@ -379,7 +379,7 @@ def _distance(y: Value, demand: Demand) -> int:
 
 def _shifted_by_bits(shift: Callable[[Value, Value, Demand], Value], x: Value, y: Bits, demand: Demand) -> Value:
     """Shift x by 2**k for each set bit k of y."""
-    if max(y.bit, default=0) > MOST_SHIFT_BIT:
+    if max(y.bit, default=0) > MAX_SHIFT_BIT:
         raise Unliftable("a shift by a number of that many bits")
     demand(negation(y.sign), SHIFT_BELOW_0)
     for k, c in sorted(y.bit.items()):

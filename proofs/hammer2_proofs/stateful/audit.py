@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
@@ -63,6 +63,11 @@ class Block(NamedTuple):
     def inodes(self) -> dict[int, "Block"]:
         """Return the inodes in its table by key."""
         return {block.entry.key: block for block in self.elements() if block.entry.type == BrefType.INODE}
+
+    def can_be_repaired(self, good_checks: Container[bytes]) -> bool:
+        """Return whether the tables of this file are intact, and each damaged data block has one of the check codes."""
+        damaged = (block.entry for block in self.elements() if not block.is_good)
+        return self.is_good and all(entry.type == BrefType.DATA and entry.check in good_checks for entry in damaged)
 
     def content(self) -> bytes | None:
         """Return the content of the file with this inode, or None if a block is damaged."""
@@ -174,9 +179,12 @@ class Version:
 
     @property
     def shares_files(self) -> bool:
-        """Whether each version of a file is stored once, however many snapshots have it."""
+        """Whether each version of a file and each block of data is stored once, however many snapshots have it."""
         entries = [inode.entry for _, inode in self.files()]
-        return len({(entry.key, entry.mirror_tid) for entry in entries}) == len({entry.data_off for entry in entries})
+        file_versions = {(entry.key, entry.mirror_tid) for entry in entries}
+        data = [block.entry for block in self.blocks.values() if block.entry.type == BrefType.DATA]
+        data_versions = {(entry.key, entry.mirror_tid, entry.check) for entry in data}
+        return len(file_versions) == len({entry.data_off for entry in entries}) and len(data_versions) == len(data)
 
     @cached_property
     def markers(self) -> frozenset[bytes]:
@@ -275,6 +283,23 @@ class Version:
 def newest_on(disks: Iterable["Disk"]) -> Version:
     """Return the last confirmed version, from the disk that can read most of it."""
     return max((disk.version for disk in disks), key=lambda version: (version.tid, len(version.data_blocks)))
+
+
+def files_beyond_repair(disks: Iterable["Disk"]) -> set[tuple[str, str]]:
+    """Return the label and name of each file whose newest version no disk can complete with the data of all."""
+    versions = [disk.version for disk in disks]
+    good_checks = {check for version in versions for check in version.data_blocks}
+    copies: dict[tuple[str, str], list[Block]] = {}
+    for version in versions:
+        for label, inode in version.files():
+            name = InodeData.read(inode.data).name.decode(errors="replace")
+            copies.setdefault((label, name), []).append(inode)
+    lost = set()
+    for file, inodes in copies.items():
+        newest = max(inode.entry.mirror_tid for inode in inodes)
+        if not any(inode.entry.mirror_tid == newest and inode.can_be_repaired(good_checks) for inode in inodes):
+            lost.add(file)
+    return lost
 
 
 class Disk:

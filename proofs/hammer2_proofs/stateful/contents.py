@@ -35,9 +35,24 @@ def data_of(number: int, size: int) -> bytes:
     return b"".join((b"<%04d%02d>" % (number, n) + rng.randbytes(length))[:length] for n, length in enumerate(lengths))
 
 
+def data_to_write(number: int, offset: int, size: int) -> bytes:
+    """Return about ``size`` bytes for a write at the first or second byte of a block. Raises ValueError.
+
+    It gives each block that it touches a new marker, or else one marker would stand for two contents. The first byte
+    is the same in all markers, so the write may leave that one alone.
+    """
+    kept = offset % CHUNK_BYTES
+    if kept > 1:
+        raise ValueError(f"a write begins at the first or second byte of a block, not at {offset}")
+    in_last_block = size % CHUNK_BYTES
+    rest_of_marker = max(0, MARKER_BYTES - in_last_block) if in_last_block else 0
+    return data_of(number, size + rest_of_marker)[kept:]
+
+
 def markers_of(data: bytes) -> list[bytes]:
-    """Return the markers of a file's blocks, apart from a last block that is too short for one."""
-    return [data[start : start + MARKER_BYTES] for start in range(0, len(data) - MARKER_BYTES + 1, CHUNK_BYTES)]
+    """Return the markers of a file's blocks. A hole has none, and neither has a block that was too short for one."""
+    starts = (data[start : start + MARKER_BYTES] for start in range(0, len(data) - MARKER_BYTES + 1, CHUNK_BYTES))
+    return [marker for marker in starts if marker[-1]]
 
 
 def first_contents(crowded: bool) -> Contents:

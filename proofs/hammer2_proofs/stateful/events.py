@@ -52,6 +52,7 @@ class Rare(Enum):
     SHORT_WRITE = "a short write to a disk"
     SHORTAGE = "a process lacks a thread or a descriptor"
     INTERRUPT = "Ctrl-C in a call"
+    OUTLASTED_OUTAGE = "a call waits until the quorum is back"
     HEALED_LAG = "the healer copies to a lagging node"
     HEALED_DAMAGE = "the healer repairs damage"
 

@@ -9,7 +9,7 @@ from typing import Final
 from hammer2_cluster.core import timing
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.network import messages
-from hammer2_proofs.stateful.audit import Version
+from hammer2_proofs.stateful.audit import Version, files_beyond_repair
 from hammer2_proofs.stateful.contents import markers_of
 from hammer2_proofs.stateful.drives import Drive
 from hammer2_proofs.stateful.events import Exchange
@@ -189,8 +189,14 @@ class FaultHistory:
 
     def note_losses(self) -> None:
         """After a rule has destroyed copies: record the damaged blocks that have no good copy left."""
-        if self.rotted:
-            self.lost.update(self.rotted.difference(*(disk.version.markers for disk in self._world.disks())))
+        if not self.rotted:
+            return
+        disks = self._world.disks()
+        self.lost.update(self.rotted.difference(*(disk.version.markers for disk in disks)))
+        # After a rename or a partial write, an older version may have the blocks of a file whose own tables are lost.
+        for file in files_beyond_repair(disks):
+            for contents in self._world.model.possible():
+                self.lost.update(self.rotted.intersection(markers_of(contents.get(file, b""))))
 
     def expire(self) -> None:
         """Withdraw the excuses for damage that the disks no longer have."""

@@ -91,6 +91,10 @@ class ClusterMachine(RuleBasedStateMachine):
     slow_nodes = _rule(situations.slow_nodes)
     users_of_one_engine = _rule(situations.users_of_one_engine)
     raw_blocks = _rule(situations.raw_blocks)
+    renames_and_partial_writes = _rule(situations.renames_and_partial_writes)
+    interrupted_renames = _rule(situations.interrupted_renames)
+    rot_in_a_moved_block = _rule(situations.rot_in_a_moved_block)
+    waiting_for_a_quorum = _rule(situations.waiting_for_a_quorum)
     race_for_one_file = _rule(situations.race_for_one_file)
     partitioned_clients = _rule(situations.partitioned_clients)
 

@@ -65,6 +65,10 @@ class Change(NamedTuple):
     data: bytes
     others: tuple[tuple[str, bytes], ...] = ()
     """The further files of a ``put_many``."""
+    offset: int = 0
+    """Of a "write"."""
+    new_name: str = ""
+    """Of a "move", which is the API's rename. Unlike the engine's "rename", it replaces a file."""
 
     @property
     def size(self) -> int:
@@ -87,8 +91,10 @@ class Change(NamedTuple):
         match self.kind:
             case "put" | "put_many":
                 return before | {file: self.data} | {("", name): data for name, data in self.others}
-            case "overwrite" if file in before:
-                return before | {file: self.data + before[file][len(self.data) :]}
+            case "overwrite" | "write" if file in before:
+                return before | {file: self._written_to(before[file])}
+            case "move" if file in before:
+                return rest | {("", self.new_name): before[file]}
             case "remove" if file in before:
                 return rest
             case "rename" if file in before and ("", self.other) not in before:
@@ -99,6 +105,11 @@ class Change(NamedTuple):
             case "delete_snapshot" if snapshot in before:
                 return {key: data for key, data in before.items() if key[0] != self.name}
         return None
+
+    def _written_to(self, content: bytes) -> bytes:
+        if not self.data:
+            return content
+        return content[: self.offset].ljust(self.offset, b"\0") + self.data + content[self.offset + len(self.data) :]
 
 
 def _listed(contents: Contents) -> str:

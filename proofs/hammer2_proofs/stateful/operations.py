@@ -22,7 +22,7 @@ from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.replication.failures import Cause
 from hammer2_proofs.stateful.checks.groups import check_group, have_room_for_group
 from hammer2_proofs.stateful.clients import CLIENTS, Clients
-from hammer2_proofs.stateful.contents import data_of
+from hammer2_proofs.stateful.contents import data_of, data_to_write
 from hammer2_proofs.stateful.deployment import in_turn
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import Trouble
@@ -50,8 +50,21 @@ class Operations(Run):
     # ---- changes
 
     def change(self, kind: str, name: str, size: int = 700, client: int = 0, source: str = "bytes") -> None:
-        """Call put, remove, snapshot or delete_snapshot, and wait for the answer. A put reads from ``source``."""
+        """Call put, write, rename (the kind "move"), remove, snapshot or delete_snapshot, and wait for the answer.
+
+        A put reads from ``source``. A write begins at offset 0, and a move goes from "aa" to "bb", or else to "aa".
+        """
         self._request(client, self._new_change(kind, name, size), source=source)
+
+    def write(
+        self, client: int, name: str, offset: int, size: int, wait: float = math.inf, timeout: float | None = None
+    ) -> None:
+        """Overwrite or extend a file at an offset that ``data_to_write`` takes, and go on after ``wait`` seconds."""
+        self._request(client, self._new_change("write", name, size, offset), wait=wait, timeout=timeout)
+
+    def rename(self, client: int, name: str, new: str, wait: float = math.inf, timeout: float | None = None) -> None:
+        """Rename a file, perhaps onto another or itself, and go on after ``wait`` seconds."""
+        self._request(client, self._new_change("move", name, 0)._replace(new_name=new), wait=wait, timeout=timeout)
 
     def start(
         self,
@@ -99,9 +112,17 @@ class Operations(Run):
             if self._request(client, self._new_change("put", "cc", 8)) != [None]:
                 break
 
-    def _new_change(self, kind: str, name: str, size: int) -> Change:
+    def _new_change(self, kind: str, name: str, size: int, offset: int = 0) -> Change:
         number = next(self._numbers)
-        return Change(number, kind, name, data_of(number, size) if kind in ("put", "put_many", "overwrite") else b"")
+        change = Change(number, kind, name, b"")
+        match kind:
+            case "put" | "put_many" | "overwrite":
+                return change._replace(data=data_of(number, size))
+            case "write":
+                return change._replace(data=data_to_write(number, offset, size), offset=offset)
+            case "move":
+                return change._replace(new_name=change.other)
+        return change
 
     def _request(
         self,
@@ -129,6 +150,10 @@ class Operations(Run):
                 require(not progress or sum(lengths) >= change.size, f"a put of {change.size} bytes reports {lengths}")
             elif change.kind == "put_many":
                 cluster.put_many({change.name: change.data, **dict(change.others)}, timeout=timeout)
+            elif change.kind == "write":
+                cluster.write(change.name, change.offset, change.data, timeout=timeout)
+            elif change.kind == "move":
+                cluster.rename(change.name, change.new_name, timeout=timeout)
             else:
                 getattr(cluster, change.kind)(change.name, timeout=timeout)
 

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from hammer2_proofs.stateful.aiming import ACTIVITIES
 from hammer2_proofs.stateful.contents import TWIN_OF_AA
 from hammer2_proofs.stateful.faults import STRIKES
+from hammer2_proofs.stateful.outages import OUTAGES, PATIENT_SECONDS
 from hammer2_proofs.stateful.points import FLUSH, REQUESTS, Point
 from hammer2_proofs.stateful.reads import METHODS
 from hammer2_proofs.stateful.streams import SOURCES
@@ -45,7 +46,9 @@ _EITHER: Final = (False, True)
 _CLIENTS: Final = range(3)
 _NODES: Final = range(5)
 _NAMES: Final = ("aa", "aa", "bb", "bb", TWIN_OF_AA)
-_KINDS: Final = ("put", "put", "put", "snapshot", "remove", "delete_snapshot")
+_COMMON_KINDS: Final = ("put", "put", "put", "snapshot", "remove", "delete_snapshot")
+"""Those that both the API and the users of an engine have."""
+_KINDS: Final = (*_COMMON_KINDS, "put", "write", "move")
 _SIZES: Final = (700, 8, 0, 512, 513, 3000, _BLOCK, _BLOCK + 1, 70_000, 2 * _BLOCK, 140_000)
 _LARGE_SIZES: Final = (70_000, 140_000, 140_000, 200_000)
 _INDIRECT_SIZE: Final = 8 * _BLOCK + 8
@@ -73,6 +76,21 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
         "timeout": _TIMEOUTS,
         "source": ("bytes", "bytes", "slow", "slow", "short", "failing"),
     },
+    "write": {
+        "client": _CLIENTS,
+        "name": _NAMES,
+        "offset": (1, 0, _BLOCK, _BLOCK + 1, 2 * _BLOCK + 1, 9 * _BLOCK),
+        "size": _SIZES,
+        "wait": (30, 30, *_WAITS),
+        "timeout": (None, None, *_TIMEOUTS),
+    },
+    "rename": {
+        "client": _CLIENTS,
+        "name": _NAMES,
+        "new": (*_NAMES, "cc"),
+        "wait": (30, 30, *_WAITS),
+        "timeout": (None, None, *_TIMEOUTS),
+    },
     "burst": {
         "client": _CLIENTS,
         "size": (700, 8, _BLOCK),
@@ -94,7 +112,7 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "download": {"client": _CLIENTS, "name": _NAMES, "pause": (0, 0.01, 3), "wait": _WAITS},
     "idle": {"seconds": (0.001, 0.1, 2.5, 5)},
     "begin": {
-        "kind": (*_KINDS, "overwrite", "rename"),
+        "kind": (*_COMMON_KINDS, "overwrite", "rename"),
         "name": ("aa", "bb"),
         "events": range(200),
         "size": (700, 8, 70_000),
@@ -109,6 +127,17 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
         "strike": STRIKES,
         "client": _CLIENTS,
         "skips": (0, 0, 1, 2, 5),
+    },
+    "outage": {
+        "client": _CLIENTS,
+        "kind": ("move", "move", "remove", "get", "get", *_KINDS),
+        "name": _NAMES,
+        "size": _SIZES,
+        "node": _NODES,
+        "how": OUTAGES,
+        "after": (*range(24), 100, 1000, 1000),
+        "seconds": (0.3, 3, 15, 25),
+        "timeout": (PATIENT_SECONDS, PATIENT_SECONDS, PATIENT_SECONDS, 2),
     },
     "only_without": {"node": _NODES},
     "fail": {"node": _NODES, "how": ("gone", "write", "full", "read"), "after": (0, 0, 0, *range(0, 30, 2))},
@@ -256,7 +285,7 @@ class Scene:
 def fault_free_use(scene: Scene) -> None:
     """Clients use every method on a few files, without a fault."""
     for _ in range(5):
-        scene.add_anywhere("change", "change", "change", "change", "start", "burst", "put_many")
+        scene.add_anywhere("change", "change", "change", "change", "start", "burst", "put_many", "write", "rename")
         scene.add_anywhere("look", "look", "look", "read", "download", "command", "status", "reopen")
     scene.add("idle", "idle", "idle", "resync", "replace", "churn")
 
@@ -558,6 +587,57 @@ def timeout_on_slow_disks(scene: Scene) -> None:
     scene.add("look", method="get", label="", name="aa")
 
 
+def renames_and_partial_writes(scene: Scene) -> None:
+    """While a node has a fault, files that share a commit or a snapshot are renamed and written in part."""
+    scene.add("put_many", files=0, size=scene.pick(_SIZES), wait=30, timeout=None)
+    scene.put((8, 700, *_LARGE_SIZES, _INDIRECT_SIZE), source="bytes")
+    scene.add("change", "idle", kind="snapshot", name="aa", seconds=0.1)
+    if scene.pick(_EITHER):
+        scene.take_node_away(scene.node)
+    for _ in range(3):
+        scene.add("aim", "aim", "rot", "rot_table", "idle", "idle", activity="commit", seconds=0.1)
+        scene.add("write", "write", "rename", client=scene.pick((scene.client, scene.other_client)))
+        scene.add_anywhere("write", "rename", "look")
+    scene.end_faults()
+
+
+def interrupted_renames(scene: Scene) -> None:
+    """A file replaces another, while the power fails or its client is killed."""
+    other = "bb" if scene.name == "aa" else "aa"
+    for _ in range(3):
+        scene.put((8, 700), source="bytes")
+        scene.put((8, 700), name=other, source="bytes")
+        scene.add("idle", seconds=0.1)
+        scene.add("cut_power", after=scene.pick(range(6 * len(scene.nodes))), at_header=True)
+        scene.add("rename", new=other, wait=30, timeout=None)
+        scene.add("read")
+
+
+def rot_in_a_moved_block(scene: Scene) -> None:
+    """A node misses a rename or a partial write. Its old version then has the only good copy of a block."""
+    scene.put((8, 700, 700, *_LARGE_SIZES), source="bytes")
+    scene.add("idle", seconds=0.1)
+    scene.add("only_without")
+    new_name = scene.pick(("bb", "cc"))
+    if scene.pick(_EITHER):
+        scene.add("write", offset=_BLOCK, wait=30, timeout=None)
+    scene.add("rename", new=new_name, wait=30, timeout=None)
+    scene.add("change", "idle", "idle", kind="snapshot", name="aa", seconds=0.1)
+    scene.add("rot", "rot", "rot", "rot_table", name=new_name, nodes=~(1 << scene.node))
+    scene.add("away")
+    scene.add("restart")  # so that a write starts the copy, before the healer can rewrite the block
+    scene.add("change", "change", "read", "replace", kind="put", name="dd", size=8, node=scene.other_node)
+    scene.end_faults()
+
+
+def waiting_for_a_quorum(scene: Scene) -> None:
+    """The quorum is lost before or during calls that wait for it."""
+    for _ in range(3):
+        scene.put((700, 700, 200_000), source="bytes")
+        scene.add("outage")
+    scene.add("read", client=scene.other_client)
+
+
 Situation = Callable[[Scene], None]
 ANYWHERE: Final = (
     fault_free_use,
@@ -578,6 +658,10 @@ ANYWHERE: Final = (
     slow_nodes,
     users_of_one_engine,
     raw_blocks,
+    renames_and_partial_writes,
+    interrupted_renames,
+    rot_in_a_moved_block,
+    waiting_for_a_quorum,
 )
 ON_A_NETWORK: Final = (race_for_one_file, partitioned_clients)
 """These need several clients."""

@@ -8,17 +8,19 @@ from functools import partial
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.api.repair import NodeReport
+from hammer2_cluster.core import timing
 from hammer2_proofs.stateful.contents import SIZE, markers_of
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.faults import fault
 from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.inspection import Inspection
 from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.outages import Outages
 from hammer2_proofs.stateful.traffic import Traffic
 from hammer2_proofs.stateful.world import Call
 
 
-class System(Inspection, Traffic):
+class System(Inspection, Traffic, Outages):
     """All rules. This class adds those that repair the store."""
 
     def resync(self, client: int = 0, wait: float = math.inf, timeout: float | None = None) -> None:
@@ -110,6 +112,7 @@ class System(Inspection, Traffic):
         self.world.end_calls()
         self._await_end_of(healing.lag, Rare.HEALED_LAG)
         if healing.damage():
+            self.world.wait(timing.SLOW_VERDICT_SECONDS)  # until then, reads may avoid a node that was slow
             self.read()
             self.world.wait(0.1)  # the client tells the nodes of their damage after its answer
             if not (self.site.auto_resync or history.worn) and (status := self._status(0)):

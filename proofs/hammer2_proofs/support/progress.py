@@ -65,6 +65,6 @@ def progress_display(text: str, total: int | None = None, *, in_bytes: bool = Fa
     shared = sys.stdout is not None and sys.stdout.isatty()
     with progress.Progress(
         *columns, console=console.Console(stderr=True), transient=True, redirect_stdout=shared
-    ) as it:
-        task = it.add_task(text, total=total)
-        yield lambda advance=0, text=None: it.update(task, advance=advance, description=text)
+    ) as display:
+        task = display.add_task(text, total=total)
+        yield lambda advance=0, text=None: display.update(task, advance=advance, description=text)

@@ -79,8 +79,10 @@ class Planner(Generic[Input]):
         steps: list[Group] = []
         for wanted in switches:
             if wanted not in applied:
-                needed = self.smallest(applied, [it for it in switches if it not in {wanted, *applied}], (wanted,))
-                for step in self._split(applied, [it for it in switches if it in needed]):
+                needed = self.smallest(
+                    applied, [switch for switch in switches if switch not in {wanted, *applied}], (wanted,)
+                )
+                for step in self._split(applied, [switch for switch in switches if switch in needed]):
                     steps.append(step)
                     applied |= {*step}
         return steps
@@ -92,7 +94,7 @@ class Planner(Generic[Input]):
                 between = applied | {*first}
                 if not self.regression(applied, between) and not self.regression(between, applied | {*group}):
                     yield first
-                    yield from self._split(between, [it for it in group if it not in first])
+                    yield from self._split(between, [switch for switch in group if switch not in first])
                     return
         yield tuple(group)
 
@@ -117,7 +119,7 @@ class Planner(Generic[Input]):
 def _first_regression(
     inputs: Iterable[Input], violated: Callable[[Input, Switches], AbstractSet[str]], before: Switches, after: Switches
 ) -> Regression[Input] | None:
-    for it in inputs:
-        if (failing := violated(it, after)) and (worse := failing - violated(it, before)):
-            return Regression(it, min(worse))
+    for case in inputs:
+        if (failing := violated(case, after)) and (worse := failing - violated(case, before)):
+            return Regression(case, min(worse))
     return None

@@ -36,11 +36,11 @@ def syntax_of(source: bytes) -> Syntax:
         depth += 1
         for node in nodes:
             if isinstance(node, ast.Import | ast.ImportFrom):
-                places.update((before, depth, it.asname or it.name) for it in node.names)
+                places.update((before, depth, alias.asname or alias.name) for alias in node.names)
             if isinstance(node, ast.Import):
-                imports.update((it.name, it.asname or "") for it in node.names)
+                imports.update((alias.name, alias.asname or "") for alias in node.names)
             elif isinstance(node, ast.ImportFrom):
-                imports.update((f"{node.module}.{it.name}", it.asname or it.name) for it in node.names)
+                imports.update((f"{node.module}.{alias.name}", alias.asname or alias.name) for alias in node.names)
             elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
                 before += 1
                 yield plain(node)
@@ -68,7 +68,9 @@ def syntax_of(source: bytes) -> Syntax:
 
 def module_name(file: Path) -> str:
     """Return the name under which a file is imported."""
-    packages = [it.name for it in takewhile(lambda it: (it / "__init__.py").exists(), file.parents)]
+    packages = [
+        package.name for package in takewhile(lambda directory: (directory / "__init__.py").exists(), file.parents)
+    ]
     return ".".join([*reversed(packages), file.stem]).removesuffix(".__init__")
 
 
@@ -93,7 +95,9 @@ def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
 
     for _, syntax in modules:
         if syntax.logic or syntax.imports:
-            parts.append(_hashed((syntax.logic, sorted((target(it), local) for it, local in syntax.imports))))
+            parts.append(
+                _hashed((syntax.logic, sorted((target(imported), local) for imported, local in syntax.imports)))
+            )
             parts += [_hashed((syntax.logic, sorted(syntax.places)))] * with_places
     return _hashed(sorted(parts))
 

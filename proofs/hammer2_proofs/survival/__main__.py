@@ -30,7 +30,7 @@ DEEP_LINKS = (*((masters, CLIENTS, MAXCLUSTER - masters) for masters in (3, 6, 7
 """The numbers of masters, clients and slaves. The deep step has the clusters of HAMMER2's largest size."""
 EXPLORED = (*(Bounds(masters, 1, bad_headers=False) for masters in range(1, 6)), Bounds(2, 1, bad_headers=True))
 DEEP_EXPLORED = (Bounds(5, 2, bad_headers=False), Bounds(3, 1, bad_headers=True))
-MOST_STATES = 200_000
+MAX_STATES = 200_000
 """For the search for a run that breaks a theorem."""
 SMALL_CLUSTER = 4
 """Nodes in such a run."""
@@ -92,7 +92,7 @@ def _prove(update: Update, machine: Machine, small: Machine) -> None:
         try:
             require(obligation)
         except Failed as failure:
-            failure.detail = small.refuting_run(MOST_STATES) or failure.detail
+            failure.detail = small.refuting_run(MAX_STATES) or failure.detail
             raise
 
 
@@ -113,8 +113,8 @@ def explore_mounting(update: Update, bounds: Sequence[Bounds] = EXPLORED) -> str
         if run := exploration.refuting_run():
             raise Failed("refuted: no version that was acknowledged or read is rolled back", run)
         states += len(exploration.reached)
-    masters, writes = max(it.masters for it in bounds), max(it.writes for it in bounds)
-    with_bad_headers = max(it.masters for it in bounds if it.bad_headers)
+    masters, writes = max(bound.masters for bound in bounds), max(bound.writes for bound in bounds)
+    with_bad_headers = max(bound.masters for bound in bounds if bound.bad_headers)
     return (
         f"{states:,} states of up to {masters} masters and {writes} write{'s' * (writes > 1)}, "
         f"with decaying and unreadable headers on {with_bad_headers}"
@@ -157,7 +157,7 @@ def _ablate_rules(update: Update) -> int:
             variant = ablations.edited(function, old, new)
             with ablations.in_place(function, variant):
                 actions = [variant if action is function else action for action in machine.actions]
-                if not replace(machine, actions=actions).refuting_run(MOST_STATES):
+                if not replace(machine, actions=actions).refuting_run(MAX_STATES):
                     raise Failed(f"no run breaks the theorem if {fault}")
             print_result(machine.name, fault)
     return len(ablations.MOUNTING) + len(ablations.SNAPSHOTS)

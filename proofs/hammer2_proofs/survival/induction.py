@@ -91,7 +91,7 @@ class Induction:
                 terms += [self.state.clients.at(x).version.tid, self.state.clients.at(x).epoch]
             elif x.domain is MASTER:
                 terms.append(self.state.masters.at(x).incoming.tid)
-        for invariant in (it for it in INVARIANTS if it is claim or it in SUPPORT[claim]):
+        for invariant in (invariant for invariant in INVARIANTS if invariant is claim or invariant in SUPPORT[claim]):
             if invariant not in INSTANTIATED:
                 yield self._everywhere(invariant)
                 continue
@@ -168,9 +168,11 @@ class Induction:
         model = find_model([*map(self._small, given), disjunction(*broken)])
         if not callable(model):
             return None, ""
-        goal = next(it for it, fails in zip(goals, broken, strict=True) if values.concrete_truth(fails, model))
+        goal = next(goal for goal, fails in zip(goals, broken, strict=True) if values.concrete_truth(fails, model))
         read = Reader(self._small, model)
-        arguments, instance = ({name: read(x) for name, x in it.items()} for it in (goal.arguments, goal.instance))
+        arguments, instance = (
+            {name: read(x) for name, x in bindings.items()} for bindings in (goal.arguments, goal.instance)
+        )
         return goal, described(read(goal.state), goal.action, arguments, instance)
 
     def goals(self) -> Iterator[Goal]:

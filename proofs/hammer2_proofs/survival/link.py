@@ -165,7 +165,7 @@ class Link:
                     yield PageStep(conjunction(is_master, negation(node.blank)), page.accept, (i,))
                 yield PageStep(is_master, page.flush, (i,))
                 for d in range(self.clients):
-                    had, has = (self._value(holds_reply, it, d) for it in (node, record_at(after.nodes, i)))
+                    had, has = (self._value(holds_reply, record, d) for record in (node, record_at(after.nodes, i)))
                     yield PageStep(conjunction(is_master, negation(had), has), page.confirm, (d, i))
             case "LoseMedia":
                 for loss in range(1, LOSSES + 1):
@@ -275,7 +275,9 @@ class Link:
         yield Obligation(f"{self._size}: a set that contains a majority is one", (first, within), second)
         yield Obligation(f"{self._size}: every action of the store is lifted", (), ACTIONS.keys() == STEPS.keys())
         yield Obligation(
-            f"{self._size}: a new store corresponds", (), all(it(self.setup, *self._first) for it in RELATION)
+            f"{self._size}: a new store corresponds",
+            (),
+            all(conjunct(self.setup, *self._first) for conjunct in RELATION),
         )
         for action in ACTIONS.values():
             yield self.of_action(action)

@@ -87,7 +87,7 @@ class Machine:
 
         def raises_nothing() -> Truth:
             demanded, lifter.demanded = lifter.demanded, []
-            return negation(disjunction(*(it.when for it in demanded)))
+            return negation(disjunction(*(demand.when for demand in demanded)))
 
         holds_at_the_start = all(claim(state) for claim in self.invariants for state in self.initial)
         yield Obligation(f"{self.name}: the invariants hold at the start", (), holds_at_the_start)
@@ -98,7 +98,9 @@ class Machine:
             yield Obligation(f"{self.name}: {in_words(claim)}", (before,), goal, partial(self._state_in, state))
         for action in self.actions:
             arguments = {name: any_like(name, self.arguments[name][0], 0) for name in self._parameters(action)}
-            in_range = [disjunction(*(equal(x, it) for it in self.arguments[name])) for name, x in arguments.items()]
+            in_range = [
+                disjunction(*(equal(x, argument) for argument in self.arguments[name])) for name, x in arguments.items()
+            ]
             after = values.optional(lifter.lift(action, state, **arguments))
             is_defined = raises_nothing()
             happens = disjunction(negation(after.none), negation(is_defined))  # without it, the obligation is vacuous

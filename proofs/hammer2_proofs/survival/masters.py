@@ -71,7 +71,7 @@ class Exploration:
             confirmed = max(map(_confirmed, disks))
             visits = [self._visits(disk, confirmed) for disk in disks]
             known = sorted(disk.voted for disk in disks)[(len(disks) - 1) // 2]
-            if 2 * sum(it.lowest_vote is not None and it.lowest_vote < known for it in visits) > len(disks):
+            if 2 * sum(visit.lowest_vote is not None and visit.lowest_vote < known for visit in visits) > len(disks):
                 ending = f"  lets a majority vote for a generation before {known}, which was acknowledged or read"
                 return "\n".join([f"  this run of {len(disks)} masters", *reversed([*self._told(disks)]), ending])
             for n, disk in enumerate(disks):

@@ -37,7 +37,7 @@ def _shown_field(m: Setup, field: str, x: int) -> str:
     if field in ("replies", "cut"):
         return shown(frozenset(c for c in range(len(m.views)) if x >> c & 1))
     names = {"phase": Phase, "sync": Sync}.get(field, ())
-    return next((it.name for it in names if it == x), str(x))
+    return next((constant.name for constant in names if constant == x), str(x))
 
 
 def described(m: Setup, s: State) -> Iterator[str]:

@@ -23,8 +23,8 @@ class Small:
     def __init__(self, clients: int, epochs: int, tids: int, writes: int) -> None:
         majorities = list(combinations(range(MASTERS), MASTERS // 2 + 1))
         sizes = {MASTER: MASTERS, MAJORITY: len(majorities), CLIENT: clients, EPOCH: epochs, TID: tids, WRITE: writes}
-        self.members = {it: [it.named(f"{it.name}{k}") for k in range(size)] for it, size in sizes.items()}
-        self._finite = Finite({it.sort: [x.term for x in them] for it, them in self.members.items()})
+        self.members = {sort: [sort.named(f"{sort.name}{k}") for k in range(size)] for sort, size in sizes.items()}
+        self._finite = Finite({sort.sort: [x.term for x in them] for sort, them in self.members.items()})
         self._instances: dict[int, tuple[Truth, Truth]] = {}
         self._majorities = conjunction(
             *(

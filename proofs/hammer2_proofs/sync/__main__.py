@@ -68,7 +68,9 @@ def explore_all(deep: bool) -> None:
             refuted |= found.keys()
             total += runs
         if not deep and (held := sorted(expected - refuted)):
-            finish([f"{it} holds with the semantics {describe(repairs)}, contrary to the findings" for it in held], "")
+            finish(
+                [f"{name} holds with the semantics {describe(repairs)}, contrary to the findings" for name in held], ""
+            )
         counts[column] = len(refuted)
     patched = explore(MOUNTED, THREE_PATCHES)
     total += patched.runs
@@ -111,7 +113,7 @@ def random_runs(examples: int, minutes: int | None, seed: int) -> None:
         while monotonic() < deadline if minutes else done < examples:
             case = numbered_case(seed + done)
             if problems := [*problems_with(case)]:
-                print(shrink(case, lambda it: problems[0] in problems_with(it)))
+                print(shrink(case, lambda smaller: problems[0] in problems_with(smaller)))
                 finish(problems, "", arguments=["random", "--examples=1", f"--seed={seed + done}"])
             done += 1
             update(text=f"{done:,} random cases")

@@ -35,20 +35,20 @@ def problems_with(case: Case) -> Iterator[str]:
     histories = both_histories(case, UPSTREAM)
     failing = violated_in(*histories)
     if assumed(histories[0]):
-        yield from (f"{it} fails upstream, and has no finding" for it in sorted(failing) if not findings_of(it))
+        yield from (f"{name} fails upstream, and has no finding" for name in sorted(failing) if not findings_of(name))
     applied: list[str] = []
     for group in GROUPS:
         applied += group
         if (changed := both_histories(case, repairs_of(applied))) != histories:
             before, histories, failing = _counted(failing), changed, violated_in(*changed)
-            yield from (f"{' + '.join(group)} breaks {it}" for it in sorted(failing - before))
+            yield from (f"{' + '.join(group)} breaks {name}" for name in sorted(failing - before))
     guaranteed = {*GUARANTEED}
     if case.halfway and case.refuse:
         guaranteed.remove(the_thread_never_panics.__name__)  # S19's crash remains
     yield from (f"{name} fails after the three patches" for name in sorted(guaranteed & failing))
     histories = both_histories(case, REPAIRED)
     if assumed(histories[0]):
-        yield from (f"{it} fails with all repairs" for it in sorted(violated_in(*histories)))
+        yield from (f"{name} fails with all repairs" for name in sorted(violated_in(*histories)))
 
 
 def planner(all_bounds: Sequence[Bounds], samples: Sequence[Case] = (), known: Iterable[Case] = ()) -> Planner[Case]:
@@ -64,7 +64,7 @@ def planner(all_bounds: Sequence[Bounds], samples: Sequence[Case] = (), known: I
 
 def further_step(plans: Planner[Case]) -> Group | None:
     """Find a group of the remaining patches that makes no input worse after the first three."""
-    applied = frozenset(it for group in GROUPS for it in group)
+    applied = frozenset(repair for group in GROUPS for repair in group)
     with suppress(NoSafePlan):
-        return plans.smallest(applied, [it for it in PATCHES if it not in applied])
+        return plans.smallest(applied, [patch for patch in PATCHES if patch not in applied])
     return None

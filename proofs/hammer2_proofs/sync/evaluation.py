@@ -43,7 +43,7 @@ def at_once(case: Case) -> Case:
 
 def violated_in(history: History, batch: History) -> set[str]:
     """Name the properties that a history violates. ``batch`` is that of ``at_once``."""
-    found = {it.__name__ for it in PROPERTIES if not it(history)}
+    found = {prop.__name__ for prop in PROPERTIES if not prop(history)}
     return found if arrival_order_is_irrelevant(history, batch) else {*found, arrival_order_is_irrelevant.__name__}
 
 

@@ -17,7 +17,7 @@ from hammer2_spec.sync.runs import Case
 STAGES: Final = (
     (*SMALL_BOUNDS, Bounds(3, 1, SMALL_FILES[:1], 0, 1)),
     BOUNDS,
-    [it for it in DEEP_BOUNDS if it.disturbances > 1],
+    [bounds for bounds in DEEP_BOUNDS if bounds.disturbances > 1],
 )
 """The search stops after the first of these that has a result."""
 BLANKET_REPAIRS: Final = ("avoid_panics", "hold_writes")
@@ -65,7 +65,7 @@ def smallest(finding: Finding, name: str) -> tuple[Case, int] | None:
 
     def shrunk(case: Case) -> Case:
         most_oddities, least_rank = oddities(case), rank(case)
-        return shrink(case, lambda it: oddities(it) <= most_oddities and rank(it) >= least_rank)
+        return shrink(case, lambda smaller: oddities(smaller) <= most_oddities and rank(smaller) >= least_rank)
 
     searched = 0
     for repairs, stage in (*product((needed, shown), STAGES[:-1]), (needed, STAGES[-1])):
@@ -74,7 +74,7 @@ def smallest(finding: Finding, name: str) -> tuple[Case, int] | None:
             count, every = _violations(bounds, repairs)
             searched += count
             # A schedule that was found with some repairs may miss the defect upstream, so also try the simplest.
-            found += [it for case, names in every if name in names for it in (at_once(case), case)]
+            found += [variant for case, names in every if name in names for variant in (at_once(case), case)]
         candidates = sorted(sorted(dict.fromkeys(found), key=size)[:RANKED], key=simplicity)
         if candidates and any(rank(best := max(candidates, key=rank))):
             return shrunk(best), searched

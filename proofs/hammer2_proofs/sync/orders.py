@@ -54,7 +54,7 @@ def traces(types: tuple[int, ...], nmasters: int, feeds: Feeds, once: bool, repa
         if (identity := (fed, operation.state.cursor, answers)) in seen:
             continue
         seen.add(identity)
-        for slot in (it for it in range(len(types)) if fed[it] < everything[it]):
+        for slot in (slot for slot in range(len(types)) if fed[slot] < everything[slot]):
             frontier.append((operation, replaced(turn, slot, turn[slot] + 1), Trace(answers, turns)))
         after = operation.after_turn(feeds, turn).after_collect(repairs)
         code, _, focus, *_ = after.state.answer
@@ -123,12 +123,15 @@ class Branching(Observed):
 
     def _branch(self, view: Callable[[Answer], Hashable]) -> Answer:
         if len(self.possible) > 1:
-            views = {it: view(it) for it in dict.fromkeys(trace.answers[self.position] for trace in self.possible)}
+            views = {
+                answer: view(answer)
+                for answer in dict.fromkeys(trace.answers[self.position] for trace in self.possible)
+            }
             options = [*dict.fromkeys(views.values())]
             if len(options) > 1:
                 chosen = options[self.choices[len(self.widths)] if len(self.widths) < len(self.choices) else 0]
                 self.widths.append(len(options))
-                self.possible = [it for it in self.possible if views[it.answers[self.position]] == chosen]
+                self.possible = [trace for trace in self.possible if views[trace.answers[self.position]] == chosen]
         return self.possible[0].answers[self.position]
 
 

@@ -37,7 +37,10 @@ def with_storage(case: Case, random: Random) -> Case:
 def random_cluster(random: Random) -> Case:
     """Draw a file system's past, and nodes that are behind it, damaged, missing or on a branch of their own."""
     masters = random.choice((1, 1, 2, 3, 3, random.randint(4, MAXCLUSTER)))
-    types = (*random.choice(OTHER_SLOTS if masters > 1 else [it for it in OTHER_SLOTS if it]), *[MASTER] * masters)
+    types = (
+        *random.choice(OTHER_SLOTS if masters > 1 else [slot for slot in OTHER_SLOTS if slot]),
+        *[MASTER] * masters,
+    )
     types = types[:MAXCLUSTER]
     own = random.choice([slot for slot, kind in enumerate(types) if kind != MASTER or masters > 1])
     versions = [Tree(tid=1, attr=1)]
@@ -50,7 +53,7 @@ def random_cluster(random: Random) -> Case:
         if random.random() < fault_rate / 2:
             tree = _after_operation(tree, FIRST_BRANCH + slot, random)
         if random.random() < fault_rate:
-            tree = damaged(tree, random.choice([path for path, it in chains(tree).items() if it.bytes]))
+            tree = damaged(tree, random.choice([path for path, chain in chains(tree).items() if chain.bytes]))
         nodes.append(None if slot != own and random.random() < fault_rate / 3 else tree)
     case = at_once(Case(types.count(MASTER), types, own, tuple(nodes), (), passes=3, indirect=random.random() < 0.7))
     if random.random() < 0.5:
@@ -76,13 +79,13 @@ def with_disturbance(case: Case, random: Random) -> Case:
         case _:
             for number in range(request % 3, 24, random.randint(3, 6)):
                 events += _write(case, number, random)
-    return with_limit(case._replace(events=tuple(sorted(events, key=lambda it: it.request))))
+    return with_limit(case._replace(events=tuple(sorted(events, key=lambda event: event.request))))
 
 
 def _write(case: Case, request: int, random: Random) -> list[Event]:
     """Create a file, or rewrite or remove a chain. The nodes get it at once or one by one, flushed or not."""
     tid = FIRST_WRITE + WRITES_PER_REQUEST * request + len(case.events)
-    tree = intact(random.choice([it for it in case.nodes if it]))
+    tree = intact(random.choice([root for root in case.nodes if root]))
     path = random.choice([*chains(tree)])
     if path:
         chain = random.choice((None, stamped(chains(tree)[path], None, tid)))
@@ -106,9 +109,9 @@ def _write(case: Case, request: int, random: Random) -> list[Event]:
 def _after_operation(tree: Tree, tid: int, random: Random) -> Tree:
     """Apply one operation of the file system to one of its inodes."""
     [operation] = random.choices([*OPERATIONS], [*OPERATIONS.values()])
-    path = random.choice([path for path, it in chains(tree).items() if it.type == INODE])
+    path = random.choice([path for path, chain in chains(tree).items() if chain.type == INODE])
     inode = chains(tree)[path]
-    children = {it.key: it for it in inode.children}
+    children = {child.key: child for child in inode.children}
     new: list[Tree] = []
     if operation == "inode":
         new = [Tree(INODE, tid + 1)]
@@ -120,7 +123,7 @@ def _after_operation(tree: Tree, tid: int, random: Random) -> Tree:
         new = [Tree(DIRENT, key, bytes=random.choice((0, 0, 1024)), name=tid, target=tid)]
     elif children:
         del children[random.choice([*children])]
-    children |= {it.key: it for it in new}
+    children |= {child.key: child for child in new}
     if operation == "embedded" and path:
         inode = inode._replace(embedded=tid, children=())
     else:
@@ -132,5 +135,5 @@ def _with(tree: Tree, path: Path, chain: Tree) -> Tree:
     if not path:
         return chain
     return tree._replace(
-        children=tuple(_with(it, path[1:], chain) if it.key == path[0] else it for it in tree.children)
+        children=tuple(_with(child, path[1:], chain) if child.key == path[0] else child for child in tree.children)
     )

@@ -81,8 +81,8 @@ class Bounds(NamedTuple):
 
 def stamped(shape: Tree, old: Tree | None, tid: int) -> Tree:
     """Give the tid to each chain of a shape that differs from the old tree, and to the inodes above it."""
-    before = {it.key: it for it in old.children} if old else {}
-    children = tuple(stamped(it, before.get(it.key), tid) for it in shape.children)
+    before = {child.key: child for child in old.children} if old else {}
+    children = tuple(stamped(child, before.get(child.key), tid) for child in shape.children)
     if old and shape._replace(tid=old.tid, attr=old.attr, children=children) == old:
         return old
     return shape._replace(tid=tid, attr=tid * (shape.type == INODE), children=children)
@@ -96,7 +96,9 @@ def damaged(tree: Tree, path: Path) -> Tree:
     """Give one chain a check error."""
     if not path:
         return tree._replace(error=ECHECK)
-    return tree._replace(children=tuple(damaged(it, path[1:]) if it.key == path[0] else it for it in tree.children))
+    return tree._replace(
+        children=tuple(damaged(child, path[1:]) if child.key == path[0] else child for child in tree.children)
+    )
 
 
 def worlds(bounds: Bounds) -> Iterator[Case]:
@@ -112,7 +114,7 @@ def worlds(bounds: Bounds) -> Iterator[Case]:
             for count in range(bounds.faults - cost + 1):
                 for slots, faults in product(combinations(range(own), count), product(faulty, repeat=count)):
                     roots = [*(dict(zip(slots, faults, strict=True)).get(i, new) for i in range(own)), tree]
-                    nodes = tuple(it and it._replace(rest=i) for i, it in enumerate(roots))
+                    nodes = tuple(root and root._replace(rest=i) for i, root in enumerate(roots))
                     case = Case(bounds.masters, types, own, nodes, ((QUEUE,) * len(types),), indirect=True)
                     case = case._replace(on_disk=bounds.mounted, halfway=bounds.mounted)
                     if occurs_in_the_kernel(case):
@@ -136,10 +138,10 @@ def disturbed(history: History, *, long_writes: bool) -> Iterator[Case]:
         events = [Event("stop", number), Event("freeze", number), Event("flush", number), *_writes(history, number)]
         if requests[number] == "scan":
             events += [Event("fail", number, (slot,), after, EIO) for slot in range(case.own) for after in (0, 1)]
-        added: list[tuple[Event, ...]] = [(it,) for it in events]
+        added: list[tuple[Event, ...]] = [(event,) for event in events]
         if long_writes:
             added += _long_writes(history, number)
-        yield from (with_limit(longer._replace(events=(*case.events, *it))) for it in added)
+        yield from (with_limit(longer._replace(events=(*case.events, *extra))) for extra in added)
 
 
 def _long_writes(history: History, number: int) -> Iterator[tuple[Event, ...]]:
@@ -151,19 +153,21 @@ def _long_writes(history: History, number: int) -> Iterator[tuple[Event, ...]]:
             yield write._replace(kind="deliver"), Event("flush", number, early), Event("flush", number + 2, late)
         for period in (1, 3) if number == 0 else ():
             yield tuple(
-                write._replace(request=it, tid=write.tid + it, chain=stamped(_NEW_ENTRY, None, write.tid + it))
-                for it in range(0, STEADY_REQUESTS, period)
+                write._replace(
+                    request=request, tid=write.tid + request, chain=stamped(_NEW_ENTRY, None, write.tid + request)
+                )
+                for request in range(0, STEADY_REQUESTS, period)
             )
 
 
 def _writes(history: History, number: int) -> Iterator[Event]:
     """Add an entry, or replace or remove the file: on all current nodes and the own one, or on the smallest quorum."""
     case = history.case
-    moment = next(it for it in reversed(history.moments) if it.requests <= number)
+    moment = next(moment for moment in reversed(history.moments) if moment.requests <= number)
     if (tree := goal(case, moment)) is None:
         return
     tid = 4 + len(case.events)
-    current = [i for i, it in enumerate(moment.nodes[:-1]) if it and it.tid == tree.tid]
+    current = [i for i, root in enumerate(moment.nodes[:-1]) if root and root.tid == tree.tid]
     if any(chain.error for i in current for chain in chains(moment.nodes[i]).values()):
         return  # a write that passes over a damaged inode is a write on fewer slots
     votes = case.types[case.own] == MASTER

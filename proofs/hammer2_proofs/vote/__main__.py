@@ -92,7 +92,7 @@ def explore_all(more_faults: int) -> None:
     """Explore every interleaving of small scans."""
     refuted: set[str] = set()
     states = 0
-    scans = [it._replace(faults=it.faults + more_faults) for it in BOUNDS]
+    scans = [bounds._replace(faults=bounds.faults + more_faults) for bounds in BOUNDS]
     for bounds in scans:
         upstream, repaired = explore(bounds, UPSTREAM), explore(bounds, REPAIRED)
         print(f"{bounds}: {upstream.states:,} states upstream, {repaired.states:,} repaired", flush=True)

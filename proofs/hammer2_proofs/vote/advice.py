@@ -28,9 +28,9 @@ from hammer2_spec.vote.findings import FINDINGS
 from hammer2_spec.vote.notation import arguments
 from hammer2_spec.vote.repairs import REPAIRED, Repairs, describe
 
-SCANS: Final = tuple(it._replace(faults=min(it.faults, 2)) for it in BOUNDS if len(it.types) <= 3)
+SCANS: Final = tuple(bounds._replace(faults=min(bounds.faults, 2)) for bounds in BOUNDS if len(bounds.types) <= 3)
 """The bounds within which two sets of repairs are explored side by side."""
-SWITCHES: Final = tuple(dict.fromkeys(it.repair for it in FINDINGS.values()))
+SWITCHES: Final = tuple(dict.fromkeys(finding.repair for finding in FINDINGS.values()))
 
 
 @cache
@@ -67,7 +67,7 @@ def compared_scans(bounds: Bounds, before: Repairs, after: Repairs) -> Iterator[
 
     @cache
     def failing(history: History) -> frozenset[object]:
-        return frozenset(it for it in PROPERTIES if not it(history))
+        return frozenset(prop for prop in PROPERTIES if not prop(history))
 
     empty = Run(bounds.types, bounds.nmasters)
     start = xop.start(bounds.types, bounds.nmasters), empty_history(empty)

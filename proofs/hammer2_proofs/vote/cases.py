@@ -33,7 +33,12 @@ STATES: Final = ("1", "2", "1,key=2", "1/EIO", "1,error=2", "pending", "ended/EN
 
 def cases(decision: str, slots: int, count: int, seed: int) -> Iterator[Case]:
     """Yield the findings' examples, every cluster of up to ``slots`` simple nodes, and ``count`` random cases."""
-    yield from (it for finding in FINDINGS.values() for it in finding.examples.values() if decision_of(it) == decision)
+    yield from (
+        example
+        for finding in FINDINGS.values()
+        for example in finding.examples.values()
+        if decision_of(example) == decision
+    )
     if decision == "check":
         yield from (Call((), None, end=end) for end in (False, True))
     words = [f"{kind}:{state}" for kind in ("master", "slave") for state in STATES]
@@ -95,7 +100,7 @@ def random_run(random: Random, types: tuple[int, ...], nmasters: int) -> Run:
     for i in range(len(types)):
         end = Entry(error=EIO if random.random() < rate else random.choice((0, ENOENT)))
         entries = [*(_copy(random, chain, rate) for chain in chains), end]
-        scripts.append([*(Event("feed", i, it) for it in entries if random.random() >= rate), Event("done", i)])
+        scripts.append([*(Event("feed", i, entry) for entry in entries if random.random() >= rate), Event("done", i)])
     scripts.append(random.choices(list(COLLECTS.values()), (4, 1), k=random.randrange(8)))
     turns = [script for script in scripts for _ in script]
     random.shuffle(turns)

@@ -28,24 +28,28 @@ class Counts:
 
     def __call__(self, members: Sequence[Truth]) -> Number:
         """Return the variable for the number of conditions that hold."""
-        key = tuple(sorted(-1 - it if isinstance(it, bool) else it.get_id() for it in members))
+        key = tuple(sorted(-1 - member if isinstance(member, bool) else member.get_id() for member in members))
         return self.known.setdefault(key, Count(members, z3.Int(f"count{len(self.known)}"))).size
 
     def definitions(self) -> Truth:
         """Equate each variable with its sum."""
-        return conjunction(*(it.size == count([*it.members]) for it in self.known.values()))
+        return conjunction(*(counted.size == count([*counted.members]) for counted in self.known.values()))
 
 
 def laws(counts: Sequence[Count]) -> Truth:
     """State that only an empty set has size 0, that a subset is no larger, and that a proper subset is smaller."""
-    outside = [list(map(negation, it.members)) for it in counts]
+    outside = [list(map(negation, counted.members)) for counted in counts]
     pairs = list(permutations(range(len(counts)), 2))
     exceeds = {(a, b): disjunction(*map(conjunction, counts[a].members, outside[b])) for a, b in pairs}
     at_most = {(a, b): counts[a].size <= counts[b].size for a, b in pairs}
     return conjunction(
         *(
-            conjunction(it.size >= 0, it.size <= len(it.members), (it.size > 0) == disjunction(*it.members))
-            for it in counts
+            conjunction(
+                counted.size >= 0,
+                counted.size <= len(counted.members),
+                (counted.size > 0) == disjunction(*counted.members),
+            )
+            for counted in counts
         ),
         *(disjunction(exceeds[pair], at_most[pair]) for pair in pairs),
         *(disjunction(exceeds[a, b], negation(exceeds[b, a]), negation(at_most[b, a])) for a, b in pairs),

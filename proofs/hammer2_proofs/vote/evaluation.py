@@ -16,8 +16,8 @@ Answers: TypeAlias = Sequence[Result | Collected]
 """The one result of a call, or the answer to each collect of a run."""
 
 PROPERTIES: Final[dict[str, dict[str, Callable[..., bool]]]] = {
-    "check": {it.__name__: it for it in (*check.PROPERTIES, check.slot_order_is_irrelevant)},
-    "collect": {it.__name__: it for it in (*collect.PROPERTIES, collect.arrival_order_is_irrelevant)},
+    "check": {prop.__name__: prop for prop in (*check.PROPERTIES, check.slot_order_is_irrelevant)},
+    "collect": {prop.__name__: prop for prop in (*collect.PROPERTIES, collect.arrival_order_is_irrelevant)},
 }
 
 
@@ -64,7 +64,7 @@ def violated_by(case: Case, ask: Callable[[Case], Any], *, reorder: bool = True)
             found.add(check.slot_order_is_irrelevant.__name__)
         return found
     steps = list(histories(case, ask(case)))
-    found = {it.__name__ for it in collect.PROPERTIES if not all(map(it, steps))}
+    found = {prop.__name__ for prop in collect.PROPERTIES if not all(map(prop, steps))}
     batch = collect.in_one_batch(case)
     if reorder and not collect.arrival_order_is_irrelevant(steps[-1], list(histories(batch, ask(batch)))[-1]):
         found.add(collect.arrival_order_is_irrelevant.__name__)
@@ -79,9 +79,9 @@ def violated(case: Case, repairs: Repairs) -> set[str]:
 def problems_with(case: Case) -> Iterator[str]:
     """Yield whatever a case contradicts: a step of repairs, or the property table."""
     repairs, failing = UPSTREAM, violated(case, UPSTREAM)
-    yield from (f"{it} fails upstream, and has no finding" for it in sorted(failing) if not findings_of(it))
+    yield from (f"{name} fails upstream, and has no finding" for name in sorted(failing) if not findings_of(name))
     for group in GROUPS:
         repairs = repairs._replace(**dict.fromkeys(group, True))
         before, failing = failing, violated(case, repairs)
-        yield from (f"{' + '.join(group)} breaks {it}" for it in sorted(failing - before))
-    yield from (f"{it} fails after the last step" for it in sorted(failing))
+        yield from (f"{' + '.join(group)} breaks {name}" for name in sorted(failing - before))
+    yield from (f"{name} fails after the last step" for name in sorted(failing))

@@ -61,7 +61,7 @@ def moves(slot: int, fed: tuple[Entry, ...], keys: tuple[int, ...]) -> list[tupl
     entries = [(Entry(error=ENOENT), len(ahead)), (Entry(error=EIO), 1)]
     for missing, key in enumerate(ahead):
         entries.append((Entry(Chain(key, tid=2)), missing))
-        entries += [(Entry(it), missing + 1) for it in (Chain(key, tid=1), Chain(key, tid=2, error=ECHECK))]
+        entries += [(Entry(chain), missing + 1) for chain in (Chain(key, tid=1), Chain(key, tid=2, error=ECHECK))]
     return [*((Event("feed", slot, entry), cost) for entry, cost in entries), (Event("done", slot), 1)]
 
 
@@ -103,7 +103,7 @@ def explore(bounds: Bounds, repairs: Repairs) -> Explored:
     states = 0
     with progress_display(str(bounds)) as update:
         for states, (run, history) in enumerate(reachable(bounds, repairs), 1):
-            found |= {it.__name__: run for it in PROPERTIES if it.__name__ not in found and not it(history)}
+            found |= {prop.__name__: run for prop in PROPERTIES if prop.__name__ not in found and not prop(history)}
             if history.ending is not None and order not in found:
                 batch = in_one_batch(run)
                 if not arrival_order_is_irrelevant(history, list(histories(batch, xop.play(batch, repairs)))[-1]):

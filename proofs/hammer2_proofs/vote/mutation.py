@@ -29,7 +29,7 @@ def _expected(decision: str, repairs: Repairs) -> list[tuple[Case, Answers]]:
 def result_of(mutant: Mutant) -> MutantResult:
     """Run a mutant, and name the property that it violates, or another check that detects it."""
     decision = "collect" if mutant.module == xop.__name__ else "check"
-    module, expected = load(mutant), {it: _expected(decision, it) for it in (REPAIRED, *PARTIAL)}
+    module, expected = load(mutant), {repairs: _expected(decision, repairs) for repairs in (REPAIRED, *PARTIAL)}
 
     def ask(repairs: Repairs, case: Case) -> Answers:
         return tuple(module.play(case, repairs) if decision == "collect" else [module.check(case, repairs)])
@@ -42,7 +42,9 @@ def result_of(mutant: Mutant) -> MutantResult:
                     differs = True
                     if names := violated_by(case, partial(ask, REPAIRED)):
                         return MutantResult.of(mutant, min(names))
-            differs = differs or any(ask(it, case) != right for it in PARTIAL for case, right in expected[it])
+            differs = differs or any(
+                ask(repairs, case) != right for repairs in PARTIAL for case, right in expected[repairs]
+            )
             return MutantResult.of(mutant, COMPARISON * differs)
     except TimeoutError:
         return MutantResult(mutant, Outcome.TIMED_OUT)

@@ -85,7 +85,7 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
     def lift(function: Callable[..., object], *given: object) -> Any:  # noqa: ANN401 - a lifted value
         lifter = Lifter({count: counts})
         value = lifter.lift(function, *given)
-        raises.extend(it.when for it in lifter.demanded)
+        raises.extend(demand.when for demand in lifter.demanded)
         return value
 
     result, assumption = lift(check, call, repairs), lift(assumed, call)
@@ -94,7 +94,9 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
         counts.known = dict(of_check)
         if name == COUNTING:
             sets = [tuple(z3.BoolVector(letter, size)) for letter in "ab"]
-            yield Obligation(name_of(name, size), (), laws([Count(it, Lifter().lift(count, it)) for it in sets]))
+            yield Obligation(
+                name_of(name, size), (), laws([Count(members, Lifter().lift(count, members)) for members in sets])
+            )
         elif name == NEVER_RAISES:
             yield Obligation(name_of(name, size), (*domain,), conjunction(*map(negation, raises)))
         else:

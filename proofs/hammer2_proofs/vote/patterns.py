@@ -61,7 +61,7 @@ def each_slot() -> Iterator[Call]:
     """Put each type and state in each of eight slots, where the other seven are one vote short, or agree."""
     for others in (["1"] * 4 + ["2"] * 3, ["1"] * 7, ["ended/ENOENT"] * 4 + ["pending"] * 3):
         for slot, kind, state in product(range(MAXCLUSTER), KINDS, (*STATES, *LAYOUTS)):
-            words = [f"master:{it}" for it in others]
+            words = [f"master:{other}" for other in others]
             yield parse_call([*words[:slot], f"{kind}:{state}", *words[slot:]], MAXCLUSTER)
 
 
@@ -77,8 +77,8 @@ def single_bits() -> Iterator[Call]:
     """Let two masters at one tid differ in a single bit of their size, keybits or type."""
     for field, width in (("bytes", 32), ("keybits", 8), ("type", 8)):
         for bit in range(width):
-            chains = (Chain(1, tid=1)._replace(**{field: it}) for it in (0, 1 << bit))
-            yield Call(tuple(Slot(MASTER, chain=it) for it in chains), 2)
+            chains = (Chain(1, tid=1)._replace(**{field: value}) for value in (0, 1 << bit))
+            yield Call(tuple(Slot(MASTER, chain=chain) for chain in chains), 2)
 
 
 def wildcards() -> Iterator[Call]:
@@ -89,8 +89,11 @@ def wildcards() -> Iterator[Call]:
 def extreme_scans() -> Iterator[Run]:
     """Scan each extreme key and its successor, at an extreme tid."""
     for key, tid in zip(NUMBERS, reversed(NUMBERS), strict=True):
-        entries = [*(Entry(Chain(it, tid=tid)) for it in sorted({key, min(key + 1, TOP)})), Entry(error=ENOENT)]
-        yield Run((MASTER,), 1, (*(Event("feed", 0, it) for it in entries), *[COLLECT] * 3))
+        entries = [
+            *(Entry(Chain(chain_key, tid=tid)) for chain_key in sorted({key, min(key + 1, TOP)})),
+            Entry(error=ENOENT),
+        ]
+        yield Run((MASTER,), 1, (*(Event("feed", 0, entry) for entry in entries), *[COLLECT] * 3))
 
 
 def last_to_leave() -> Iterator[Run]:
@@ -114,7 +117,7 @@ def long_scan(random: Random, types: Sequence[int], burst: int, rate: float) -> 
                 entry = random.choice((Entry(entry.chain, EIO), Entry(entry.chain, ECHECK), Entry(Chain(key, tid=1))))
             events.append(Event("feed", slot, entry))
         events += [COLLECT] * (len(keys) + 1)
-    ends = (it for i in range(len(types)) for it in (Event("feed", i, Entry(error=ENOENT)), Event("done", i)))
+    ends = (event for i in range(len(types)) for event in (Event("feed", i, Entry(error=ENOENT)), Event("done", i)))
     return Run(tuple(types), types.count(MASTER), (*events, *ends, COLLECT))
 
 
@@ -122,7 +125,9 @@ def until_it_ends(run: Run) -> Run:
     """Cut a run where a caller stops, with or without repairs. A port need not empty its rings after that."""
     collects = [i for i, event in enumerate(run.events) if event.kind == "collect"]
     answers = zip(collects, xop.play(run, UPSTREAM), xop.play(run, REPAIRED), strict=True)
-    last = next((i for i, *both in answers if any(it.code not in (OK, EINPROGRESS) for it in both)), len(run.events))
+    last = next(
+        (i for i, *both in answers if any(result.code not in (OK, EINPROGRESS) for result in both)), len(run.events)
+    )
     return run._replace(events=run.events[: last + 1])
 
 
@@ -130,7 +135,7 @@ def late_failures() -> Iterator[Run]:
     """Let one master fail late in a scan, which tests the ring of errors without an earlier failure."""
     for size in (RING - 1, RING + RING // 2 + 1, 2 * RING + 1):
         entries = [Entry(Chain(key, tid=2), EIO * (key == size)) for key in range(1, size + 1)]
-        yield Run((MASTER,), 1, tuple(event for it in entries for event in (Event("feed", 0, it), COLLECT)))
+        yield Run((MASTER,), 1, tuple(event for entry in entries for event in (Event("feed", 0, entry), COLLECT)))
 
 
 def of_a_caller(random: Random) -> Run:
@@ -141,6 +146,6 @@ def of_a_caller(random: Random) -> Run:
     mode, eager = random.choice([*COLLECTS.values()]), random.choice((0, 0.5, 1))
     events = []
     for slot in sorted(random.sample(range(size), size), key=lambda i: bool(chosen[i].entries)):
-        events += [*(Event("feed", slot, it) for it in chosen[slot].entries), Event("done", slot)]
+        events += [*(Event("feed", slot, entry) for entry in chosen[slot].entries), Event("done", slot)]
         events += [mode] * (random.random() < eager)
     return Run(types, max(1, types.count(MASTER)), (*events, mode, mode))

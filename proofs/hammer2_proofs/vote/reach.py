@@ -44,7 +44,7 @@ def finished(caller: str, run: Run, repairs: Repairs) -> tuple[Run, History]:
 def interleavings(caller: str, cluster: Run, backends: Sequence[Backend]) -> Iterator[Run]:
     """Yield a shortest run to each state of upstream in which all nodes have left."""
     scripts: list[list[tuple[Event, ...]]] = [
-        [(Event("feed", slot, it),) for it in backend.entries] or [()] for slot, backend in enumerate(backends)
+        [(Event("feed", slot, entry),) for entry in backend.entries] or [()] for slot, backend in enumerate(backends)
     ]
     steps = [[*script[:-1], (*script[-1], Event("done", slot))] for slot, script in enumerate(scripts)]
     start: tuple[Event, ...] = ()
@@ -53,7 +53,9 @@ def interleavings(caller: str, cluster: Run, backends: Sequence[Backend]) -> Ite
     while frontier:
         events, state, history, taken = frontier.popleft()
         moves = [
-            (it[n], replaced(taken, i, n + 1)) for i, (it, n) in enumerate(zip(steps, taken, strict=True)) if it[n:]
+            (script[n], replaced(taken, i, n + 1))
+            for i, (script, n) in enumerate(zip(steps, taken, strict=True))
+            if script[n:]
         ]
         if not moves:
             yield cluster._replace(events=events)
@@ -75,7 +77,7 @@ def runs(caller: str) -> Iterator[tuple[Run, int]]:
     """Yield the runs of a caller, each with its number of faulty and missing nodes."""
     for cluster in CLUSTERS:
         for backends in product(BACKENDS[caller], repeat=len(cluster.types)):
-            faults = sum(it.faulty for it in backends)
+            faults = sum(backend.faulty for backend in backends)
             if faults <= FAULTS and set(backends) != {NEVER_STARTED}:
                 faults += cluster.nmasters - cluster.types.count(MASTER)
                 yield from ((run, faults) for run in interleavings(caller, cluster, backends))
@@ -87,7 +89,7 @@ def causes(caller: str, run: Run) -> Iterator[str]:
     def outcome(repairs: Repairs) -> History:
         return finished(caller, run, repairs)[1]
 
-    sharing = Counter(it.repair for it in FINDINGS.values())
+    sharing = Counter(finding.repair for finding in FINDINGS.values())
     for number, (_, repair, examples) in FINDINGS.items():
         sufficient = effect(caller, outcome(Repairs(**{repair: True}))) is None
         if sufficient and outcome(REPAIRED._replace(**{repair: False})) != outcome(REPAIRED):
@@ -117,7 +119,9 @@ def computed() -> tuple[dict[str, tuple[Reach, ...]], int]:
                     found = faults, len(run.events), run
                     best[number, caller, wrong] = min(best.get((number, caller, wrong), found), found, key=_size)
     ranked: dict[str, tuple[Reach, ...]] = {}
-    for key in sorted(best, key=lambda it: (best[it][0] > 0, [*Effect].index(it[2]), it[0])):
+    for key in sorted(
+        best, key=lambda candidate: (best[candidate][0] > 0, [*Effect].index(candidate[2]), candidate[0])
+    ):
         (number, caller, wrong), (faults, _, run) = key, best[key]
         ranked[number] = (*ranked.get(number, ()), Reach(caller, wrong, faults == 0, run))
     return ranked, count

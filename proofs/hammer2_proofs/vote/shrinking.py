@@ -18,7 +18,7 @@ def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
     start = 0
     while True:
         candidates = islice(enumerate(_simpler(case)), start, None)
-        if found := next(((i, it) for i, it in candidates if it != case and fails(it)), None):
+        if found := next(((i, smaller) for i, smaller in candidates if smaller != case and fails(smaller)), None):
             # Retrying the earlier candidates after every success would make a large case take quadratic time.
             start = found[0] if _is_large(case) else 0
             case = found[1]
@@ -37,7 +37,7 @@ def _simpler(case: Case) -> Iterator[Case]:
     if isinstance(case, Run) and len(case.events) > SHORT:
         yield from (case._replace(events=case.events[: len(case.events) * part // 8]) for part in (4, 6, 7))
     # All 256 subsets of eight slots would take too long; the middle sizes are reached by repeated removals.
-    for count in (it for it in range(size + 1) if it <= 2 or it >= size - 2):
+    for count in (count for count in range(size + 1) if count <= 2 or count >= size - 2):
         for kept in combinations(range(size), count):
             for nmasters in sorted({count, count + 1, (case.nmasters or 0) - 1}):
                 if 0 < nmasters <= (case.nmasters or 0):
@@ -61,8 +61,10 @@ def _before(value: int, *preferred: int) -> tuple[Any, ...]:
 def _only(case: Case, kept: tuple[int, ...]) -> Case:
     if isinstance(case, Call):
         return case._replace(slots=tuple(case.slots[i] for i in kept))
-    events = (it for it in case.events if it.kind == "collect" or it.slot in kept)
-    renumbered = tuple(it if it.kind == "collect" else it._replace(slot=kept.index(it.slot)) for it in events)
+    events = (event for event in case.events if event.kind == "collect" or event.slot in kept)
+    renumbered = tuple(
+        event if event.kind == "collect" else event._replace(slot=kept.index(event.slot)) for event in events
+    )
     return Run(tuple(case.types[i] for i in kept), case.nmasters, renumbered)
 
 
@@ -73,7 +75,7 @@ def _substitute(case: Case, field: str, old: int, new: int) -> Case:
         return chain._replace(**{field: new}) if chain.key is not None and getattr(chain, field) == old else chain
 
     if isinstance(case, Run):
-        events = (it._replace(entry=it.entry._replace(chain=changed(it.entry.chain))) for it in case.events)
+        events = (event._replace(entry=event.entry._replace(chain=changed(event.entry.chain))) for event in case.events)
         return case._replace(events=tuple(events))
     slots = tuple(slot._replace(chain=changed(slot.chain)) for slot in case.slots)
     return case._replace(slots=slots, key=new if (field, old) == ("key", case.key) else case.key)
@@ -86,16 +88,16 @@ def _simpler_call(call: Call) -> Iterator[Call]:
         options = [slot._replace(type=MASTER), slot._replace(chain=NO_CHAIN)]
         options += [slot._replace(flags=new) for new in _before(slot.flags, 0, NULL)]
         options += [slot._replace(error=new) for new in _before(slot.error, 0, EIO)]
-        yield from (call._replace(slots=replaced(call.slots, i, it)) for it in options)
+        yield from (call._replace(slots=replaced(call.slots, i, option)) for option in options)
 
 
 def _simpler_run(run: Run) -> Iterator[Run]:
     events = run.events
-    for key in sorted({it.entry.chain.key or 0 for it in events}):
-        yield run._replace(events=tuple(it for it in events if it.entry.chain.key != key))
+    for key in sorted({event.entry.chain.key or 0 for event in events}):
+        yield run._replace(events=tuple(event for event in events if event.entry.chain.key != key))
     yield from (run._replace(events=events[:i] + events[i + 1 :]) for i in reversed(range(len(events))))
     yield from (run._replace(types=replaced(run.types, i, MASTER)) for i in range(len(run.types)))
     for i, event in enumerate(events):
         options = [event._replace(entry=event.entry._replace(error=new)) for new in _before(event.entry.error, 0, EIO)]
-        for it in [COLLECT] if event.kind == "collect" else options:
-            yield run._replace(events=replaced(events, i, it))
+        for replacement in [COLLECT] if event.kind == "collect" else options:
+            yield run._replace(events=replaced(events, i, replacement))

@@ -116,7 +116,7 @@ def _renamed_client(client: Client, epoch: int, rank: int, sequences: int) -> Cl
     return client
 
 
-MOST_SPREAD = EPOCHS // 2
+MAX_SPREAD = EPOCHS // 2
 """The number of epochs that fit with a free one between any two and above the last."""
 
 
@@ -148,7 +148,7 @@ def ranked(m: Setup, s: State) -> State | None:
     if not m.rank_tids:
         return s
     epochs = _epochs(s)
-    if m.free_epochs and epochs.bit_count() > MOST_SPREAD:
+    if m.free_epochs and epochs.bit_count() > MAX_SPREAD:
         return None
     for epoch in range(EPOCHS):
         if (epochs >> epoch) & 1 == 1:

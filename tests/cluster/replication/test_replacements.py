@@ -423,5 +423,5 @@ def test_replace_refuses_a_needed_node_and_invalid_arguments(store: Path) -> Non
     assert (store / "1.img").read_bytes() == before
     assert "there is no node 6" in refused("replace", store, "6")
     assert "a volume has" in refused("replace", store, "0", "--size", "128K")
-    (store / "0.img").symlink_to(store / "elsewhere")
+    (store / "0.img").symlink_to(store)
     assert "is not a regular file" in refused("replace", store, "0")

@@ -43,7 +43,7 @@ def one_line(text: str) -> str:
 
 def test_every_command_is_a_module_with_a_function_of_its_name() -> None:
     files = {path.stem for path in Path(next(iter(commands.__path__))).glob("*.py")} - {"__init__"}
-    assert set(COMMANDS) == {it.partition("_")[0] for it in files}  # NAME_part.py belongs to the command NAME
+    assert set(COMMANDS) == {file.partition("_")[0] for file in files}  # NAME_part.py belongs to the command NAME
     for name in COMMANDS:
         command = main.get_command(click.Context(main), name)
         assert command is not None

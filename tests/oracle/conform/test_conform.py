@@ -146,8 +146,8 @@ def test_each_protocol_error_has_its_own_message(fault: str, message: str) -> No
     assert found["status"] == Status.DIFFER
     assert found["misbehaved"] > 0
     assert found["agrees"] > 200
-    details = [it["detail"] for it in found["divergences"] if it["standing"] == "misbehaved"]
-    assert any(it.startswith(message) for it in details), details
+    details = [divergence["detail"] for divergence in found["divergences"] if divergence["standing"] == "misbehaved"]
+    assert any(detail.startswith(message) for detail in details), details
 
 
 @pytest.mark.slow
@@ -181,8 +181,8 @@ def test_a_port_that_always_exits_is_abandoned_and_reported() -> None:
     found = json_report("repaired", "repaired", "exit", "0")
     assert found["stopped"] == "the implementation was restarted 20 times"
     assert (found["status"], found["misbehaved"], found["agrees"]) == (Status.DIFFER, 20, 0)
-    assert {it["detail"] for it in found["divergences"]} == {"exited: exit status 7"}
-    assert {it["stable"] for it in found["divergences"]} == {None}
+    assert {divergence["detail"] for divergence in found["divergences"]} == {"exited: exit status 7"}
+    assert {divergence["stable"] for divergence in found["divergences"]} == {None}
 
 
 def test_all_cases_are_run_despite_a_protocol_error() -> None:
@@ -190,7 +190,7 @@ def test_all_cases_are_run_despite_a_protocol_error() -> None:
     questions = list(campaigns.edges())
     with closing(Examination([*FAKE, "seed", "seed", "exit", "500"], 30)) as connection:
         asked = list(connection.ask_all(questions))
-    assert [it for it, _ in asked] == questions
+    assert [configuration for configuration, _ in asked] == questions
     assert sum(isinstance(reply, Answer) for _, reply in asked) > 0.9 * len(questions)
     assert any(isinstance(reply, ProtocolError) for _, reply in asked)
 
@@ -201,11 +201,11 @@ def test_a_protocol_error_that_needs_a_whole_batch_is_reported() -> None:
     assert (found["status"], found["stopped"]) == (Status.DIFFER, None)
     assert 0 < found["misbehaved"] < 12
     assert found["agrees"] == found["decisions"] - found["misbehaved"] > 200
-    for it in found["divergences"]:
+    for divergence in found["divergences"]:
         assert re.fullmatch(
-            r"exited: exit status 7; in a batch of 2\d\d cases, none of which fails alone", it["detail"]
+            r"exited: exit status 7; in a batch of 2\d\d cases, none of which fails alone", divergence["detail"]
         )
-        assert it["stable"] is False
+        assert divergence["stable"] is False
 
 
 @pytest.mark.slow
@@ -351,12 +351,14 @@ def test_interrupt_ends_the_test_as_undecided() -> None:
 def test_the_enumeration_of_small_clusters_is_complete() -> None:
     for most, members in ((0, []), (1, [1]), (2, [1, 2])):
         asked = list(campaigns.small(most))
-        assert len({it._replace(flags=0) for it in asked}) == len(asked)
+        assert len({configuration._replace(flags=0) for configuration in asked}) == len(asked)
         for count in members:
-            of_that_size = [it for it in asked if len(it.slots) == count]
-            assert {it.slots for it in of_that_size} == set(product(campaigns.MEMBERS, repeat=count))
-        assert {it.pfs_nmasters for it in asked} == {None, 0, 1, 2, 3}
-        assert {it.prior for it in asked} == {None, FOREIGN, *range(most)}
+            of_that_size = [configuration for configuration in asked if len(configuration.slots) == count]
+            assert {configuration.slots for configuration in of_that_size} == set(
+                product(campaigns.MEMBERS, repeat=count)
+            )
+        assert {configuration.pfs_nmasters for configuration in asked} == {None, 0, 1, 2, 3}
+        assert {configuration.prior for configuration in asked} == {None, FOREIGN, *range(most)}
     kinds = {(slot.type, slot.error != 0) for slot in campaigns.MEMBERS if slot.present}
     votes = (PfsType.MASTER, PfsType.SLAVE, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
     assert kinds >= set(product(votes, (False, True)))
@@ -373,8 +375,8 @@ def test_a_call_sequence_carries_focus_and_flags_forward() -> None:
     one = Configuration((ABSENT, master), 1, None, 4)
     run_call_sequence([(one, False), (one, True), (one._replace(slots=(master, ABSENT)), True), (one, False)], ask)
     flags = resolve(*one, SEED).flags
-    assert [it.prior for it in asked] == [None, 1, FOREIGN, None]
-    assert [it.flags for it in asked] == [4, flags, flags, 4]
+    assert [configuration.prior for configuration in asked] == [None, 1, FOREIGN, None]
+    assert [configuration.flags for configuration in asked] == [4, flags, flags, 4]
 
 
 def test_the_seed_determines_the_random_cases() -> None:
@@ -384,7 +386,7 @@ def test_the_seed_determines_the_random_cases() -> None:
         class RecordingPort:
             def ask(self, batch: list[Configuration]) -> list[Answer]:
                 asked.extend(batch)
-                return [answer(resolve(*it, REPAIRED)) for it in batch]
+                return [answer(resolve(*case, REPAIRED)) for case in batch]
 
         search(RecordingPort(), REPAIRED, 10, seed, False, lambda _: None)  # type: ignore[arg-type]  # only ask is called
         return asked
@@ -403,8 +405,8 @@ def test_a_failure_that_needs_many_earlier_requests_is_marked_unstable(after: st
     """The case is shrunk only if shrinking sends enough requests to trigger the failure again."""
     found = json_report("seed", "seed", "tires", after, options=["--examples", "0"])
     assert found["divergences"]
-    assert not any(it["stable"] for it in found["divergences"])
-    assert any(it["question"]["s"] == [] for it in found["divergences"]) == shrunk
+    assert not any(divergence["stable"] for divergence in found["divergences"])
+    assert any(divergence["question"]["s"] == [] for divergence in found["divergences"]) == shrunk
 
 
 @pytest.mark.slow
@@ -486,9 +488,9 @@ def test_operation_failures_are_kept_despite_many_decision_failures() -> None:
     wrong = [decision._replace(reply=Answer(outcome, None, 5, 4)) for outcome in ("ok", "kkassert:L510", "no outcome")]
     operation = OperationJudgement(performance, Failed("no"), CaseResult.FAILED)
     bad: list[AnyJudgement] = [*wrong, decision, operation]
-    for it in bad:
-        tally.note(it)
-    assert [type(it) for it in tally.first] == [Judgement, Judgement, OperationJudgement]
+    for configuration in bad:
+        tally.note(configuration)
+    assert [type(judgement) for judgement in tally.first] == [Judgement, Judgement, OperationJudgement]
 
 
 SMALL = [
@@ -503,26 +505,29 @@ SMALL = [
 @pytest.mark.slow
 @pytest.mark.parametrize(("has", "claimed"), [("seed", "repaired"), ("repaired", "seed"), ("-fresh_focus", "repaired")])
 def test_the_smallest_case_of_each_failure_class_is_kept_and_the_rest_counted(has: str, claimed: str) -> None:
-    port, judged_by = parse(has), parse(claimed)
+    port = parse(has)
+    judged_by = parse(claimed)
     least: dict[object, Configuration] = {}
     for configuration in sorted(SMALL, key=campaigns.size):
         judgement = judge(configuration, answer(resolve(*configuration, port)), judged_by)
         if judgement.standing is CaseResult.DIFFERS:
             least.setdefault(judgement.kind, configuration)
     report = run_conformance([*FAKE, has, claimed], Plan(lives=0, timeout=30))
-    for it in report.tally.first:
-        assert isinstance(it, Judgement)
-        assert it.kind not in least or campaigns.size(it.configuration) <= campaigns.size(least[it.kind])
-    assert len({it.kind for it in report.tally.first} & least.keys()) >= 5
+    for failure in report.tally.first:
+        assert isinstance(failure, Judgement)
+        assert failure.kind not in least or campaigns.size(failure.configuration) <= campaigns.size(least[failure.kind])
+    assert len({judgement.kind for judgement in report.tally.first} & least.keys()) >= 5
     assert sum(report.tally.kinds.values()) == report.tally.counts[CaseResult.DIFFERS]
 
 
 def test_numbers_shrink_to_the_smallest_failing_value() -> None:
     class Port:
         def ask(self, batch: list[Configuration]) -> list[Answer]:
-            right = [answer(resolve(*it, SEED)) for it in batch]
-            wrong = (any(slot.tid > 1000 for slot in it.slots) and it.flags & 0x40 for it in batch)
-            return [structs.replace(it, e=7) if is_wrong else it for it, is_wrong in zip(right, wrong, strict=True)]
+            right = [answer(resolve(*case, SEED)) for case in batch]
+            wrong = (any(slot.tid > 1000 for slot in case.slots) and case.flags & 0x40 for case in batch)
+            return [
+                structs.replace(reply, e=7) if is_wrong else reply for reply, is_wrong in zip(right, wrong, strict=True)
+            ]
 
     large = Configuration((ABSENT, *[Slot(True, PfsType.MASTER, 2**63 + 5, -9)] * 3), 200, 2, 2**32 - 1)
     [reply] = Port().ask([large])
@@ -531,7 +536,7 @@ def test_numbers_shrink_to_the_smallest_failing_value() -> None:
 
 
 def test_the_smoke_test_reaches_every_assertion() -> None:
-    smoke = {resolve(*it, SEED).outcome for it in campaigns.smoke()}
+    smoke = {resolve(*case, SEED).outcome for case in campaigns.smoke()}
     assert smoke == set(Outcome)
 
 

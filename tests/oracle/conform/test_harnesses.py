@@ -233,7 +233,7 @@ def differs(mutant: Mutant, asked: list[Configuration]) -> bool:
     wrong = load(mutant).resolve
     right = hammer2_cluster.decision.resolve.resolve
     try:
-        return any([tuple(wrong(*it, REPAIRED)) != right(*it, REPAIRED) for it in asked])  # noqa: C419 - all of them
+        return any([tuple(wrong(*case, REPAIRED)) != right(*case, REPAIRED) for case in asked])  # noqa: C419 - all of them
     except Exception:  # noqa: BLE001 - crashing mutants are tested elsewhere
         return False
 
@@ -244,7 +244,7 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path, monkeypatch: pytest
     asked = [*campaigns.smoke(), *campaigns.small(1)]
     assert len(mutants()) >= 18
     for family, members in mutants().items():
-        mutant = next(it for it in members if differs(it, asked))
+        mutant = next(member for member in members if differs(member, asked))
         file = tmp_path / f"{family}.py"
         file.write_text(mutant.text)
         report = run_conformance([*PYTHON_PORT, "repaired", str(file)], QUICK._replace(lives=0))
@@ -298,7 +298,8 @@ def test_every_harness_handles_64_bit_numbers_and_skips_unknown_requests(c_port:
     top = 2**64 - 1
     members = f"[[6,{top},0],[6,{top - 1},0],[6,{2**63},-2147483648]]"
     question = f'{{"m":3,"f":4294967295,"p":"foreign","s":{members}}}'
-    run, other = f'{{"run":{2**53},"resolve":[{question}]}}', '{"run":7,"operation":{}}'
+    run = f'{{"run":{2**53},"resolve":[{question}]}}'
+    other = '{"run":7,"operation":{}}'
     for command in ([c_port], perl_port, [*PYTHON_PORT, "seed"]):
         decided, skipped = exchange(command, run, other, '{"stop":true}')
         assert decided == {"run": 2**53, "result": [{"o": "ok", "F": "foreign", "e": 0, "g": 0xFFFFC0FF | 0x2000}]}

@@ -28,7 +28,7 @@ def event(process, kind, f, value=None):
 
 
 def lines(*events):
-    return "".join(json.dumps(it) + "\n" for it in events)
+    return "".join(json.dumps(event) + "\n" for event in events)
 
 
 def run(text, *options):
@@ -171,7 +171,7 @@ def test_histories_mix_with_other_records_and_inputs_are_not_overwritten(tmp_pat
     )
     assert run(lines(*STALE), file, "--html", file).exit_code == 2
     report = json.loads(run(lines(*STALE), file, "--json", "--records=2").stdout)
-    assert [report[it] for it in ("records", "agreed", "diverged", "status")] == [2, 1, 1, 1]
+    assert [report[key] for key in ("records", "agreed", "diverged", "status")] == [2, 1, 1, 1]
 
 
 @pytest.mark.slow
@@ -182,11 +182,11 @@ def test_the_public_histories_get_their_verdicts(tmp_path):
         archive.extractall(tmp_path, filter="data")
     expected = json.loads((tmp_path / "expected.json").read_text())
     result = CliRunner().invoke(
-        main, ["check", "--json", "--max-divergences=0", *(str(tmp_path / it) for it in expected)]
+        main, ["check", "--json", "--max-divergences=0", *(str(tmp_path / name) for name in expected)]
     )
     reports = json.loads(result.stdout)["histories"]
-    assert {Path(it["file"]).name: it["linearizable"] for it in reports} == expected
-    for violation in [it["violation"] for it in reports if not it["linearizable"]]:
+    assert {Path(report["file"]).name: report["linearizable"] for report in reports} == expected
+    for violation in [report["violation"] for report in reports if not report["linearizable"]]:
         assert violation["possible"]
         assert run(lines(*violation["reduced"])).exit_code == 1
 

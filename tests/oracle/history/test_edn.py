@@ -52,7 +52,7 @@ ATOMS = {
     "{[1] 2, nil 3}": {"[1]": 2, "null": 3},
     "#'a/b": Opaque("a/b"),
     "#{1 2}": Opaque("#{1 2}"),
-    **{it: Opaque(it) for it in (r'#"\d+\"}"', "a.B$fn__1", "-", "1/2", "1.5M", "1.0E-5", "##-Inf", "##NaN")},
+    **{token: Opaque(token) for token in (r'#"\d+\"}"', "a.B$fn__1", "-", "1/2", "1.5M", "1.0E-5", "##-Inf", "##NaN")},
 }
 GAPS = [" ", ", ", "\n", "\t", ' ; ] "\n', " #_ :x ", " #_#_ 1 [2] ", " #_ ^:m #t {:a #_ 1 2} "]
 PREFIXES = ["", "", "", "^:private ", "^{:line 1} ", "#a.b/Tag ", "^a ^b "]
@@ -65,14 +65,15 @@ def generated(draw, depth):
     parts = [generated(draw, depth - 1) for _ in range(draw.randrange(4))]
     texts = [draw.choice(PREFIXES) + text + draw.choice(GAPS) for text, _ in parts]
     if draw.random() < 0.5:
-        return draw.choice(["[%s]", "(%s)"]) % "".join(texts), [it for _, it in parts]
-    pairs = "".join(f":k{at}{draw.choice(GAPS)}{it}" for at, it in enumerate(texts))
-    return f"{{{pairs}}}", {f"k{at}": it for at, (_, it) in enumerate(parts)}
+        return draw.choice(["[%s]", "(%s)"]) % "".join(texts), [part for _, part in parts]
+    pairs = "".join(f":k{at}{draw.choice(GAPS)}{text}" for at, text in enumerate(texts))
+    return f"{{{pairs}}}", {f"k{at}": part for at, (_, part) in enumerate(parts)}
 
 
 def document(draw):
     opener, closer = draw.choice([("", ""), ("[", "]"), ("; comment\n^:m (", ")")])
-    text, events = opener, []
+    text = opener
+    events = []
     for _ in range(3):
         form, value = generated(draw, 3)
         text += draw.choice(GAPS) + draw.choice(PREFIXES)
@@ -90,7 +91,7 @@ def test_generated_forms_are_read_back_however_the_text_is_cut(parse):
 def test_plain_text_is_split_as_the_expression_splits_it():
     for seed in range(300):
         text = bytes(random.Random(seed).choices(edn.PLAIN + b" ,\n{}[]()" * 5, k=40))
-        assert edn._split(text) == [it for it in edn.TOKEN.findall(text) if it], seed  # noqa: SLF001 - both ways must agree
+        assert edn._split(text) == [token for token in edn.TOKEN.findall(text) if token], seed  # noqa: SLF001 - both ways must agree
 
 
 def test_mutated_text_is_read_or_refused_alike_however_it_is_cut(parse):
@@ -120,7 +121,7 @@ def test_a_history_is_recognised_after_any_preamble(start):
 
 
 def operation(f, value):
-    return "".join(f"{{:process 0 :type :{it} :f :{f} :value {value}}}\n" for it in ("invoke", "ok"))
+    return "".join(f"{{:process 0 :type :{event_type} :f :{f} :value {value}}}\n" for event_type in ("invoke", "ok"))
 
 
 REFUSED = {
@@ -177,5 +178,5 @@ def test_long_histories_keep_their_line_numbers_in_both_formats(fault):
         events[fault]["type"] = "done"
     for text in lines(*events), re.sub(r'"(\w+)":?', r":\1", lines(*events)):
         report = json.loads(run(text, "--json").stdout)
-        assert [it["line"] for it in report["unreadable"]] == ([fault + 1] if fault else [])
-        assert [it["acknowledged"] for it in report["histories"]] == ([] if fault else [4000])
+        assert [problem["line"] for problem in report["unreadable"]] == ([fault + 1] if fault else [])
+        assert [history["acknowledged"] for history in report["histories"]] == ([] if fault else [4000])

@@ -21,22 +21,23 @@ def brute_force(operations, probe=None, initial=None):
 
     @cache
     def orders(left, value):
-        if all(it.outcome == "info" for it in left):
+        if all(other.outcome == "info" for other in left):
             return {None}
-        found, deadline = set(), min(it.end for it in left if it.outcome != "info")
-        for it in left:
-            if it.start > deadline:
+        found = set()
+        deadline = min(other.end for other in left if other.outcome != "info")
+        for operation in left:
+            if operation.start > deadline:
                 continue
-            rest = left - {it}
-            if it == probe:
+            rest = left - {operation}
+            if operation == probe:
                 found |= {value for _ in orders(rest, value)}
-            elif it.f == "read" or it.outcome == "mismatch":
-                if value == it.value if it.f == "read" else value != it.expected:
+            elif operation.f == "read" or operation.outcome == "mismatch":
+                if value == operation.value if operation.f == "read" else value != operation.expected:
                     found |= orders(rest, value)
-            elif it.f == "append":
-                found |= orders(rest, ("" if value is None else str(value)) + it.value)
-            elif it.f != "cas" or value == it.expected:
-                found |= orders(rest, it.value)
+            elif operation.f == "append":
+                found |= orders(rest, ("" if value is None else str(value)) + operation.value)
+            elif operation.f != "cas" or value == operation.expected:
+                found |= orders(rest, operation.value)
             if found and not probe:
                 break
         return found
@@ -51,13 +52,16 @@ def small_history(seed):
     if seed % 4 == 0:  # values that are empty, of mixed types, and prefixes of each other
         values = [None, "", 1, "1", "11"]
         history.operations = [
-            it._replace(value=draw.choice(["", "1"] if it.f == "append" else values), expected=draw.choice(values))
-            for it in history.operations
+            operation._replace(
+                value=draw.choice(["", "1"] if operation.f == "append" else values), expected=draw.choice(values)
+            )
+            for operation in history.operations
         ]
     if seed % 3 == 0:
-        history.initial = draw.choice([it.value for it in history.operations] + ["unused"])
+        history.initial = draw.choice([operation.value for operation in history.operations] + ["unused"])
         history.operations = [
-            it._replace(value=history.initial) if it.value is None else it for it in history.operations
+            operation._replace(value=history.initial) if operation.value is None else operation
+            for operation in history.operations
         ]
     return history
 
@@ -65,8 +69,13 @@ def small_history(seed):
 def cross_check(seed):
     history = small_history(seed)
     # Not History.by_key(), which is under test too.
-    operations = [it for it in history.operations if it.outcome != "fail" and (it.f, it.outcome) != ("read", "info")]
-    verdict, orders = check_history(history), partial(brute_force, initial=history.initial)
+    operations = [
+        operation
+        for operation in history.operations
+        if operation.outcome != "fail" and (operation.f, operation.outcome) != ("read", "info")
+    ]
+    verdict = check_history(history)
+    orders = partial(brute_force, initial=history.initial)
     assert verdict.linearizable == bool(orders(operations)), seed
     if verdict.linearizable:
         assert not search.obstacle(operations, Budget(), initial=history.initial), seed

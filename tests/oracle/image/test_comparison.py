@@ -13,7 +13,7 @@ def unpack(tmp_path):
 
 
 def compared(samples, *options):
-    result = run("compare", "--json", *(it.path for it in samples), *options)
+    result = run("compare", "--json", *(sample.path for sample in samples), *options)
     report = json.loads(result.stdout)
     assert result.exit_code == (not report["agree"])
     return report
@@ -21,8 +21,12 @@ def compared(samples, *options):
 
 def outline(report):
     return {
-        it["path"]: (it["kind"], it["quorum"], " ".join(node["state"] for node in it["nodes"]))
-        for it in report["differences"]
+        difference["path"]: (
+            difference["kind"],
+            difference["quorum"],
+            " ".join(node["state"] for node in difference["nodes"]),
+        )
+        for difference in report["differences"]
     }
 
 
@@ -35,7 +39,7 @@ def test_two_masters_and_a_slave_agree(unpack):
 def test_content_is_separated_from_metadata(unpack):
     found = outline(compared(unpack("mx1 mx2 mx1")))
     assert found["/d1/d2/t100000"] == ("metadata", [0, 2], "current behind current")
-    assert {path: it for path, it in found.items() if it[0] != "metadata"} == {
+    assert {path: difference for path, difference in found.items() if difference[0] != "metadata"} == {
         "/d1/t5000": ("changed", [0, 2], "current behind current"),
         "/one": ("removed", [0, 2], "current missing current"),
         "/many/file007": ("removed", [0, 2], "current missing current"),
@@ -60,9 +64,9 @@ def test_compression_and_placement_are_no_difference(unpack):
 
 
 def test_upstream_fails_on_one_damaged_copy_and_the_repaired_vote_does_not(unpack):
-    (it,) = compared(unpack("baddata mx1 mx1"))["differences"]
-    assert (it["kind"], it["quorum"], it["votes_differ"]) == ("damaged", [1, 2], True)
-    assert (it["upstream"]["code"], it["repaired"]["code"]) == ("ECHECK", "OK")
+    (difference,) = compared(unpack("baddata mx1 mx1"))["differences"]
+    assert (difference["kind"], difference["quorum"], difference["votes_differ"]) == ("damaged", [1, 2], True)
+    assert (difference["upstream"]["code"], difference["repaired"]["code"]) == ("ECHECK", "OK")
 
 
 def test_paths_below_a_bad_directory_are_damaged_and_not_missing(unpack):
@@ -90,13 +94,13 @@ def test_problems_of_membership_are_named(unpack, names, problem):
 
 
 def test_the_default_pfs_does_not_conceal_a_lost_one(unpack):
-    assert run("compare", *(it.path for it in unpack("na badheader"))).exit_code == 2
+    assert run("compare", *(sample.path for sample in unpack("na badheader"))).exit_code == 2
 
 
 @pytest.mark.parametrize("options", [[], ["--pfs=NODE_A"], ["--pfs=NODE_B"], ["--pfs", "55" * 16]])
 def test_members_are_matched_by_cluster_id(options, tmp_path):
     report = compared([Disk("node-a", tmp_path), Disk("node-b", tmp_path)], *options)
-    assert (report["agree"], report["paths"], [it["name"] for it in report["nodes"]]) == (
+    assert (report["agree"], report["paths"], [node["name"] for node in report["nodes"]]) == (
         True,
         21,
         ["NODE_A", "NODE_B"],
@@ -107,7 +111,7 @@ def test_each_member_on_one_device_is_a_node(unpack):
     first, second = unpack("mx1 mx1")
     first.edit_block("sroot[0]/1", 0x90, b"\x33" * 16)
     report = compared([first, second], "--pfs=CL")
-    assert [(it["image"], it["name"]) for it in report["nodes"]] == [
+    assert [(node["image"], node["name"]) for node in report["nodes"]] == [
         (str(first.path), "CL"),
         (str(first.path), "LOCAL"),
         (str(second.path), "CL"),

@@ -18,7 +18,7 @@ SPARE = (7 * S, 8 * S - 1)
 
 
 def gpt_copy(entries, header_sector, table_sector, other_sector):
-    table = b"".join(struct.pack("<16s16xQQ80x", b"type", *it) for it in entries)
+    table = b"".join(struct.pack("<16s16xQQ80x", b"type", *entry) for entry in entries)
     fields = b"EFI PART", 92, header_sector, other_sector, table_sector, len(entries), 128, zlib.crc32(table)
     header = bytearray(struct.pack("<8s4xI8xQQ32xQIII", *fields))
     header[16:20] = number(zlib.crc32(header), 4)
@@ -89,7 +89,7 @@ def assert_reported(path, cause):
         done = run(*command)
         assert (done.exit_code, cause in done.stderr, "reading partition 1" in done.stderr) == (0, True, True)
     with Image(path, partition="1") as image:
-        assert any(cause in str(it) for it in image.locations[0].damage)
+        assert any(cause in str(damage) for damage in image.locations[0].damage)
         assert fsck(image).clean is False
 
 

@@ -29,12 +29,12 @@ def refusal(*arguments):
 
 
 def mbr(*entries):
-    table = b"".join(struct.pack("<4xB3xII", *it) for it in entries)
+    table = b"".join(struct.pack("<4xB3xII", *entry) for entry in entries)
     return bytes(446) + table.ljust(64, b"\0") + b"\x55\xaa"
 
 
 def gpt(*entries, sector=512):
-    table = b"".join(struct.pack("<16s16xQQ80x", b"type", *it) for it in entries)
+    table = b"".join(struct.pack("<16s16xQQ80x", b"type", *entry) for entry in entries)
     header = bytearray(struct.pack("<8s4xI56xQIII", b"EFI PART", 92, 2, len(entries), 128, zlib.crc32(table)))
     header[16:20] = number(zlib.crc32(header), 4)
     return mbr((0xEE, 1, 2**32 - 1)).ljust(sector, b"\0") + header.ljust(sector, b"\0") + table
@@ -42,7 +42,7 @@ def gpt(*entries, sector=512):
 
 def label(*entries):
     data = bytearray(struct.pack("<I8xI184x", 0xC4464C59, len(entries)))
-    data += b"".join(struct.pack("<QQ48x", *it) for it in entries)
+    data += b"".join(struct.pack("<QQ48x", *entry) for entry in entries)
     data[4:8] = number(zlib.crc32(data), 4)
     return bytes(512) + data
 
@@ -82,8 +82,9 @@ def test_a_partition_at_the_place_of_a_spare_header_is_found(name, tmp_path):
 
 
 def test_the_tables_of_partitioning_tools_are_read(tmp_path):
-    dfly, gpt2g = Disk("dfly", tmp_path), Disk("gpt2g", tmp_path)
-    assert [run("fsck", it.path).exit_code for it in (dfly, gpt2g)] == [0, 0]
+    dfly = Disk("dfly", tmp_path)
+    gpt2g = Disk("gpt2g", tmp_path)
+    assert [run("fsck", disk.path).exit_code for disk in (dfly, gpt2g)] == [0, 0]
     assert digest(dfly.path) == digest(dfly.path, "--partition=s1d") == "646fcb6cef1e21f6749d8c387b1e6a67"
     gpt2g.write(2 * GIB, bytes(512))
     gpt2g.write(1024, b"the primary table is damaged")
@@ -141,7 +142,8 @@ def test_a_malformed_disk_is_refused_and_not_called_damaged(cause, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_mutated_tables_give_the_volume_or_a_refusal(name, tmp_path, monkeypatch):
-    disk, outcomes = whole_disk(tmp_path, LAYOUTS[name], {2 * GIB: "sha-all"}), set()
+    disk = whole_disk(tmp_path, LAYOUTS[name], {2 * GIB: "sha-all"})
+    outcomes = set()
     places = [start + at for start, data in LAYOUTS[name].items() for at in range(len(data)) if any(data[at:][:4])]
     for seed in range(300):
         draw = random.Random(seed)

@@ -15,7 +15,7 @@ def checked(disk, *options):
 
 
 def bad_places(disk):
-    return [it["place"] for it in checked(disk)["bad"]]
+    return [finding["place"] for finding in checked(disk)["bad"]]
 
 
 def test_the_damaged_newest_header_of_a_grown_volume_is_reported(tmp_path):
@@ -43,9 +43,10 @@ def test_a_zeroed_header_that_had_been_written_is_damage(name, copy, tmp_path):
 
 def test_headers_of_an_earlier_filesystem_are_never_used(tmp_path):
     earlier = Disk("lost-sroot", tmp_path).read(3 * ZONE, 2**16)
-    small, large = Disk("node-a", tmp_path), Sample("mx3", tmp_path)
-    for it in small, large:
-        it.write(3 * ZONE, earlier)
+    small = Disk("node-a", tmp_path)
+    large = Sample("mx3", tmp_path)
+    for disk in small, large:
+        disk.write(3 * ZONE, earlier)
     assert (bad_places(small), bad_places(large)) == ([], ["header[3]"])
 
 

@@ -20,24 +20,27 @@ def readable(image):
     """Return the fingerprint of each path that can be read."""
     found = {}
     for pfs in image.filesystems.values():
-        for it in pfs.walk():
+        for entry in pfs.walk():
             with suppress(Damage):
-                if isinstance(it, Entry):
-                    found[it.path] = pfs.fingerprint(it)
+                if isinstance(entry, Entry):
+                    found[entry.path] = pfs.fingerprint(entry)
     return found
 
 
 @pytest.mark.slow
 def test_each_corrupt_block_is_reported_alone_and_hides_only_its_subtree(tmp_path):
-    sample, draw = Sample("mx1", tmp_path), random.Random(1)
+    sample = Sample("mx1", tmp_path)
+    draw = random.Random(1)
     with Image(sample.path) as image:
         whole = readable(image)
     places = {path: [sample.place(path), sample.place(path, "DIRENT")] for path in whole}
-    for place in [place for place, it in sample.refs.items() if it["check_ok"]]:
+    for place in [place for place, ref in sample.refs.items() if ref["check_ok"]]:
         sample.corrupt(place, draw.randrange(sample.refs[place]["bytes"]))
-        hit = [path for path in whole if any(f"{it}/".startswith(f"{place}/") for it in places[path])]
+        hit = [path for path in whole if any(f"{path}/".startswith(f"{place}/") for path in places[path])]
         hit += [path for path in whole if whole[path] != "directory" and place.startswith(f"{places[path][0]}/")]
-        kept = {path: it for path, it in whole.items() if not any(f"{path}/".startswith(f"{top}/") for top in hit)}
+        kept = {
+            path: entry for path, entry in whole.items() if not any(f"{path}/".startswith(f"{top}/") for top in hit)
+        }
         with Image(sample.path) as image:
             (finding,) = fsck(image).findings
             assert (finding.damage.place, readable(image)) == (place, kept)
@@ -46,26 +49,28 @@ def test_each_corrupt_block_is_reported_alone_and_hides_only_its_subtree(tmp_pat
 
 
 def test_cat_stops_before_a_bad_block(tmp_path):
-    good, bad = (run("cat", Sample(it, tmp_path).path, FILE) for it in ("mx1", "baddata"))
+    good, bad = (run("cat", Sample(name, tmp_path).path, FILE) for name in ("mx1", "baddata"))
     assert (good.exit_code, bad.exit_code, bad.stdout_bytes) == (0, 1, good.stdout_bytes[:65536])
 
 
 BOMB = lz4.block.compress(bytes(2**20), store_size=False)
 FORGERIES = {
-    "outside the image": lambda it, at: it.edit_ref(at, 32, number(2**63 + 10)),
-    "impossible block size": lambda it, at: it.edit_ref(at, 32, b"\x3f"),
-    "cycle": lambda it, at: it.edit_ref(at, 32, number(it.offset("sroot[0]") + 10)),
-    "impossible in a file": lambda it, at: it.edit_ref(at, 0, b"\1"),
-    "overlaps": lambda it, at: it.edit_ref(at, 8, number(65536)),
-    "misaligned": lambda it, at: it.edit_ref(at, 8, number(2**40 + 1)),
-    "lz4 data is invalid or expands": lambda it, at: it.edit_block(at, 0, number(len(BOMB), 4) + BOMB),
-    "zlib data is incomplete or expands": lambda it, at: (
-        it.edit_ref(at, 1, b"\x33") or it.edit_block(at, 0, zlib.compress(bytes(2**20)))
+    "outside the image": lambda sample, at: sample.edit_ref(at, 32, number(2**63 + 10)),
+    "impossible block size": lambda sample, at: sample.edit_ref(at, 32, b"\x3f"),
+    "cycle": lambda sample, at: sample.edit_ref(at, 32, number(sample.offset("sroot[0]") + 10)),
+    "impossible in a file": lambda sample, at: sample.edit_ref(at, 0, b"\1"),
+    "overlaps": lambda sample, at: sample.edit_ref(at, 8, number(65536)),
+    "misaligned": lambda sample, at: sample.edit_ref(at, 8, number(2**40 + 1)),
+    "lz4 data is invalid or expands": lambda sample, at: sample.edit_block(at, 0, number(len(BOMB), 4) + BOMB),
+    "zlib data is incomplete or expands": lambda sample, at: (
+        sample.edit_ref(at, 1, b"\x33") or sample.edit_block(at, 0, zlib.compress(bytes(2**20)))
     ),
-    "inode 9 does not exist": lambda it, _: it.edit_ref(it.place(FILE, "DIRENT"), 48, number(9)),
-    "the entry has type 7": lambda it, _: it.edit_ref(it.place(FILE, "DIRENT"), 58, b"\7"),
-    "inode 72057594037927936 does not": lambda it, _: it.edit_ref(it.place(FILE, "DIRENT"), 48, number(2**56)),
-    "exceeds the limit of 512": lambda it, _: it.edit_block(it.place(FILE), 0x51, b"\1"),
+    "inode 9 does not exist": lambda sample, _: sample.edit_ref(sample.place(FILE, "DIRENT"), 48, number(9)),
+    "the entry has type 7": lambda sample, _: sample.edit_ref(sample.place(FILE, "DIRENT"), 58, b"\7"),
+    "inode 72057594037927936 does not": lambda sample, _: sample.edit_ref(
+        sample.place(FILE, "DIRENT"), 48, number(2**56)
+    ),
+    "exceeds the limit of 512": lambda sample, _: sample.edit_block(sample.place(FILE), 0x51, b"\1"),
 }
 
 
@@ -73,7 +78,8 @@ FORGERIES = {
 def test_damage_with_valid_check_codes_is_found(cause, tmp_path):
     sample = Sample("mx1", tmp_path)
     FORGERIES[cause](sample, sample.place(FILE) + "/0")
-    checked, read = run("fsck", sample.path), run("cat", sample.path, FILE)
+    checked = run("fsck", sample.path)
+    read = run("cat", sample.path, FILE)
     assert (checked.exit_code, read.exit_code, read.stdout) == (1, 1, "")
     assert cause in checked.stdout
     assert FILE in checked.stdout
@@ -97,7 +103,8 @@ def test_a_name_that_appears_twice_is_found(path, name, tmp_path):
 
 
 def test_a_bad_sector_hides_only_its_own_block(tmp_path, monkeypatch):
-    sample, pread = Sample("mx1", tmp_path), os.pread
+    sample = Sample("mx1", tmp_path)
+    pread = os.pread
     place = sample.place("/many/file003")
 
     def failing(descriptor, size, offset):
@@ -107,7 +114,7 @@ def test_a_bad_sector_hides_only_its_own_block(tmp_path, monkeypatch):
 
     monkeypatch.setattr(os, "pread", failing)
     with Image(sample.path) as image:
-        assert [(it.damage.place, it.damage.reason) for it in fsck(image).findings] == [
+        assert [(finding.damage.place, finding.damage.reason) for finding in fsck(image).findings] == [
             (place, "read error: bad sector")
         ]
 
@@ -132,8 +139,10 @@ def test_an_unknown_check_method_is_undecided_and_hides_nothing(where, tmp_path)
     assert run("fsck", sample.path).exit_code == run("compare", sample.path, sample.path).exit_code == 3
     sample.corrupt(bad := sample.place("/one"))
     report = json.loads(run("fsck", sample.path, "--json").stdout)
-    assert [[it["place"] for it in report[kind]] for kind in ("bad", "unsupported")] == [[bad], [place]]
-    assert [it["path"] for it in report["unsupported"][0]["affected"]] == [FILE] * (where in {"inode", "data"})
+    assert [[finding["place"] for finding in report[kind]] for kind in ("bad", "unsupported")] == [[bad], [place]]
+    assert [affected["path"] for affected in report["unsupported"][0]["affected"]] == [FILE] * (
+        where in {"inode", "data"}
+    )
     assert report["status"] == 1
 
 
@@ -141,7 +150,7 @@ def test_an_image_without_a_valid_header_is_damaged(tmp_path):
     sample = Sample("mx3", tmp_path)
     for copy in range(4):
         sample.write((copy << 31) + 0x2000, b"x")
-    assert [run(it, sample.path).exit_code for it in ("info", "ls", "fsck")] == [1, 1, 1]
+    assert [run(command, sample.path).exit_code for command in ("info", "ls", "fsck")] == [1, 1, 1]
 
 
 def test_an_interrupted_run_is_not_a_pass(tmp_path):
@@ -172,7 +181,9 @@ def mutate(sample, draw):
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "rounds"), [("mx3", 400), ("mx1", 40), ("mx2", 40)])
 def test_mutations_with_recomputed_check_codes(name, rounds, tmp_path):
-    sample, original, statuses = Sample(name, tmp_path), Sample(name, tmp_path / "original"), set()
+    sample = Sample(name, tmp_path)
+    original = Sample(name, tmp_path / "original")
+    statuses = set()
     with Image(original.path) as image:
         whole = readable(image)
     for seed in range(rounds):
@@ -180,11 +191,16 @@ def test_mutations_with_recomputed_check_codes(name, rounds, tmp_path):
         for _ in range(draw.randint(1, 3)):
             mutate(sample, draw)
         commands = [["fsck"], ["compare", "--pfs=CL", original.path], ["ls", "-R", "--pfs=CL"], ["info"]]
-        checked, compared, listed, shown = (run(*it, sample.path) for it in commands)
-        assert {it.exit_code for it in (checked, compared, listed, shown)} <= {0, 1, 2, 3}, seed
+        checked, compared, listed, shown = (run(*command, sample.path) for command in commands)
+        assert {result.exit_code for result in (checked, compared, listed, shown)} <= {0, 1, 2, 3}, seed
         assert checked.exit_code or "damaged" not in compared.stdout + listed.stdout, seed
         with suppress(ImageError), Image(sample.path) as image:
-            lost = {it.damage.place for pfs in image.filesystems.values() for it in pfs.walk() if isinstance(it, Lost)}
+            lost = {
+                entry.damage.place
+                for pfs in image.filesystems.values()
+                for entry in pfs.walk()
+                if isinstance(entry, Lost)
+            }
             assert all(place in checked.stdout for place in lost), seed
             assert compared.exit_code or readable(image) == whole, seed
         statuses.add(checked.exit_code)

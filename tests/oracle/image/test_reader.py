@@ -13,51 +13,57 @@ from tests.support.image_kit import Disk, Sample, number, run
 @pytest.mark.parametrize("name", ["na", "nb", "nc", "mx1", "mx2", "mx3", "baddata", "badheader"])
 def test_the_facts_are_reproduced(name, tmp_path):
     sample = Sample(name, tmp_path)
-    facts, info = sample.facts, json.loads(run("info", sample.path, "--json").stdout)
+    facts = sample.facts
+    info = json.loads(run("info", sample.path, "--json").stdout)
     assert info["current_header"] == facts["current_header"]
     for ours, theirs in zip(info["headers"], facts["headers"], strict=True):
-        assert theirs.items() <= (ours | {f"icrc_{it}_ok": ok for it, ok in ours["sums"].items()}).items()
+        assert (
+            theirs.items() <= (ours | {f"icrc_{check_code}_ok": ok for check_code, ok in ours["sums"].items()}).items()
+        )
     for ours, theirs in zip(info["pfs"], facts["pfs"], strict=True):
-        assert all(ours[it] == theirs[it] for it in ("name", "modify_tid", "mirror_tid"))
+        assert all(ours[field] == theirs[field] for field in ("name", "modify_tid", "mirror_tid"))
         assert (ours["cluster_id"], ours["type"]) == (theirs["pfs_clid"], {3: "SLAVE", 6: "MASTER"}[theirs["pfs_type"]])
     with Image(sample.path) as image:
         report = fsck(image)
         assert report.blockrefs == len(facts["blockrefs"])
-        assert [it.damage.place for it in report.findings] == (["header[2]"] if name == "badheader" else facts["bad"])
-        assert [" ".join(pair) for it in report.findings for pair in it.affected.items()] == facts.get("affected", [])
+        assert [finding.damage.place for finding in report.findings] == (
+            ["header[2]"] if name == "badheader" else facts["bad"]
+        )
+        assert [" ".join(pair) for finding in report.findings for pair in finding.affected.items()] == facts.get(
+            "affected", []
+        )
         for pfs, entries in facts.get("trees", {}).items():
             for entry, expected in zip(image.pfs(pfs).walk(), entries, strict=True):
                 found = as_fact(image, image.pfs(pfs), entry)
-                assert {it: found[it] for it in expected} == expected
+                assert {name: found[name] for name in expected} == expected
     assert run("fsck", sample.path).exit_code == name.startswith("bad")
 
 
 def as_fact(image, pfs, entry):
-    inode, dirent = entry.inode, entry.dirent.ref
+    inode = entry.inode
+    dirent = entry.dirent.ref
     fact = inode._asdict() | {"path": entry.path, "mode": oct(inode.mode), "embedded": inode.embedded}
     fact |= {"dirent_objtype": dirent.objtype, "dirent_key": hex(dirent.key), "dirent_modify_tid": dirent.modify_tid}
     if inode.kind != "directory":
         fact |= {"sha256": hashlib.sha256(b"".join(pfs.read(entry.path))).hexdigest(), "target": pfs.target(entry)}
-        refs, methods = (
-            [it.ref for it in image.tree.leaves(image.tree.children(entry.node))],
-            ["none", "autozero", "lz4", "zlib"],
-        )
-        fact["blocks"] = [[it.key, methods[it.methods & 15], it.size, len(it.keys)] for it in refs]
+        refs = [leaf.ref for leaf in image.tree.leaves(image.tree.children(entry.node))]
+        methods = ["none", "autozero", "lz4", "zlib"]
+        fact["blocks"] = [[ref.key, methods[ref.methods & 15], ref.size, len(ref.keys)] for ref in refs]
     return fact | {"inode_modify_tid": entry.node.ref.modify_tid}
 
 
 REFUSED = {
-    "is empty": lambda it: os.truncate(it.path, 0),
-    "truncated inside": lambda it: os.truncate(it.path, 1000),
-    "truncated to 1,073,741,824": lambda it: os.truncate(it.path, 2**30),
-    "no HAMMER2 volume header": lambda it: it.path.write_text("text"),
-    "unpack it": lambda it: it.path.write_bytes(b"\xfd7zXZ\0"),
-    "big-endian": lambda it: it.path.write_bytes(it.read(0, 8)[::-1]),
-    "version 3": lambda it: it.edit_header(0x30, b"\3"),
-    "multi-volume": lambda it: it.edit_header(0x3C, b"\2"),
-    "No such file": lambda it: it.path.unlink(),
-    "is a directory": lambda it: it.path.unlink() or it.path.mkdir(),
-    "is a pipe": lambda it: it.path.unlink() or os.mkfifo(it.path),
+    "is empty": lambda sample: os.truncate(sample.path, 0),
+    "truncated inside": lambda sample: os.truncate(sample.path, 1000),
+    "truncated to 1,073,741,824": lambda sample: os.truncate(sample.path, 2**30),
+    "no HAMMER2 volume header": lambda sample: sample.path.write_text("text"),
+    "unpack it": lambda sample: sample.path.write_bytes(b"\xfd7zXZ\0"),
+    "big-endian": lambda sample: sample.path.write_bytes(sample.read(0, 8)[::-1]),
+    "version 3": lambda sample: sample.edit_header(0x30, b"\3"),
+    "multi-volume": lambda sample: sample.edit_header(0x3C, b"\2"),
+    "No such file": lambda sample: sample.path.unlink(),
+    "is a directory": lambda sample: sample.path.unlink() or sample.path.mkdir(),
+    "is a pipe": lambda sample: sample.path.unlink() or os.mkfifo(sample.path),
 }
 
 

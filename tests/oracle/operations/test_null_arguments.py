@@ -13,7 +13,7 @@ def test_null_for_any_pointer_argument_diverges_there():
     edited = {}
     with lzma.open(DATA / "golden" / "traces-public.jsonl.xz") as lines:
         for trace in map(json.loads, lines):
-            for index, call in (it for step in trace["steps"] for it in enumerate(step["calls"])):
+            for index, call in (pair for step in trace["steps"] for pair in enumerate(step["calls"])):
                 for name in ("parent", "chain", "cluster", "ip", "dip", "pmp", "hmp"):
                     if call.get(name) is not None and (call["f"], name) not in edited:
                         pointer, call[name] = call[name], None
@@ -23,4 +23,4 @@ def test_null_for_any_pointer_argument_diverges_there():
     result = CliRunner().invoke(main, ["check", "--json", "--max-divergences=0", "-"], input="\n".join(texts))
     assert len(fields) > 25
     assert result.exit_code == 1, result.stderr
-    assert tuple(it["field"] for it in json.loads(result.stdout)["divergences"]) == fields
+    assert tuple(divergence["field"] for divergence in json.loads(result.stdout)["divergences"]) == fields

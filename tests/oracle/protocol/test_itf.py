@@ -25,7 +25,7 @@ def big(number):
 
 def fields(state):
     for record in (state, *state["nodes"], *state["clients"]):
-        yield from ((record, name) for name, it in record.items() if name != "#meta" and not isinstance(it, list))
+        yield from ((record, name) for name, value in record.items() if name != "#meta" and not isinstance(value, list))
 
 
 def test_integers_are_written_as_bigint_and_read_in_both_forms(trace):
@@ -57,7 +57,7 @@ def test_a_loop_must_be_possible(trace, loop, expected):
 @pytest.mark.parametrize(("first", "expected"), [(0, 0), (1, 0), (2, 2)])
 def test_a_function_over_consecutive_integers_is_a_sequence(trace, first, expected):
     for state in trace["states"]:
-        state["nodes"] = {"#map": [[big(i), it] for i, it in enumerate(state["nodes"], first)][::-1]}
+        state["nodes"] = {"#map": [[big(i), node] for i, node in enumerate(state["nodes"], first)][::-1]}
     assert status(trace) == expected
 
 

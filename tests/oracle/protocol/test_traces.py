@@ -45,7 +45,8 @@ BEGUN = [Event("Begin", [0]), Event("Deliver", [0, 0]), Event("Flush", [0])]
 @cache
 def random_trace(name: str, length: int, seed: int = 1) -> ProtocolTrace:
     rules = Rules(CLUSTERS[name])
-    events, before = [], rules.initial
+    events = []
+    before = rules.initial
     for action, index, after in islice(walk(rules, random.Random(seed)), length):
         events.append(event(rules, before, action, index, after))
         before = after
@@ -67,18 +68,20 @@ def check(tmp_path: Path, *traces: ProtocolTrace, options: tuple[str, ...] = ())
 
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_a_legal_trace_is_accepted_with_any_gaps(name: str) -> None:
-    trace, rng = random_trace(name, 150), random.Random(7)
+    trace = random_trace(name, 150)
+    rng = random.Random(7)
     jsonschema.validate(msgspec.to_builtins(trace), json.loads(text_of("protocol-trace")))
     for action, index, field in ((0, 0, 0), (0, 0.5, 0.5), (0.05, 0.2, 0.7)):
-        gaps = [with_gaps(it, rng, action=action, index=index, field=field) for it in trace.events]
+        gaps = [with_gaps(event, rng, action=action, index=index, field=field) for event in trace.events]
         stop = stop_of(msgspec.structs.replace(trace, events=gaps))
         assert stop is None or stop.too_many
 
 
 def test_a_long_single_client_trace_with_unnamed_actions_is_decided() -> None:
-    trace, rng = random_trace("one client", 400), random.Random(7)
-    gaps = [with_gaps(it, rng, action=0.05, index=0.2, field=0.5) for it in trace.events]
-    assert any(it.action is None for it in gaps)
+    trace = random_trace("one client", 400)
+    rng = random.Random(7)
+    gaps = [with_gaps(event, rng, action=0.05, index=0.2, field=0.5) for event in trace.events]
+    assert any(gap.action is None for gap in gaps)
     assert stop_of(msgspec.structs.replace(trace, events=gaps)) is None
 
 
@@ -96,10 +99,11 @@ def test_unspecified_events_allow_exactly_the_reachable_states() -> None:
 
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_one_wrong_field_is_rejected_at_its_event(name: str) -> None:
-    trace, rng = random_trace(name, 60), random.Random(3)
+    trace = random_trace(name, 60)
+    rng = random.Random(3)
     rules = Rules(trace.cluster)
     for _ in range(15):
-        number = rng.choice([n for n, it in enumerate(trace.events) if it.seen])
+        number = rng.choice([n for n, event in enumerate(trace.events) if event.seen])
         events = list(trace.events)
         path = rng.choice(list(events[number].seen))
         wrong: Any = different_value(path, events[number].seen[path])
@@ -127,7 +131,8 @@ def different_value(path: str, value: object) -> object:
 
 @pytest.mark.parametrize("name", ["one client", "two clients, a slave"])
 def test_an_action_that_cannot_happen_is_rejected_at_its_event_with_its_guard(name: str) -> None:
-    trace, rng = random_trace(name, 60), random.Random(5)
+    trace = random_trace(name, 60)
+    rng = random.Random(5)
     rules = Rules(trace.cluster)
     seen = set()
     states = [rules.initial, *(after for _, _, after in islice(walk(rules, random.Random(1)), 59))]
@@ -228,8 +233,9 @@ def test_exceeding_the_state_limit_is_undecided_and_reports_the_step(
 
 @pytest.mark.slow
 def test_work_is_linear_and_memory_constant_in_the_trace_length() -> None:
-    trace, rng = random_trace("one client", 3_000), random.Random(11)
-    gaps = [with_gaps(it, rng, action=0, index=0.2, field=0.5) for it in trace.events]
+    trace = random_trace("one client", 3_000)
+    rng = random.Random(11)
+    gaps = [with_gaps(event, rng, action=0, index=0.2, field=0.5) for event in trace.events]
     rules = Rules(trace.cluster)
 
     def measured(length: int) -> tuple[int, int]:
@@ -243,7 +249,8 @@ def test_work_is_linear_and_memory_constant_in_the_trace_length() -> None:
         tracemalloc.stop()
         return calls, peak
 
-    (short_calls, short_peak), (long_calls, long_peak) = measured(300), measured(3_000)
+    (short_calls, short_peak) = measured(300)
+    (long_calls, long_peak) = measured(3_000)
     assert long_calls < 25 * short_calls
     assert long_peak < 2 * short_peak + 200_000
 
@@ -298,7 +305,8 @@ def test_a_malformed_trace_gets_a_one_line_error_with_its_field(
 
 
 def test_an_exported_counterexample_is_read_by_itf_py_and_check(tmp_path: Path) -> None:
-    file, again = tmp_path / "found.itf.json", tmp_path / "again.itf.json"
+    file = tmp_path / "found.itf.json"
+    again = tmp_path / "again.itf.json"
     bounds = ["--masters", "2", "--writes", "1", "--without", "flush_before_ack", "--json", "--itf", str(file)]
     assert CliRunner().invoke(explore, ["protocol", *bounds]).exit_code == Status.DIFFER
     opened = itf_py.trace_from_json(json.loads(file.read_text()))
@@ -322,7 +330,9 @@ def test_a_trace_round_trips_through_itf(name: str) -> None:
     assert len(opened.states) == 13
     back = itf.decode(text.encode())
     assert back.cluster.setup == trace.cluster.setup
-    assert [(it.action, it.index) for it in back.events] == [(it.action, it.index) for it in trace.events]
+    assert [(event.action, event.index) for event in back.events] == [
+        (event.action, event.index) for event in trace.events
+    ]
     for one, other_one in zip(back.events, trace.events, strict=True):
         assert one.seen.items() >= other_one.seen.items() if trace.cluster.rank_tids else True
     assert follow(Rules(back.cluster), back) is None
@@ -355,4 +365,4 @@ def test_an_itf_file_of_another_model_is_rejected(tmp_path: Path, itf_text: str,
 def test_help_does_not_import_the_proofs_package() -> None:
     before = set(sys.modules)
     CliRunner().invoke(main, ["check", "--help"])
-    assert not {it for it in set(sys.modules) - before if it.startswith("hammer2_proofs")}
+    assert not {module for module in set(sys.modules) - before if module.startswith("hammer2_proofs")}

@@ -15,7 +15,7 @@ from hammer2_oracle.records.decoding import zstd
 RIGHT = {"k": "a", "m": 2, "f": 10756, "p": 1, "s": [None, [8, 1, 3]], "o": "ok", "F": 1, "e": 3, "g": 13060}
 TRACE = {"id": 'a } "{{ \\ é', "cluster": {"masters": 3}, "events": [{}, {}]}
 RECORDS = [RIGHT, TRACE, RIGHT | {"e": 4}]
-LINES = [json.dumps(it, ensure_ascii=False) for it in RECORDS]
+LINES = [json.dumps(record, ensure_ascii=False) for record in RECORDS]
 LAYOUTS = {
     "lines": "\n".join(LINES),
     "blank lines": "\n \t\n" + "\n\n".join(LINES) + "\n\n",
@@ -25,10 +25,10 @@ LAYOUTS = {
     "array": json.dumps(RECORDS),
     "array of lines": "[\n" + ",\n".join(LINES) + "\n]\n",
     "pretty array": json.dumps(RECORDS, indent=2),
-    "pretty": "\n".join(json.dumps(it, indent="\t") for it in RECORDS),
-    "pretty without indent": "\n".join(json.dumps(it, indent=0) for it in RECORDS),
-    "dmesg": "\n".join(f"[   12.345678] hammer2: {it}" for it in LINES),
-    "syslog": "\n".join(f"Mar 30 12:00:01 host kernel: {it}" for it in LINES),
+    "pretty": "\n".join(json.dumps(record, indent="\t") for record in RECORDS),
+    "pretty without indent": "\n".join(json.dumps(record, indent=0) for record in RECORDS),
+    "dmesg": "\n".join(f"[   12.345678] hammer2: {line}" for line in LINES),
+    "syslog": "\n".join(f"Mar 30 12:00:01 host kernel: {line}" for line in LINES),
 }
 COMPRESSORS = {"gzip": gzip.compress, "xz": lzma.compress, "zstd": zstd.compress, "bzip2": bz2.compress}
 
@@ -39,7 +39,7 @@ def check(content):
 
 def verdict(content):
     found = check(content)
-    return found["status"], found["agreed"], [it["field"] for it in found["divergences"]]
+    return found["status"], found["agreed"], [divergence["field"] for divergence in found["divergences"]]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"])
@@ -74,7 +74,7 @@ def test_the_size_limit_applies_after_decompression(name, filler, monkeypatch):
 def test_a_truncated_line_loses_no_other_record():
     for length in range(1, len(LINES[0])):
         found = check("\n".join([LINES[0][:length], *LINES]))
-        assert (found["records"], [it["line"] for it in found["unreadable"]]) == (3, [1]), length
+        assert (found["records"], [problem["line"] for problem in found["unreadable"]]) == (3, [1]), length
 
 
 def test_a_pretty_printed_record_is_reported_at_its_first_line():
@@ -93,7 +93,7 @@ def test_a_pretty_printed_record_is_reported_at_its_first_line():
         (gzip.compress(lzma.compress(b"{}")), "compressed twice"),
         (LINES[0].encode("utf-16")[:-1], "not valid UTF-16"),
     ],
-    ids=lambda it: it if isinstance(it, str) else "",
+    ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_a_refusal_names_the_cause(content, cause):
     found = check(content)

@@ -322,7 +322,8 @@ def test_the_record_kind_is_detected_per_line(tmp_path: Path) -> None:
 
 def test_every_kind_is_registered_under_its_own_name() -> None:
     assert [kind_named(name).name for name in KINDS] == list(KINDS)
-    ours, published_elsewhere = {"divergence", "manifest", "message of conform"}, {"ITF trace"}
+    ours = {"divergence", "manifest", "message of conform"}
+    published_elsewhere = {"ITF trace"}
     assert {title for title, _ in SCHEMAS.values()} == {*KINDS, *ours} - published_elsewhere
     marks = [marks for marks, _ in KINDS.values()]
     assert all(sum(keys <= other for other in marks) == 1 for keys in marks)  # formats share keys, but never all

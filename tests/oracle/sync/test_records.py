@@ -43,7 +43,7 @@ def edited(path, value):
 @pytest.fixture
 def check(tmp_path, capsys):
     def run(records, *options):
-        (tmp_path / "runs.jsonl").write_text("".join(json.dumps(it) + "\n" for it in records))
+        (tmp_path / "runs.jsonl").write_text("".join(json.dumps(record) + "\n" for record in records))
         with pytest.raises(SystemExit) as ended:
             raise SystemExit(main(["check", *options, str(tmp_path / "runs.jsonl")]))
         return ended.value.code, *capsys.readouterr()
@@ -59,10 +59,14 @@ def test_recordings_agree_beside_records_of_collect(check):
 
 def test_recordings_fit_the_schema_and_are_written_as_they_were_read():
     validator = jsonschema.Draft202012Validator(json.loads(schemas.text_of("sync-record")))
-    for it in recordings()[::8]:
-        validator.validate(it)
-        record = msgspec.convert(it, SyncRecord)
-        assert json.loads(json.dumps(record_of(record.case(), record.outcome()))) | {"id": it["id"], "k": it["k"]} == it
+    for recording in recordings()[::8]:
+        validator.validate(recording)
+        record = msgspec.convert(recording, SyncRecord)
+        assert (
+            json.loads(json.dumps(record_of(record.case(), record.outcome())))
+            | {"id": recording["id"], "k": recording["k"]}
+            == recording
+        )
 
 
 @pytest.mark.parametrize(
@@ -78,7 +82,7 @@ def test_recordings_fit_the_schema_and_are_written_as_they_were_read():
 )
 def test_an_edited_output_diverges(check, path, value, field, shown):
     status, out, _ = check([edited(path, value)], "--json")
-    assert (status, [it["field"] for it in json.loads(out)["divergences"]]) == (1, [field])
+    assert (status, [divergence["field"] for divergence in json.loads(out)["divergences"]]) == (1, [field])
     assert shown in check([edited(path, value)])[1]
 
 
@@ -95,7 +99,10 @@ def test_a_refused_record_is_not_reproduced_with_other_semantics(check):
 
 def test_the_optional_inputs_are_written_as_they_were_read():
     events = [["deliver", 0, [1], [2], 0, 9, [3, 0, 16, 9, 1024, 0, 5]], ["flush", 1, [0, 1]], ["flush", 2]]
-    given = {key: it for key, it in example().items() if key not in ("id", "k")} | {"ev": events, "indirect": True}
+    given = {key: value for key, value in example().items() if key not in ("id", "k")} | {
+        "ev": events,
+        "indirect": True,
+    }
     record = msgspec.convert(given, SyncRecord)
     assert json.loads(json.dumps(record_of(record.case(), record.outcome()))) == given
 
@@ -137,7 +144,8 @@ def test_a_wrong_result_names_the_property_and_the_chain(check, changes, name, s
     assert shown in out.partition(f"    {name}: ")[2].splitlines()[1]
     assert "check --properties-only " in out.splitlines()[-1]
     assert name in [
-        it["field"] for it in json.loads(check([result(**changes)], "--properties-only", "--json")[1])["divergences"]
+        divergence["field"]
+        for divergence in json.loads(check([result(**changes)], "--properties-only", "--json")[1])["divergences"]
     ]
 
 
@@ -161,8 +169,10 @@ def test_properties_only_refuses_what_it_cannot_do(check, options):
 
 
 def test_no_result_of_the_repaired_thread_is_blamed(check):
-    cases = [with_limit(msgspec.convert(it, SyncRecord).case()) for it in recordings() if it["k"] != "wide"]
-    status, out, _ = check([record_of(it, synchronize(it, REPAIRED)) for it in cases], "--properties-only", "--json")
+    cases = [with_limit(msgspec.convert(record, SyncRecord).case()) for record in recordings() if record["k"] != "wide"]
+    status, out, _ = check(
+        [record_of(case, synchronize(case, REPAIRED)) for case in cases], "--properties-only", "--json"
+    )
     assert (status, json.loads(out)["diverged"]) == (3, 0)
     assert json.loads(out)["agreed"] > len(cases) / 2
 

@@ -50,7 +50,7 @@ def test_most_mutants_are_killed_and_the_others_are_named() -> None:
 
 
 def test_vectors_of_empty_clusters_kill_fewer_mutants() -> None:
-    nothing = [it for it in VECTORS if not it.s and it.p is None]
+    nothing = [vector for vector in VECTORS if not vector.s and vector.p is None]
     assert strength(nothing, REPAIRED, EVERY).killed < full_score().killed
 
 

@@ -101,7 +101,8 @@ def test_vectors_are_reproducible_byte_for_byte(directory: Path, tmp_path: Path)
 
 def test_vectors_cover_every_operation_and_every_outcome(directory: Path) -> None:
     files = {file["name"]: file["coverage"] for file in manifest_of(directory)["files"]}
-    traces, decisions = files["traces-accept.jsonl"], files["resolve-accept.jsonl"]
+    traces = files["traces-accept.jsonl"]
+    decisions = files["resolve-accept.jsonl"]
     assert traces["operations never performed"] == []
     assert {"ok", "fault", "kkassert:L408", "kkassert:L863", "kkassert:L1192"} <= set(traces["outcomes"])
     assert set(decisions["outcomes"]) == {"ok", "kkassert:L408", "kkassert:L510", "kkassert:L520"}
@@ -112,14 +113,16 @@ def test_vectors_cover_every_operation_and_every_outcome(directory: Path) -> Non
 
 def test_decisions_and_operations_take_every_branch_that_can_be_taken(directory: Path) -> None:
     files = {file["name"]: file["coverage"] for file in manifest_of(directory)["files"]}
-    decisions, traces = files["resolve-accept.jsonl"], files["traces-accept.jsonl"]
+    decisions = files["resolve-accept.jsonl"]
+    traces = files["traces-accept.jsonl"]
     assert decisions["branches not taken"] == []
     assert list(decisions["branches that cannot be taken"]) == ["member_type: pfs_nmasters is None: true"]
     assert decisions["branches taken"] > 60
-    cannot, left = traces["branches that cannot be taken"], traces["branches not taken"]
+    cannot = traces["branches that cannot be taken"]
+    left = traces["branches not taken"]
     assert (len(cannot), left) == (1, [])
     assert traces["branches taken"] == traces["branches"] - 1 > 130
-    assert all(re.fullmatch(r"\w+\.py:\d+:\d+ \w+(: (true|false))?", it) for it in cannot)
+    assert all(re.fullmatch(r"\w+\.py:\d+:\d+ \w+(: (true|false))?", line) for line in cannot)
 
 
 @pytest.mark.slow
@@ -146,7 +149,8 @@ def test_decisions_take_every_branch_under_every_semantics(semantics: Semantics)
 
 def test_scenarios_take_every_action_and_every_branch_that_can_be_taken(directory: Path) -> None:
     files = {file["name"]: file["coverage"] for file in manifest_of(directory)["files"]}
-    legal, wrong = files["protocol-accept.jsonl"], files["protocol-reject.jsonl"]
+    legal = files["protocol-accept.jsonl"]
+    wrong = files["protocol-reject.jsonl"]
     assert legal["actions never taken"] == []
     assert set(legal["actions"]) == {
         action.name for cluster in scenarios.CLUSTERS.values() for action in cluster.model.actions
@@ -207,7 +211,7 @@ def test_a_vector_without_a_pfs_or_with_a_foreign_focus_is_judged_alone_and_in_b
         Configuration((master, master), 2, FOREIGN, 4),
         Configuration((), None, FOREIGN, 0),
     ]
-    lines = [msgspec.json.encode(vector(it, resolve(*it, SEED))) for it in strange]
+    lines = [msgspec.json.encode(vector(case, resolve(*case, SEED))) for case in strange]
     assert b'"p":"foreign"' in lines[1]
     assert b'"F":"foreign"' in lines[2]
     wrong = lines[2].replace(b'"F":"foreign"', b'"F":null')
@@ -235,7 +239,7 @@ def differing_fields(receipt: Receipt, tmp_path: Path) -> list[str]:
     file = tmp_path / "receipt.jsonl"
     file.write_bytes(msgspec.json.encode(receipt) + b"\n")
     jsonschema.validate(json.loads(file.read_text()), json.loads(text_of("receipt")))
-    return [it.field for it in differences(kind_named("receipt").decode(file.read_bytes()))]
+    return [difference.field for difference in differences(kind_named("receipt").decode(file.read_bytes()))]
 
 
 def test_a_receipt_of_a_whole_run_agrees(directory: Path, tmp_path: Path) -> None:
@@ -339,7 +343,7 @@ def test_a_faulty_port_fails_accept_and_reject_vectors(directory: Path, tmp_path
     assert "Reproduce with: " in finished.stdout
     assert re.search(r"^    traces-accept.jsonl:\d+: \w+: state\S+: recorded .+, got ", finished.stdout, re.MULTILINE)
     found = check_report(tmp_path / "receipt.jsonl")["divergences"]
-    assert "executed.traces-accept.jsonl.wrong" in [it["field"] for it in found]
+    assert "executed.traces-accept.jsonl.wrong" in [difference["field"] for difference in found]
     finished = run_port(directory, tmp_path, str(PORTS / "port.py"), "repaired")
     assert finished.exit_code == Status.DIFFER
     assert finished.stderr.endswith("claims to be repaired, but the vectors are for seed\n")
@@ -354,10 +358,10 @@ def test_vectors_detect_signed_tid_comparison(directory: Path) -> None:
     lines = (directory / "resolve-accept.jsonl").read_bytes().splitlines()
     asked = [msgspec.json.decode(line, type=Vector).configuration for line in lines]
 
-    def as_signed(it: Configuration) -> Configuration:
-        return it._replace(slots=tuple(slot._replace(tid=slot.tid ^ 2**63) for slot in it.slots))
+    def as_signed(configuration: Configuration) -> Configuration:
+        return configuration._replace(slots=tuple(slot._replace(tid=slot.tid ^ 2**63) for slot in configuration.slots))
 
-    assert any(resolve(*as_signed(it), SEED) != resolve(*it, SEED) for it in asked)
+    assert any(resolve(*as_signed(configuration), SEED) != resolve(*configuration, SEED) for configuration in asked)
 
 
 @pytest.mark.slow
@@ -376,12 +380,14 @@ def test_protocol_errors_are_recorded_in_the_receipt(
     finished = run_port(directory, tmp_path, fake, "seed", "seed", fault, after)
     assert finished.exit_code == Status.DIFFER
     receipt = msgspec.json.decode((tmp_path / "receipt.jsonl").read_bytes(), type=Receipt)
-    assert any(error in it for it in receipt.breaches)
-    accounted = {name: it.right + it.wrong + sum(it.skipped.values()) for name, it in receipt.executed.items()}
-    assert accounted == {it["name"]: it["records"] for it in manifest_of(directory)["files"]}
+    assert any(error in breach for breach in receipt.breaches)
+    accounted = {
+        name: counts.right + counts.wrong + sum(counts.skipped.values()) for name, counts in receipt.executed.items()
+    }
+    assert accounted == {file["name"]: file["records"] for file in manifest_of(directory)["files"]}
     if fault == "fail-always":
-        assert not any(it.right for it in receipt.executed.values())
-    assert "breaches" in {it["field"] for it in check_report(tmp_path / "receipt.jsonl")["divergences"]}
+        assert not any(counts.right for counts in receipt.executed.values())
+    assert "breaches" in {divergence["field"] for divergence in check_report(tmp_path / "receipt.jsonl")["divergences"]}
 
 
 def test_files_that_differ_from_the_manifest_are_rejected(directory: Path, tmp_path: Path) -> None:

@@ -45,7 +45,7 @@ def test_an_edit_of_any_output_diverges(name, key):
     record = sample(name)
     output = record if name == "check" else record["ev"][-1][2]
     old = output[key]
-    output[key] = "OK" if isinstance(old, str) else [it ^ 1 for it in old] if key == "i" else (old or 0) ^ 1
+    output[key] = "OK" if isinstance(old, str) else [byte ^ 1 for byte in old] if key == "i" else (old or 0) ^ 1
     result = run("check", "-", text=json.dumps(record))
     assert result.exit_code == 1
     assert "0 agreed, 1 diverged" in result.stdout
@@ -107,7 +107,9 @@ def test_the_page_shows_the_real_table_and_counterexamples():
     text = PAGE.read_text()
     for row in property_table():
         assert "| `{}` | {} | {} | {} |".format(*row) in text
-    assert dict(re.findall(r"(?m)^### (Q\d+): (.*)", text)) == {number: it.title for number, it in FINDINGS.items()}
+    assert dict(re.findall(r"(?m)^### (Q\d+): (.*)", text)) == {
+        number: finding.title for number, finding in FINDINGS.items()
+    }
     shown = re.findall(r"    \$ hammer2-cluster (.*)\n((?:    .*\n)+)", text)
     assert len(shown) == len(FINDINGS) + 2  # also the unsafe repair and the lone master
     for command, output in shown:

@@ -9,7 +9,7 @@ from hammer2_proofs.c_prover.propositional import Abstraction
 from hammer2_proofs.smt.obligations import find_model
 
 X, P = z3.Ints("x y z"), z3.Bools("p q")
-DOMAIN = [z3.And(it >= 0, it <= 2**64) for it in X]
+DOMAIN = [z3.And(variable >= 0, variable <= 2**64) for variable in X]
 
 
 def number(random, depth):
@@ -32,7 +32,7 @@ def test_random_queries_on_a_shared_circuit():
     for _ in range(6):
         abstraction, pool = Abstraction(DOMAIN), [condition(random, 2) for _ in range(8)]
         for _ in range(20):
-            query = [*DOMAIN, *(random.choice([it, z3.Not(it)]) for it in random.sample(pool, 4))]
+            query = [*DOMAIN, *(random.choice([atom, z3.Not(atom)]) for atom in random.sample(pool, 4))]
             model = abstraction.ask(query, 100)
             assert (model is None) == (find_model(query) is None), query
             assert model is None or z3.is_true(model(z3.And(query)))
@@ -42,7 +42,7 @@ def test_random_queries_on_a_shared_circuit():
 
 def test_a_difference_that_no_sample_shows_is_not_merged_away():
     bits = z3.BoolVector("bit", 40)
-    needle = z3.And([it if i % 2 else z3.Not(it) for i, it in enumerate(bits)])
+    needle = z3.And([bit if i % 2 else z3.Not(bit) for i, bit in enumerate(bits)])
     assert callable(Abstraction([]).ask([z3.And(P[0], z3.Not(needle)) != P[0]], 100))
     assert callable(Abstraction([]).ask([z3.Or(P[0], needle) != P[0]], 100))
 

@@ -168,9 +168,9 @@ def test_the_options_of_the_compiler_count(monkeypatch, command, result):
 @pytest.mark.parametrize("top", ['#include "h0.h"', f"#define D(x) (x + x)\nint n = {'D(' * 40}0{')' * 40};"])
 @pytest.mark.usefixtures("preprocessor")
 def test_preprocessing_is_bounded(monkeypatch, top):
-    monkeypatch.setattr(compiler, "MOST_OUTPUT", 2**17)
-    monkeypatch.setattr(compiler, "MOST_MEMORY", 2**26)
-    monkeypatch.setattr(macros, "MOST_TOKENS", 20_000)
+    monkeypatch.setattr(compiler, "MAX_OUTPUT", 2**17)
+    monkeypatch.setattr(compiler, "MAX_MEMORY", 2**26)
+    monkeypatch.setattr(macros, "MAX_TOKENS", 20_000)
     for i in range(29):
         Path(f"h{i}.h").write_text(f'#include "h{i + 1}.h"\n' * 2 * (i < 28))
     assert "more than" in outcome(top, "return 0;")
@@ -196,13 +196,17 @@ def test_the_built_in_preprocessor_agrees_with_the_compiler(monkeypatch):
     needs("a C compiler")
     random = Random(1)
     conditions = [port_rewrites.condition(random, 3) for _ in range(400)]
-    groups = [f"#if {it}\nyes{i}\n#else\nno{i}\n#endif\n" for i, it in enumerate(conditions) if not {*"/%"} & {*it}]
+    groups = [
+        f"#if {condition}\nyes{i}\n#else\nno{i}\n#endif\n"
+        for i, condition in enumerate(conditions)
+        if not {*"/%"} & {*condition}
+    ]
     Path("port.c").write_text(MACROS + "#define HAMMER2_TID_MAX 0xFFFFFFFFFFFFFFFFULL\n" + "".join(groups))
-    expected = [it.text for it in preprocess(Sources(Path("port.c"))).tokens]
+    expected = [token.text for token in preprocess(Sources(Path("port.c"))).tokens]
     monkeypatch.setenv("CC", "built-in")
     tokens = preprocess(Sources(Path("port.c"))).tokens
-    doubtful = {it.text for it in tokens if it.doubt}
-    assert [it.text for it in tokens if not it.doubt] == [it for it in expected if it not in doubtful]
+    doubtful = {token.text for token in tokens if token.doubt}
+    assert [token.text for token in tokens if not token.doubt] == [word for word in expected if word not in doubtful]
     assert 0 < len(doubtful) < 2 * len(groups) - 200
 
 

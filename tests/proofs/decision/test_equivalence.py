@@ -34,7 +34,9 @@ def refuted(program: types.ModuleType, count: int, about: str = "") -> dict[str,
 
     If one field always differs, the obligations for later fields are vacuous.
     """
-    asked = [it for it in equivalence.obligations(program, [count]) if it.name.startswith(about)]
+    asked = [
+        obligation for obligation in equivalence.obligations(program, [count]) if obligation.name.startswith(about)
+    ]
     results = [discharge(obligation) for obligation in asked]
     assert {result.status for result in results} <= {Status.PROVED, Status.REFUTED, Status.VACUOUS}
     return {result.name: result.detail for result in results if result.status is Status.REFUTED}

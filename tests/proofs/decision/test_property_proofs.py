@@ -178,7 +178,7 @@ def test_tampered_matrix_is_detected(
     stored = json.loads(json.dumps(stored_matrix.load()))
     rows = [row for row in stored["rows"] if row["property"] == prop.name]
     tampered(rows[0])
-    found = [it.text for it in matrix.differences({**stored, "rows": rows}, lambda _: None)]
+    found = [difference.text for difference in matrix.differences({**stored, "rows": rows}, lambda _: None)]
     assert (found == []) if message is None else any(message in text for text in found), found
 
 
@@ -231,18 +231,20 @@ NEEDED_TO_LEAVE_NO_CHOICE = {
 @pytest.mark.parametrize("left_out", sorted(NEEDED_TO_LEAVE_NO_CHOICE))
 def test_without_one_of_these_properties_two_verdicts_are_possible(left_out: str) -> None:
     found = [
-        discharge(it)
-        for it in itertools.islice(
+        discharge(obligation)
+        for obligation in itertools.islice(
             completeness.obligations(properties=[p for p in PROPERTIES if p.name != left_out]), 3
         )
     ]
-    refuted = [it for it in found if it.status is Status.REFUTED]
+    refuted = [result for result in found if result.status is Status.REFUTED]
     assert refuted
     assert len([line for line in refuted[0].detail.splitlines() if ": " in line]) == 2
 
 
 def test_all_properties_together_determine_the_verdict() -> None:
-    assert {discharge(it).status for it in itertools.islice(completeness.obligations(), 4)} == {Status.PROVED}
+    assert {discharge(obligation).status for obligation in itertools.islice(completeness.obligations(), 4)} == {
+        Status.PROVED
+    }
 
 
 @pytest.mark.parametrize("pfs", [True, False])
@@ -291,7 +293,7 @@ def the_first_of_three(first: Configuration, _: Verdict, __: Configuration, ___:
 )
 def test_property_that_depends_on_the_slot_count_is_detected(monkeypatch: pytest.MonkeyPatch, odd: AnyProperty) -> None:
     monkeypatch.setattr(sizes, "PROPERTIES", [odd])
-    wrong = [it.name for it in sizes.obligations() if discharge(it).status is not Status.PROVED]
+    wrong = [obligation.name for obligation in sizes.obligations() if discharge(obligation).status is not Status.PROVED]
     assert wrong == ["odd: 2 slots and an absent one", "odd: 3 slots and an absent one"]
 
 

@@ -300,7 +300,7 @@ def test_state_with_only_unfair_actions_is_a_deadlock(fair: bool, symmetry: bool
     leave: Action[Bounds, Counter] = Action("Leave", leaves, fair=fair)
     found = search(counter(1, 0, actions=(leave,), goal=nothing_is_left), symmetry=symmetry)
     stuck = check(found)
-    assert [(it.what, it.states, it.cycle) for it in stuck] == (
+    assert [(stall.what, stall.states, stall.cycle) for stall in stuck] == (
         [] if fair else [("may stop before: nothing is left", 1, None)]
     )
 
@@ -476,7 +476,9 @@ def test_liveness_report_says_what_holds_and_what_is_unchecked(tmp_path: Path) -
 
 @pytest.mark.parametrize(("without", "status"), [([], 0), (["--without", "disabled-is-evidence", "--faults", "2"], 1)])
 def test_liveness_has_the_same_verdict_with_two_workers(without, status):
-    assert [CliRunner().invoke(explore, [*AWAY, *without, "--workers", it]).exit_code for it in "12"] == [status] * 2
+    assert [CliRunner().invoke(explore, [*AWAY, *without, "--workers", workers]).exit_code for workers in "12"] == [
+        status
+    ] * 2
 
 
 def test_liveness_is_undecided_if_successors_were_omitted(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -21,7 +21,7 @@ BUGGY = calibration.model(3, 1, 3, bug=True)
 def results(found):
     """Everything that a search reports, with only the lengths of its counterexamples."""
     broken = traces(found)
-    report = as_object(found, broken) | {"violations": {name: len(it.steps) for name, it in broken.items()}}
+    report = as_object(found, broken) | {"violations": {name: len(trace.steps) for name, trace in broken.items()}}
     return {key: value for key, value in report.items() if key not in ("workers", "seconds", "stored_bytes")}
 
 
@@ -47,7 +47,7 @@ def test_table_grows_in_the_middle_of_levels(monkeypatch):
 
 @pytest.mark.parametrize("memory", [1, 2**12, 2**20, 2**22])
 def test_memory_limit_ends_the_search_at_the_same_point(memory):
-    one, *several = (search(BUGGY, workers=it, memory=memory, keep_going=True) for it in (1, 2, 17))
+    one, *several = (search(BUGGY, workers=workers, memory=memory, keep_going=True) for workers in (1, 2, 17))
     assert (one.stopped, bool(one.broken)) == ("out of memory", memory >= 2**20)
     for found in several:
         assert results(found) == results(one)
@@ -60,7 +60,7 @@ def test_memory_limit_ends_the_search_at_the_same_point(memory):
 def test_threads_that_insert_the_same_states_at_once_store_each_once():
     kernels, count = Kernels(MODEL), 200_000
     machine, rows = kernels.load(), np.arange(count, dtype=np.uint64)
-    expected = sum(contribution(mix((it,))) for it in range(count)) % 2**64
+    expected = sum(contribution(mix((number,))) for number in range(count)) % 2**64
     together = threading.Barrier(2)
 
     def insert(shared):
@@ -117,5 +117,8 @@ def test_search_in_which_a_worker_dies_has_no_result(monkeypatch, on_main_thread
 def test_liveness_is_independent_of_the_number_of_workers():
     switches = frozenset({"stay-away", "without-disabled_is_evidence"})
     model = build("protocol", {"writes": 1, "elections": 15, "faults": 1}, switches)
-    one, three = ([(it.what, it.states, len(it.trace.steps)) for it in check(search(model, workers=n))] for n in (1, 3))
+    one, three = (
+        [(stall.what, stall.states, len(stall.trace.steps)) for stall in check(search(model, workers=n))]
+        for n in (1, 3)
+    )
     assert one == three != []

@@ -26,7 +26,7 @@ def test_a_budget_tries_a_prefix_of_the_seeded_order(run, monkeypatch):
 
 def test_timeouts_and_crashes_have_their_own_counts():
     outcomes = [Outcome.TIMED_OUT, Outcome.TIMED_OUT, Outcome.CRASHED]
-    score = measure("it", [MutantResult(UNCHANGED, it) for it in outcomes], 3)
+    score = measure("it", [MutantResult(UNCHANGED, outcome) for outcome in outcomes], 3)
     assert score.summary == "0 of 3 mutants of it killed, 0 survive, 2 timed out, 1 crashed"
     assert (score.status(3), score.status(4)) == (1, 3)
 

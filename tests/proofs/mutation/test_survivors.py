@@ -52,7 +52,7 @@ def test_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatch)
     monkeypatch.syspath_prepend(tmp_path)
     source = tmp_path / "commented.py"
     source.write_text('def f(a):\n    """Old."""\n    return a < 1  # old\n')
-    places = [place_of(it) for it in mutate(importlib.import_module("commented")).mutants]
+    places = [place_of(mutant) for mutant in mutate(importlib.import_module("commented")).mutants]
     source.write_text('def f(a):\n    """New.\n\n    Longer.\n    """\n    # new\n    return a < 1\n')
     assert list(made_again(places)) == places != []
 

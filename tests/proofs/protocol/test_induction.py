@@ -53,7 +53,7 @@ def selected(text: str, **without: bool) -> list[Obligation]:
     def wanted(name: str) -> bool:
         return text in name
 
-    return [it for it in obligations(wanted, SETUP._replace(**without)) if wanted(it.name)]  # type: ignore[arg-type]  # switches
+    return [obligation for obligation in obligations(wanted, SETUP._replace(**without)) if wanted(obligation.name)]  # type: ignore[arg-type]  # switches
 
 
 @pytest.mark.slow
@@ -61,7 +61,7 @@ def selected(text: str, **without: bool) -> list[Obligation]:
 def test_actions_preserve_the_invariants(text: str) -> None:
     asked = selected(text)
     assert asked
-    assert {discharge(it).status for it in asked} == {Status.PROVED}
+    assert {discharge(obligation).status for obligation in asked} == {Status.PROVED}
 
 
 @pytest.mark.slow
@@ -95,7 +95,7 @@ def follow_over_its_own_writes(_m: Setup, s: State, c: int, k: int) -> State | N
 def test_soft_master_invariant_depends_on_the_follow_guard(step: Callable[..., State | None], status: Status) -> None:
     [action] = [replace(action, step=step) for action in ACTIONS if action.name == "SoftFollow"]
     name = "SoftFollow: what a soft master wrote is changed by nobody else"
-    asked = {it.name: it for it in Induction(SETUP).of_action(action, name.__eq__)}
+    asked = {obligation.name: obligation for obligation in Induction(SETUP).of_action(action, name.__eq__)}
     result = discharge(asked[name])
     assert result.status is status
     assert ("written=True" in result.detail) == (status is Status.REFUTED)
@@ -105,5 +105,5 @@ def test_obligation_names_are_unique() -> None:
     def nothing(_: str) -> bool:
         return False
 
-    names = [it.name for it in obligations(nothing)]
+    names = [obligation.name for obligation in obligations(nothing)]
     assert len({*names}) == len(names)

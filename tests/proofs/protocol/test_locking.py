@@ -18,9 +18,9 @@ def test_the_compiled_search_agrees_with_plain_python():
 
 def test_nodes_and_clients_take_every_rule_from_the_specification(monkeypatch):
     rules = {
-        name: it
-        for name, it in vars(locking).items()
-        if name.islower() and getattr(it, "__globals__", None) is vars(locking)
+        name: function
+        for name, function in vars(locking).items()
+        if name.islower() and getattr(function, "__globals__", None) is vars(locking)
     }
     called = set()
     for name, rule in rules.items():

@@ -225,7 +225,10 @@ def forget_that_it_was_written(_m: Setup, s: State, c: int, k: int) -> State | N
 def test_overwriting_a_written_soft_master_is_detected(injected: Callable[..., State | None], steps: int) -> None:
     model = protocol(setup(writes=1, elections=1, faults=1, losses=0), soft_masters=1)
     model = replace(
-        model, actions=tuple(replace(it, step=injected) if it.name == "SoftFollow" else it for it in model.actions)
+        model,
+        actions=tuple(
+            replace(action, step=injected) if action.name == "SoftFollow" else action for action in model.actions
+        ),
     )
     broken = traces(search(model, symmetry=True))
     assert {name: len(trace.steps) for name, trace in broken.items()} == {
@@ -283,11 +286,14 @@ def test_replaced_master_rejoins_only_if_recording_it_is_fair(
 ) -> None:
     model = build("protocol", {"writes": 1, "elections": UNLIMITED, "fault_epochs": 2}, frozenset())
     model = replace(
-        model, actions=tuple(replace(it, fair=fair) if it.name == "BeginReplacement" else it for it in model.actions)
+        model,
+        actions=tuple(
+            replace(action, fair=fair) if action.name == "BeginReplacement" else action for action in model.actions
+        ),
     )
     stuck = check(search(model))
     what = "may stop before: all nodes are synchronized"
-    assert [(it.what, it.states) for it in stuck] == ([] if fair else [(what, 27)])
+    assert [(stall.what, stall.states) for stall in stuck] == ([] if fair else [(what, 27)])
     for it in stuck:
         state = it.trace.steps[-1].state
         assert any(node.blank for node in state.nodes)
@@ -368,7 +374,7 @@ def fields_read_by(function: Any, seen: set[object]) -> set[str]:  # any functio
     tree = ast.parse(inspect.getsource(function))
     names = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)} & {*Setup._fields}
     called = [function.__globals__.get(name) for name in calls_in(tree)]
-    return names.union(*(fields_read_by(it, seen) for it in called if inspect.isfunction(it)))
+    return names.union(*(fields_read_by(callee, seen) for callee in called if inspect.isfunction(callee)))
 
 
 def test_invariants_depend_on_mechanisms_only_for_reads_and_quorum_size() -> None:

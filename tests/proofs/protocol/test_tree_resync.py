@@ -26,7 +26,9 @@ def tree(tids: int, *without: str) -> Model[TreeSetup, Tree]:
 def with_step(
     model: Model[TreeSetup, Tree], name: str, step: Callable[[TreeSetup, Tree], Tree | None]
 ) -> Model[TreeSetup, Tree]:
-    return replace(model, actions=tuple(replace(it, step=step) if it.name == name else it for it in model.actions))
+    return replace(
+        model, actions=tuple(replace(action, step=step) if action.name == name else action for action in model.actions)
+    )
 
 
 @pytest.mark.slow

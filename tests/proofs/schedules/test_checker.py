@@ -18,7 +18,7 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules import judge
-from hammer2_proofs.schedules.judge import MOST_COUNTED, MOST_IN_A_STEP, Outcome, Violation
+from hammer2_proofs.schedules.judge import MAX_COUNTED, MAX_IN_A_STEP, Outcome, Violation
 from hammer2_proofs.schedules.media import PAGE, SIZE, new_image
 from hammer2_proofs.schedules.world import Scenario, World
 
@@ -37,7 +37,7 @@ def volume(world: World) -> Volume:
 
 
 def loop_endlessly(world: World) -> None:
-    for _ in range(MOST_IN_A_STEP):
+    for _ in range(MAX_IN_A_STEP):
         world.control.take("Disconnect", 0)
         world.control.take("Reconnect", 0)
 
@@ -113,33 +113,39 @@ CORRUPTIONS: dict[str, Callable[[World], object]] = {
     "an endless step": loop_endlessly,
     "write 0 began without new ghost content": begin_nothing,
     "write 1 is applied twice": write_it_again,
-    "the read lacks write 1, which was acknowledged or read": lambda it: it.judge.read(0, it.judge.known),
+    "the read lacks write 1, which was acknowledged or read": lambda world: world.judge.read(0, world.judge.known),
     "the read is writes 1, 2: with write 2, which was refused": read_what_was_refused,
     "every majority of intact media yields what was acknowledged": acknowledge_too_early,
-    "Acknowledge(0,) was taken although its guard is false": lambda it: it.control.actions.append(
+    "Acknowledge(0,) was taken although its guard is false": lambda world: world.control.actions.append(
         ("Acknowledge", (0,))
     ),
-    "changed without a protocol action": lambda it: setattr(it.judge, "state", it.judge.state._replace(known=0)),
+    "changed without a protocol action": lambda world: setattr(
+        world.judge, "state", world.judge.state._replace(known=0)
+    ),
     "node 1 is write-disabled but writes to its medium": write_when_disabled,
-    "node 1 is write-disabled but eligible in the control state": lambda it: it.sim.disconnect(1),
+    "node 1 is write-disabled but eligible in the control state": lambda world: world.sim.disconnect(1),
     "the medium of node 0 is blank but counts as a voter": replace_undetected,
     "node 0 has tid 1.2 with write 1 on its medium, but the control state says 1.2 with no write": (
-        lambda it: it.judge.bits.clear()
+        lambda world: world.judge.bits.clear()
     ),
-    "node 0 lacks the record that the medium of node 0 was replaced": lambda it: setattr(
-        volume(it).header, "volume_id", bytes(16)
+    "node 0 lacks the record that the medium of node 0 was replaced": lambda world: setattr(
+        volume(world).header, "volume_id", bytes(16)
     ),
     "tid 1.2 is write 2, and on node 1 it is write 1": have_another_write,
-    "the data on nodes 0, 1 lacks write 0, which was acknowledged or read": lambda it: setattr(it.judge, "known", 0b11),
-    "the data on nodes 0, 1 is write 1: with write 1, which was refused": lambda it: setattr(it.judge, "refused", 0b10),
+    "the data on nodes 0, 1 lacks write 0, which was acknowledged or read": lambda world: setattr(
+        world.judge, "known", 0b11
+    ),
+    "the data on nodes 0, 1 is write 1: with write 1, which was refused": lambda world: setattr(
+        world.judge, "refused", 0b10
+    ),
     "nodes (0, 1) cannot restart": restart_on_an_erased_medium,
     "is used again after a restart": restart_after_a_forgotten_epoch,
-    "stuck: client 0 waits for Godot": lambda it: it.sim.start(0, suspended(Suspended(lambda: False, "Godot"))),
+    "stuck: client 0 waits for Godot": lambda world: world.sim.start(0, suspended(Suspended(lambda: False, "Godot"))),
     "node 0 stays out of sync": leave_behind,
     "node 0 has a resync without a worker": resync_without_a_worker,
-    "node 0 keeps a pinned snapshot without an owner": lambda it: volume(it).pin(it),
-    ": 0 locks, ": lambda it: volume(it).ref(deref(it.failures.root(0))),
-    ": 1 locks, ": lambda it: setattr(it.failures.root(0), "locks", 1),
+    "node 0 keeps a pinned snapshot without an owner": lambda world: volume(world).pin(world),
+    ": 0 locks, ": lambda world: volume(world).ref(deref(world.failures.root(0))),
+    ": 1 locks, ": lambda world: setattr(world.failures.root(0), "locks", 1),
 }
 
 
@@ -169,12 +175,12 @@ def test_correct_idle_world_passes_all_checks() -> None:
 
 def test_fault_and_election_counts_saturate() -> None:
     world = idle_world("read")
-    for _ in range(2 * MOST_COUNTED):
+    for _ in range(2 * MAX_COUNTED):
         world.control.take("Elect", 0)
         world.control.take("CrashClient", 0)
     world.judge.after()
     world.close()
-    assert world.judge.state.faults == world.judge.state.elections == MOST_COUNTED
+    assert world.judge.state.faults == world.judge.state.elections == MAX_COUNTED
 
 
 @pytest.mark.parametrize("message", CORRUPTIONS)

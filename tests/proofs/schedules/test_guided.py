@@ -9,7 +9,7 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from hammer2_proofs.schedules.counterexample import command, run, shortened
-from hammer2_proofs.schedules.guided import MOST_MOVES, guided, situation
+from hammer2_proofs.schedules.guided import MAX_MOVES, guided, situation
 from hammer2_proofs.schedules.judge import Violation
 from hammer2_proofs.schedules.scenarios import EVERY, GUIDED
 from hammer2_proofs.schedules.search import Counterexample
@@ -26,7 +26,7 @@ def first_violation(scenario: Scenario, seed: int, runs: int) -> Counterexample 
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("scenario", GUIDED, ids=lambda it: it.name)
+@pytest.mark.parametrize("scenario", GUIDED, ids=lambda scenario: scenario.name)
 @settings(max_examples=1, phases=[Phase.reuse, Phase.generate])
 @given(seed=SEEDS)
 def test_guided_runs_find_no_violation(scenario: Scenario, seed: int) -> None:
@@ -55,7 +55,7 @@ def test_guided_runs_extend_earlier_ones_and_are_reproducible() -> None:
 
     first = met(1)
     assert first == met(1) != met(2)
-    assert max(steps for steps, _ in first) > MOST_MOVES
+    assert max(steps for steps, _ in first) > MAX_MOVES
 
 
 def test_guided_run_checks_its_final_state(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -199,7 +199,7 @@ def test_schedule_of_a_fixed_bug_violates_nothing(name: str) -> None:
     assert run(scenario, [Move.read(step) for step in steps.split()]) is None
 
 
-@pytest.mark.parametrize("scenario", soundness.SMALL[:3], ids=lambda it: it.name)
+@pytest.mark.parametrize("scenario", soundness.SMALL[:3], ids=lambda scenario: scenario.name)
 def test_pruned_and_unpruned_searches_reach_the_same_states(scenario: Scenario) -> None:
     comparison = soundness.compare(scenario)
     assert comparison.agree
@@ -213,7 +213,9 @@ def test_reduced_and_unreduced_searches_reach_the_same_final_states() -> None:
 
 def test_following_tried_moves_reaches_the_same_states_in_fewer_runs() -> None:
     scenario = replace(soundness.COMES_BACK, programs=(("record",),))
-    (ended, seen), (followed, also_seen) = (soundness.met(scenario, fingerprint, follow=it) for it in (False, True))
+    (ended, seen), (followed, also_seen) = (
+        soundness.met(scenario, fingerprint, follow=follow) for follow in (False, True)
+    )
     assert (ended.states, ended.moves, ended.ends, seen) == (followed.states, followed.moves, followed.ends, also_seen)
     assert followed.schedules < ended.schedules
 
@@ -306,11 +308,11 @@ def test_ablation_self_test_passes_and_reports_missed_bugs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
-    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 400)
+    monkeypatch.setattr(ablation, "MAX_GUIDED_RUNS", 400)
     assert not [*canaries(1, 0)]
     monkeypatch.setattr(walks, "WALKS", [PLANTS["early-acknowledgement"].scenario])
     monkeypatch.setattr(ablation, "walk", lambda *_: None)
-    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 0)
+    monkeypatch.setattr(ablation, "MAX_GUIDED_RUNS", 0)
     why = "a write is acknowledged when one node has flushed it"
     assert [*canaries(1, 0)] == [f"not found by walks: {why}", f"not found by guided runs: {why}"]
     assert REASONS.keys() <= {*MECHANISMS}
@@ -340,17 +342,17 @@ def test_every_call_finds_a_bug_in_a_later_device_call() -> None:
 
 
 def test_step_with_too_many_device_calls_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("hammer2_proofs.schedules.world.MOST_CALLS", 2)
+    monkeypatch.setattr("hammer2_proofs.schedules.world.MAX_CALLS", 2)
     found = search(EVERY["every-call-fails"]).counterexample
     assert found is not None
-    assert found.what == "a step makes more device calls than MOST_CALLS"
+    assert found.what == "a step makes more device calls than MAX_CALLS"
 
 
 def test_parallel_and_sequential_searches_agree() -> None:
     some = soundness.SMALL[:3]
     one, other = list(search_all(some, seconds=60)), list(search_all(some, seconds=60, jobs=2))
-    assert [(it.scenario, it.schedules, it.states, it.ends) for it in one] == [
-        (it.scenario, it.schedules, it.states, it.ends) for it in other
+    assert [(result.scenario, result.schedules, result.states, result.ends) for result in one] == [
+        (result.scenario, result.schedules, result.states, result.ends) for result in other
     ]
 
 
@@ -508,7 +510,7 @@ def test_replay_of_an_impossible_step_is_undecided(steps: str, status: int, said
 
 def test_list_prints_the_complete_scenarios() -> None:
     listed = CliRunner().invoke(main, ["--complete", "--list"]).output.splitlines()
-    assert listed == [f"{it.name}: {it.bounds}" for it in COMPLETE]
+    assert listed == [f"{scenario.name}: {scenario.bounds}" for scenario in COMPLETE]
 
 
 def test_scenario_names_are_unique() -> None:

@@ -103,7 +103,7 @@ def test_each_problem_is_reported_and_exits_with_1(monkeypatch: pytest.MonkeyPat
 @pytest.mark.parametrize(
     ("name", "changed", "why"),
     [
-        ("MOST_FAULTS", -1, "0 elections and 0 faults are too many for the explorer"),
+        ("MAX_FAULTS", -1, "0 elections and 0 faults are too many for the explorer"),
         (
             "visited",
             lambda _: Visited(1, 0, 9, 9, 7, "out of memory"),
@@ -145,9 +145,9 @@ def test_undecided_ablation_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> Non
 
 def test_guided_runs_continue_while_an_ablation_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
-    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 6)
+    monkeypatch.setattr(ablation, "MAX_GUIDED_RUNS", 6)
     results = [bite(repair, 0) for repair in ("unique_tids", "promise")]
-    assert [(it.verdict, it.schedules) for it in results] == [("idle", 1), ("undecided", 6)]
+    assert [(result.verdict, result.schedules) for result in results] == [("idle", 1), ("undecided", 6)]
 
 
 def test_a_known_schedule_is_replayed_before_any_search():
@@ -158,14 +158,14 @@ def test_a_known_schedule_is_replayed_before_any_search():
 @pytest.mark.slow
 def test_guided_runs_disable_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
-    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 1000)
+    monkeypatch.setattr(ablation, "MAX_GUIDED_RUNS", 1000)
     monkeypatch.setattr(ablation, "shortened", lambda _, found: found)
     assert bite("sound_votes", 0).verdict == "found"
 
 
 def test_unexercised_mechanism_needs_a_stated_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", (SMALL,))
-    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 0)
+    monkeypatch.setattr(ablation, "MAX_GUIDED_RUNS", 0)
     assert bite("unique_tids", 0).verdict == "undecided", "no action was tried at all"
     monkeypatch.setattr(ablation, "SCENARIOS", (Scenario("", (("write",),), masters=2),))
     assert bite("unique_tids", 0).verdict == "idle"

@@ -9,13 +9,13 @@ from hypothesis import strategies as st
 from hammer2_proofs.schedules.counterexample import command, run
 from hammer2_proofs.schedules.injected_bugs import PLANTS
 from hammer2_proofs.schedules.scenarios import WALKS
-from hammer2_proofs.schedules.walks import MOST_CHOICES, MOST_STEPS, MOST_TURNS, Turn, drawn, walk
+from hammer2_proofs.schedules.walks import MAX_CHOICES, MAX_STEPS, MAX_TURNS, Turn, drawn, walk
 from hammer2_proofs.schedules.world import Move, Scenario, World
 
 PROFILE = settings.get_profile("default") if settings.default is None else settings.default
 RUNS = PROFILE.max_examples if PROFILE.max_examples > 1000 else 25
 TURNS = st.lists(
-    st.builds(Turn, st.integers(0, MOST_STEPS), st.integers(0, MOST_CHOICES - 1)), min_size=1, max_size=MOST_TURNS
+    st.builds(Turn, st.integers(0, MAX_STEPS), st.integers(0, MAX_CHOICES - 1)), min_size=1, max_size=MAX_TURNS
 )
 
 

@@ -108,7 +108,7 @@ def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
     # Combine the parts into one term, so that each input is substituted once.
     whole = z3.Function("whole", *(part.sort() for part in parts), z3.BoolSort())(*parts)
     variables = variables_in(whole)
-    whole = z3.substitute(whole, *((it, z3.Var(i, it.sort())) for i, it in enumerate(variables)))
+    whole = z3.substitute(whole, *((variable, z3.Var(i, variable.sort())) for i, variable in enumerate(variables)))
     names = [(str(variable), z3.is_bool(variable)) for variable in variables]
     for configuration, chosen in configurations(n):
         validate(configuration)

@@ -67,5 +67,5 @@ def test_fragment(conditions, reason):
 
 @pytest.mark.parametrize(("stamps", "has_model"), [(1, False), (2, True)])
 def test_small_domains_bound_the_values_of_functions(stamps, has_model):
-    small = Finite({it.sort: [it.fresh().term for _ in range(size)] for it, size in ((NODE, 2), (TID, stamps))})
+    small = Finite({sort.sort: [sort.fresh().term for _ in range(size)] for sort, size in ((NODE, 2), (TID, stamps))})
     assert callable(find_model([small(z3.Exists([N, M], STAMP(N) != STAMP(M)))])) is has_model

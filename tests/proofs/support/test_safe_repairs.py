@@ -30,8 +30,10 @@ def test_the_wanted_switch_comes_with_its_prerequisites_in_the_smallest_steps():
     ],
 )
 def test_a_recommendation_must_be_safe_smallest_and_complete(recommended, problem):
-    found = planner().problems([*map(tuple, recommended)], "abcd", lambda it, on: f"{it} with {''.join(sorted(on))}")
-    assert [it[: len(problem or "")] for it in found] == ([problem] if problem else [])
+    found = planner().problems(
+        [*map(tuple, recommended)], "abcd", lambda name, on: f"{name} with {''.join(sorted(on))}"
+    )
+    assert [message[: len(problem or "")] for message in found] == ([problem] if problem else [])
 
 
 def test_a_switch_that_is_always_harmful_has_no_plan():

@@ -37,7 +37,7 @@ BUGS = [
 ]
 
 
-@pytest.mark.parametrize(("name", "function", "old", "new"), BUGS, ids=[f"{it[0]}-{it[1].__name__}" for it in BUGS])
+@pytest.mark.parametrize(("name", "function", "old", "new"), BUGS, ids=[f"{bug[0]}-{bug[1].__name__}" for bug in BUGS])
 def test_bug_is_refuted_and_replayed(monkeypatch, name, function, old, new):
     variant, action = edited(function, old, new), ACTIONS[name]
     monkeypatch.setattr(
@@ -51,7 +51,7 @@ def test_bug_is_refuted_and_replayed(monkeypatch, name, function, old, new):
 
 
 def test_link_holds_for_one_master():
-    assert {discharge(it).status for it in Link(1).obligations()} == {Status.PROVED}
+    assert {discharge(obligation).status for obligation in Link(1).obligations()} == {Status.PROVED}
 
 
 def test_half_of_the_masters_is_refuted_as_a_majority(monkeypatch):

@@ -23,8 +23,8 @@ def atoms():
     """Return facts about the state, with which to steer z3 to different models."""
     masters = [STATE.masters.at(n) for n in SMALL.members[logic.MASTER]]
     clients = [STATE.clients.at(c) for c in SMALL.members[logic.CLIENT]]
-    versions = [it for x in masters for it in (x.disk, x.memory, x.incoming)]
-    versions += [it for x in clients for it in (x.version, x.prior)]
+    versions = [version for x in masters for version in (x.disk, x.memory, x.incoming)]
+    versions += [version for x in clients for version in (x.version, x.prior)]
     sets = [STATE.known, STATE.used, *(x.writes for x in versions), *(x.records for x in masters)]
     sets += [x.later for x in clients]
     return [
@@ -41,7 +41,7 @@ def closed(x):
     if isinstance(x, logic.Table):
         return closed(x.at(SMALL.members[x.domain][0]))
     if isinstance(x, tuple):
-        return [it for y in x for it in closed(y)]
+        return [part for y in x for part in closed(y)]
     return [SMALL(x.term == x.term)] if isinstance(x, logic.Element) else []
 
 
@@ -62,7 +62,7 @@ def arguments_of(function):
     return [logic.symbolic(name, kind) for name, kind in list(logic.parameters(function).items())[1:]]
 
 
-@pytest.mark.parametrize("action", page.ACTIONS, ids=lambda it: it.__name__)
+@pytest.mark.parametrize("action", page.ACTIONS, ids=lambda action: action.__name__)
 def test_lifted_action_equals_cpython(action):
     arguments = arguments_of(action)
     after = values.optional(logic.lifter().lift(action, STATE, *arguments))
@@ -72,7 +72,9 @@ def test_lifted_action_equals_cpython(action):
         assert action(read(STATE), *map(read, arguments)) is None
 
 
-@pytest.mark.parametrize("claim", [*page.THEOREM, invariants.equal_tids_have_equal_writes], ids=lambda it: it.__name__)
+@pytest.mark.parametrize(
+    "claim", [*page.THEOREM, invariants.equal_tids_have_equal_writes], ids=lambda claim: claim.__name__
+)
 @pytest.mark.parametrize("holds", [False, True])
 def test_lifted_theorem_equals_cpython_and_can_be_false(claim, holds):
     arguments = arguments_of(claim)
@@ -90,11 +92,13 @@ def test_example_run_takes_every_action_and_reads_the_write_from_a_replaced_disk
 
 def test_every_action_and_invariant_is_in_the_proof():
     defined = {
-        it for it in vars(page).values() if getattr(it, "__annotations__", {}).get("return") == page.State | None
+        member
+        for member in vars(page).values()
+        if getattr(member, "__annotations__", {}).get("return") == page.State | None
     }
     assert defined == {*page.ACTIONS}
     assert {*SUPPORT} == {*invariants.INVARIANTS, *invariants.LEMMAS_OF_WINNING, *induction.CONSEQUENCES}
-    assert {it for them in SUPPORT.values() for it in them} == {*invariants.INVARIANTS}
+    assert {invariant for them in SUPPORT.values() for invariant in them} == {*invariants.INVARIANTS}
     assert {*page.THEOREM} < {*induction.CONSEQUENCES}
     assert all(goal.obligation.stratified for goal in induction.Induction().goals())
 
@@ -121,7 +125,7 @@ def test_majorities_without_instantiation_leave_the_decidable_fragment(monkeypat
 
 
 def test_axioms_have_a_model_with_true_majorities():
-    assert callable(find_model([SMALL(it) for it in logic.axioms()]))
+    assert callable(find_model([SMALL(axiom) for axiom in logic.axioms()]))
 
 
 def test_ablation_that_breaks_nothing_fails_the_step(monkeypatch):

@@ -34,12 +34,12 @@ from tests.support.paths import ROOT
 @cache
 def recordings():
     with lzma.open(ROOT / "data/golden/sync-public.jsonl.xz") as file:
-        return {it.id: it for it in msgspec.json.Decoder(SyncRecord).decode_lines(file.read())}
+        return {record.id: record for record in msgspec.json.Decoder(SyncRecord).decode_lines(file.read())}
 
 
 def visible(outcome):
     """Leave out the slot of the focus: equal copies are not told apart."""
-    return tuple(it[:3] if it[0] == "got" else it for it in outcome.log), outcome.end, outcome.tree
+    return tuple(entry[:3] if entry[0] == "got" else entry for entry in outcome.log), outcome.end, outcome.tree
 
 
 @pytest.mark.parametrize("repairs", [UPSTREAM, REPAIRED], ids=["upstream", "repaired"])
@@ -47,14 +47,14 @@ def test_the_explored_orders_are_real_and_cover_random_schedules(repairs):
     draw = random.Random(1)
     for case in draw.sample([*worlds(Bounds(3, 1, FEW, 1, 0)), *worlds(Bounds(4, 0, FEW, 1, 0))], 40):
         histories = [*every_order(case, repairs)]
-        assert all(visible(synchronize(it.case, repairs)) == visible(it.outcome) for it in histories)
-        explored = {visible(it.outcome) for it in histories}
+        assert all(visible(synchronize(history.case, repairs)) == visible(history.outcome) for history in histories)
+        explored = {visible(history.outcome) for history in histories}
         for _ in range(10):
             turns = [tuple(draw.choice((0, 0, 1, 2)) for _ in case.types) for _ in range(7)]
             assert visible(synchronize(case._replace(turns=(*turns, (1,) * 4)), repairs)) in explored
 
 
-@pytest.mark.parametrize("entry", sync.KIND.entries(), ids=lambda it: it.number)
+@pytest.mark.parametrize("entry", sync.KIND.entries(), ids=lambda entry: entry.number)
 def test_a_finding_is_reproduced_and_its_recording_shows_it(entry):
     finding = FINDINGS[entry.number]
     assert [*entry.problems()] == []
@@ -62,50 +62,54 @@ def test_a_finding_is_reproduced_and_its_recording_shows_it(entry):
 
 
 def test_the_stored_runs_are_runs_of_the_findings():
-    assert [*stored()] == [f"{number} {name}" for number, it in FINDINGS.items() for name in it.breaks]
-    for label, it in stored().items():
-        assert synchronize(it.case(), applying(FINDINGS[label[:3]].shown_with)) == it.outcome()
+    assert [*stored()] == [f"{number} {name}" for number, finding in FINDINGS.items() for name in finding.breaks]
+    for label, record in stored().items():
+        assert synchronize(record.case(), applying(FINDINGS[label[:3]].shown_with)) == record.outcome()
 
 
 def test_the_advice_and_the_property_table_hold_on_recorded_cases():
-    cases = [with_limit(it.case()) for it in [*recordings().values()][::50] if it.k != "wide"]
-    assert sum(assumed(history_of(it, UPSTREAM)) for it in cases) > len(cases) / 2
+    cases = [with_limit(record.case()) for record in [*recordings().values()][::50] if record.k != "wide"]
+    assert sum(assumed(history_of(case, UPSTREAM)) for case in cases) > len(cases) / 2
     assert [problem for case in cases for problem in problems_with(case)] == []
 
 
 def test_no_recommended_step_harms_the_run_of_a_finding():
-    assert [problem for it in stored().values() for problem in problems_with(it.case())] == []
+    assert [problem for record in stored().values() for problem in problems_with(record.case())] == []
 
 
 def test_random_cases_expose_harmful_advice(monkeypatch):
     monkeypatch.setattr(advice, "GROUPS", (*GROUPS, (VOTE,)))
-    assert any(it.startswith("vote breaks") for seed in range(200) for it in problems_with(numbered_case(seed)))
+    assert any(
+        problem.startswith("vote breaks") for seed in range(200) for problem in problems_with(numbered_case(seed))
+    )
 
 
 def test_a_safe_step_that_is_not_recommended_is_found(monkeypatch):
     monkeypatch.setattr(advice, "GROUPS", ())
     monkeypatch.setattr(advice, "PATCHES", ("resize",))
-    assert advice.further_step(planner((), [it.case() for it in stored().values()])) == ("resize",)
+    assert advice.further_step(planner((), [record.case() for record in stored().values()])) == ("resize",)
 
 
 def test_only_patches_are_recommended():
-    assert {it for group in GROUPS for it in group} <= {*PATCHES}
+    assert {repair for group in GROUPS for repair in group} <= {*PATCHES}
     assert repairs_of([*PATCHES, *DESIGN]) == REPAIRED
 
 
 def test_the_repaired_vote_lets_a_flush_certify_a_node_whose_thread_used_to_hang():
     new, old = Tree(tid=2, attr=2, children=(Tree(key=2, tid=2, embedded=1),)), Tree(tid=1, attr=1)
     case = Case(2, (6, 6, 3), 2, (new, new, old), ((1, 0, 0), (0, 0, 0), (0, 1, 0)), (Event("flush", 5),))
-    steps = [it for group in GROUPS for it in group]
-    before, after = (violated(case, repairs_of(it)) for it in (steps, [*steps, VOTE]))
+    steps = [repair for group in GROUPS for repair in group]
+    before, after = (violated(case, repairs_of(names)) for names in (steps, [*steps, VOTE]))
     assert "the_thread_never_hangs" in before
     assert "an_equal_tid_means_equal_contents" in after - before
 
 
 def test_an_entry_without_a_block_is_never_damaged_and_a_lone_master_has_no_thread():
     assert [*worlds(Bounds(1, 0, FEW, 1, 0))] == []
-    damaged = [it for case in worlds(Bounds(1, 1, FEW, 1, 0)) for node in case.nodes for it in chains(node).values()]
-    assert {it.bytes != 0 for it in damaged if it.error} == {True}
+    damaged = [
+        chain for case in worlds(Bounds(1, 1, FEW, 1, 0)) for node in case.nodes for chain in chains(node).values()
+    ]
+    assert {chain.bytes != 0 for chain in damaged if chain.error} == {True}
 
 
 def shown(number, *options):
@@ -120,14 +124,14 @@ def test_the_findings_say_what_a_maintainer_needs():
     for number, finding in FINDINGS.items():
         assert re.search(r"`hammer2_\w+` in `hammer2_\w+\.c`, lines? \d+", finding.place), number
         assert parse(json.loads(shown(number, "--json"))["recommended"]) == repairs_of(
-            [it for group in GROUPS[: sync.step_of(finding)] for it in group]
+            [repair for group in GROUPS[: sync.step_of(finding)] for repair in group]
         )
         assert occurs_in_the_kernel(stored()[f"{number} {finding.breaks[0]}"].case())
 
 
 def test_the_properties_that_upstream_keeps_can_fail():
     good = history_of(next(worlds(Bounds(1, 1, FEW[3:], 0, 0))), UPSTREAM)
-    assert all(it(good) for it in properties.PROPERTIES)
+    assert all(prop(good) for prop in properties.PROPERTIES)
     master, slave = good.moments[-1].nodes
     renamed = good.moments[-1]._replace(nodes=(master, slave._replace(rest=master.rest)))
     assert not properties.the_root_keeps_its_identity(good._replace(moments=(*good.moments, renamed)))

@@ -61,10 +61,10 @@ def test_a_wrong_ranking_is_reported():
 def test_the_manual_has_the_computed_ranking_effects_and_groups():
     assert sorted([*REACHED, *NOT_REACHED]) == [*FINDINGS]
     page = (ROOT / "docs" / "reference" / "current-findings.md").read_text()
-    sections = {it[:3]: " ".join(it.split()) for it in page.split("\n### ")[1:]}
+    sections = {section[:3]: " ".join(section.split()) for section in page.split("\n### ")[1:]}
     assert [*sections] == [*REACHED, *NOT_REACHED]
     for number, effects in REACHED.items():
         assert f"**Effect:** {' '.join(map(in_words, effects))}" in sections[number]
     for step, group in enumerate(GROUPS, 1):
-        assert f"{step}. {', '.join(f'`{it}`' for it in group)}." in " ".join(page.split())
+        assert f"{step}. {', '.join(f'`{repair}`' for repair in group)}." in " ".join(page.split())
     assert f"reach {len(REACHED)} of the {len(FINDINGS)} " in (ROOT / "README.md").read_text()

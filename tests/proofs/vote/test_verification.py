@@ -20,7 +20,7 @@ def test_each_finding_is_real_and_needs_its_repair(decision):
     refuted = [name for name in PROPERTIES[decision] if findings_of(name)]
     assert not [*table_errors(decision, refuted)]
     assert [*table_errors(decision, refuted[1:])]
-    assert {it.repair for it in FINDINGS.values()} == set(REPAIRED._fields)
+    assert {finding.repair for finding in FINDINGS.values()} == set(REPAIRED._fields)
 
 
 @pytest.mark.parametrize("decision", PROPERTIES)
@@ -30,7 +30,10 @@ def test_every_property_can_fail(decision):
         for code in (OK, EINPROGRESS):
 
             def wrong(asked, code=code):
-                return [it._replace(code=code, slot_flags=(0,) * len(it.slot_flags)) for it in answer(asked, REPAIRED)]
+                return [
+                    result._replace(code=code, slot_flags=(0,) * len(result.slot_flags))
+                    for result in answer(asked, REPAIRED)
+                ]
 
             found |= violated_by(case, wrong)
     assert found == set(PROPERTIES[decision])
@@ -43,10 +46,12 @@ def test_notation_round_trips(decision, read):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [k for k, it in FINDINGS.items() if Call in map(type, it.examples.values())])
+@pytest.mark.parametrize(
+    "number", [k for k, finding in FINDINGS.items() if Call in map(type, finding.examples.values())]
+)
 def test_solver_finds_each_defect_of_check(number):
     finding = FINDINGS[number]
-    name, call = next((name, it) for name, it in finding.examples.items() if isinstance(it, Call))
+    name, call = next((name, example) for name, example in finding.examples.items() if isinstance(example, Call))
     wanted = [f"{name}, {len(call.slots)} slots"]
     assert discharge(*named(wanted, parse(f"-{finding.repair}"))).status is Status.REFUTED
     assert discharge(*named(wanted, REPAIRED)).status is Status.PROVED
@@ -56,7 +61,7 @@ def test_solver_finds_each_defect_of_check(number):
 @pytest.mark.parametrize("repairs", [UPSTREAM, REPAIRED])
 def test_merging_states_loses_no_history(repairs):
     for bounds in (Bounds((MASTER, MASTER), 2, (1, 2), 2), Bounds((MASTER, MASTER, SLAVE), 2, (1,), 1)):
-        merged, full = ([history for _, history in reachable(bounds, repairs, merge=it)] for it in (True, False))
+        merged, full = ([history for _, history in reachable(bounds, repairs, merge=merge)] for merge in (True, False))
         assert set(merged) == set(full)
         assert len(merged) < len(full)
 

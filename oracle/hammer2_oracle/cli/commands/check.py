@@ -112,7 +112,7 @@ def check(  # noqa: PLR0913 - one for each option
         raise click.UsageError("expected FILE... or --vectors DIR")
     if properties_only:
         return _check_results(files, decision, max_divergences, records, as_json)
-    if html and html.exists() and any(Path(it).exists() and html.samefile(it) for it in files):
+    if html and html.exists() and any(Path(file).exists() and html.samefile(file) for file in files):
         raise click.UsageError(f"--html would overwrite the input {html}; choose another name")
     if html and vectors:
         raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")

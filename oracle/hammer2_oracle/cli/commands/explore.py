@@ -39,7 +39,7 @@ class Bounded(click.Option):
         """Return the option's line of help."""
         from hammer2_proofs.protocol.models import MODELS
 
-        bound = next(it.bounds[self.name] for it in MODELS.values() if self.name in it.bounds)
+        bound = next(model.bounds[self.name] for model in MODELS.values() if self.name in model.bounds)
         self.help = f"{bound.meaning.capitalize()}: {bound.values}."
         return super().get_help_record(ctx)
 

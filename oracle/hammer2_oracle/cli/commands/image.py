@@ -54,7 +54,7 @@ def _opened(
     from hammer2_oracle.image import Damage, Image, ImageError
     from hammer2_oracle.image.device import files_of
 
-    counts = [len(files_of(it)) for it in files]
+    counts = [len(files_of(file)) for file in files]
     wanted = iter(_for_each(partitions, sum(counts), "--partition", "file"))
     try:
         with rare_garbage_collection(), ExitStack() as stack:
@@ -65,16 +65,21 @@ def _opened(
                     files, counts, _for_each(headers, len(files), "--header", "image"), strict=True
                 )
             ]
-            for it in images if warn else ():
-                _warn_of_damage(it)
+            for opened in images if warn else ():
+                _warn_of_damage(opened)
             yield images
-            for it in images:
-                if warn and it.volume.unverified:
-                    complain(f"{it.volume.name}: some blocks have an unknown check method, and were read unverified")
+            for opened in images:
+                if warn and opened.volume.unverified:
+                    complain(
+                        f"{opened.volume.name}: some blocks have an unknown check method, and were read unverified"
+                    )
     except ImageError as error:
         raise Ending(ExitStatus.BAD_INPUT, str(error)) from None
     except Damage as damage:
-        options = [*(f"--partition={it}" for it in partitions), *(f"--header={it}" for it in headers)]
+        options = [
+            *(f"--partition={partition}" for partition in partitions),
+            *(f"--header={header}" for header in headers),
+        ]
         remedy = f"{pasted('image', 'fsck', *options, files[0])} lists the affected paths and any intact older header"
         raise Ending(ExitStatus.DIFFER, f"{files[0]} is damaged: {damage}; {remedy}") from None
 
@@ -92,7 +97,7 @@ def _warn_of_damage(opened: "Image") -> None:
 def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) -> ExitStatus:
     if failed:
         return ExitStatus.DIFFER
-    return ExitStatus.UNDECIDED if interrupted or any(it.volume.unverified for it in images) else ExitStatus.AGREE
+    return ExitStatus.UNDECIDED if interrupted or any(image.volume.unverified for image in images) else ExitStatus.AGREE
 
 
 def _finish(
@@ -154,11 +159,14 @@ def ls(
 
     with _opened([file], partitions, headers) as (opened,):
         chosen = opened.pfs(pfs)
-        entries = [entry_json(chosen, it) for it in chosen.walk(path, recursive=recursive)]
-    volumes = [location_json(it) for it in opened.locations]
+        entries = [entry_json(chosen, entry) for entry in chosen.walk(path, recursive=recursive)]
+    volumes = [location_json(location) for location in opened.locations]
     result = {"image": file, "volumes": volumes, "pfs": chosen.name, "entries": entries}
     return _finish(
-        result, lambda _: map(entry_text, entries), _status([opened], any("damage" in it for it in entries)), as_json
+        result,
+        lambda _: map(entry_text, entries),
+        _status([opened], any("damage" in entry for entry in entries)),
+        as_json,
     )
 
 
@@ -220,11 +228,11 @@ def compare(
         result = comparison.compare(images, pfs, nmasters)
     sources = {
         (
-            Path(it.volume.members[0].device.name).resolve(),
-            it.volume.members[0].partition,
-            it.volume.current and it.volume.current.copy,
+            Path(image.volume.members[0].device.name).resolve(),
+            image.volume.members[0].partition,
+            image.volume.current and image.volume.current.copy,
         )
-        for it in images
+        for image in images
     }
     if len(sources) < len(files):
         complain("warning: an image is given more than once, and votes each time")

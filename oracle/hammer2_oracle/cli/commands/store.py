@@ -23,13 +23,25 @@ snapshot_option = click.option("--snapshot", "label", metavar="LABEL", help="Rea
     "--answer-timeout", type=float, metavar="SECONDS", help="A node without progress has failed.  [default: 10]"
 )
 @click.option("--sync-timeout", type=float, metavar="SECONDS", help="The same while it syncs.  [default: 300]")
+@click.option("--wait-for-quorum", is_flag=True, help="Without a quorum, wait for one instead of failing.")
+@click.option(
+    "--timeout", type=float, metavar="SECONDS", help="Give up an operation after this long.  [default: never]"
+)
 @click.pass_context
 def store(
-    ctx: click.Context, semantics: Semantics, answer_timeout: float | None = None, sync_timeout: float | None = None
+    ctx: click.Context,
+    semantics: Semantics,
+    answer_timeout: float | None = None,
+    sync_timeout: float | None = None,
+    wait_for_quorum: bool = False,
+    timeout: float | None = None,
 ) -> None:
     """Run a real cluster. DIR holds an image for each node (0.img, 1.img, ...), or its address from 'attach'."""
+    if timeout is not None and not timeout >= 0:  # also refuses nan
+        raise click.BadParameter(f"expected a number of seconds from 0 up, not {timeout:g}", param_hint="--timeout")
     ctx.obj = semantics
     ctx.meta["timeouts"] = {"answer_timeout": answer_timeout, "sync_timeout": sync_timeout}
+    ctx.meta["waiting"] = {"wait_for_quorum": wait_for_quorum, "timeout": timeout}
 
 
 @store.command
@@ -152,15 +164,15 @@ def rescue(
     directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
 ) -> ExitStatus:
     """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
-    from hammer2_cluster.api.reader import Rescue, encoded
+    from hammer2_cluster.api.reader import encoded
     from hammer2_cluster.store.images import OLD
-    from hammer2_oracle.cli.store.directory import name_in_json, named_errors
+    from hammer2_oracle.cli.store.directory import TimedRescue, name_in_json, named_errors
     from hammer2_oracle.cli.store.files import copy_out, show_listing
 
     path = directory / f"{node}.node"
     if old or not path.exists():
         path = directory / f"{node}.img{OLD if old else ''}"
-    with Rescue(path) as image, named_errors(directory):
+    with TimedRescue(path) as image, named_errors(directory):
         complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
         if name is not None:
             copy_out(image, directory, name, file, label)
@@ -181,6 +193,21 @@ def remove(semantics: Semantics, directory: Path, name: str) -> ExitStatus:
 
     with cluster_in(directory, semantics) as cluster:
         cluster.remove(name_of(name))
+    return ExitStatus.AGREE
+
+
+@store.command("mv")
+@directory_argument
+@click.argument("old")
+@click.argument("new")
+@click.pass_obj
+@a_store_command
+def rename(semantics: Semantics, directory: Path, old: str, new: str) -> ExitStatus:
+    """Rename a file, atomically replacing any file named NEW."""
+    from hammer2_oracle.cli.store.directory import cluster_in, name_of
+
+    with cluster_in(directory, semantics) as cluster:
+        cluster.rename(name_of(old), name_of(new))
     return ExitStatus.AGREE
 
 
@@ -207,12 +234,13 @@ def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) ->
 @a_store_command
 def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) -> ExitStatus:
     """Show the nodes, the quorum, the focus and the resync queue. Works beside another command."""
-    from hammer2_oracle.cli.store.directory import StoreError
+    from hammer2_cluster.api.errors import TimedOutError
+    from hammer2_oracle.cli.store.directory import StoreError, within_timeout
     from hammer2_oracle.cli.store.status import show
 
     try:
-        is_healthy = show(directory, semantics, as_json)
-    except StoreError as error:
+        is_healthy = within_timeout(lambda: show(directory, semantics, as_json))
+    except (StoreError, TimedOutError) as error:
         if not check:
             raise
         complain(str(error))
@@ -229,9 +257,10 @@ def fsck(directory: Path, as_json: bool) -> ExitStatus:
 
     ExitStatus 1 if there is a problem.
     """
+    from hammer2_oracle.cli.store.directory import within_timeout
     from hammer2_oracle.cli.store.fsck import check_nodes, in_json, show
 
-    nodes, differing = check_nodes(directory)
+    nodes, differing = within_timeout(lambda: check_nodes(directory))
     if as_json:
         rows = [node._asdict() for node in nodes]
         click.echo(json.dumps({"command": "store fsck", "nodes": rows, "differences": [*map(in_json, differing)]}))

@@ -68,8 +68,11 @@ def resync(directory: Path, as_json: bool, watch: bool = False) -> ExitStatus:
         return _resynchronized(directory, as_json)
     if as_json:
         raise click.UsageError("--watch writes a log; leave out --json")
+    from hammer2_oracle.cli.store.directory import timeout_option
     from hammer2_oracle.cli.store.resync import keep_healing
 
+    if timeout_option() is not None:
+        raise click.UsageError("--watch runs until it is stopped; leave out --timeout")
     keep_healing(directory)
     return ExitStatus.AGREE
 

@@ -108,10 +108,10 @@ def vectors(  # noqa: PLR0913 - one for each option
     from hammer2_oracle.vectors.strengths import strengths
 
     found = strengths(made, semantics, every, os.cpu_count() or 1)
-    result = {name: it.as_json() for name, it in found.items()}
+    result = {name: score.as_json() for name, score in found.items()}
     (out / "strength.json").write_text(json.dumps(result, indent=1) + "\n")
-    click.echo("; ".join(f"{name}: {it.summary}" for name, it in found.items()), err=as_json)
-    weak = any(100 * it.killed < least * (it.mutants - len(it.inconclusive)) for it in found.values())
+    click.echo("; ".join(f"{name}: {score.summary}" for name, score in found.items()), err=as_json)
+    weak = any(100 * score.killed < least * (score.mutants - len(score.inconclusive)) for score in found.values())
     return ExitStatus.DIFFER if weak else ExitStatus.AGREE
 
 

@@ -1,11 +1,14 @@
 """``hammer2-cluster verify``: run the proofs and model checkers."""
 
 import sys
+import tomllib
 from dataclasses import replace
+from importlib.metadata import version
 from pathlib import Path
 
 import click
 
+from hammer2_cluster.core.program import NAME
 from hammer2_oracle.selfcheck.verify.step import Step
 from hammer2_oracle.selfcheck.verify.steps import level, named, selected
 from hammer2_oracle.terminal.files import require_writable, write_whole
@@ -16,6 +19,14 @@ from hammer2_proofs.support.dask_cluster import connected
 from hammer2_proofs.support.options import scheduler_option
 
 FILE = click.Path(dir_okay=False, path_type=Path)
+
+
+def _require_current_install() -> None:
+    """Raise click.UsageError if results would be stored under another version than the checkout's."""
+    declared = tomllib.loads((paths.ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
+    installed = version(NAME)
+    if installed != declared:
+        raise click.UsageError(f"--keep: {installed} is installed, but pyproject.toml has {declared}: reinstall")
 
 
 @click.command("verify")
@@ -59,11 +70,14 @@ def verify(  # noqa: PLR0913 - one parameter per option
     The exit status is the worst of the steps. Known defects of the C code are expected, and do not fail the run.
     """
     if report and named(report, level()):  # --json STEP
-        names, report = (*names, report), "-"
+        names = (*names, report)
+        report = "-"
     if quick and (names or deep or nightly):
         raise click.UsageError("--quick selects its own steps: leave out STEP and --deep")
     if keep and paths.INSTALLED:
         raise click.UsageError("--keep needs a checkout of the project")
+    if keep:
+        _require_current_install()
     tier = level(deep=deep, nightly=nightly)
     asked = selected(tier, names) if names else tier
     steps = [step for step in asked if step.quick or not quick]

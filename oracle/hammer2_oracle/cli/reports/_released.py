@@ -21,5 +21,9 @@ def numbers() -> list[str]:
 
 def overview(screen: Screen) -> None:
     """Print the protocol's findings and its matrix."""
-    for line in (*(f"{it.number}  {it.title}" for it in protocol.KIND.entries()), "", *protocol.KIND.matrix("resolve")):
+    for line in (
+        *(f"{finding.number}  {finding.title}" for finding in protocol.KIND.entries()),
+        "",
+        *protocol.KIND.matrix("resolve"),
+    ):
         screen.line(line)

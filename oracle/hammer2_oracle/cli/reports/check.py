@@ -43,7 +43,7 @@ def show(tally: Tally, command: str | None, again: str) -> None:
     """Print the results as text, ending with a way to reproduce a failure."""
     screen = Screen()
     for row, differences in tally.divergences:
-        screen.line(f"{_place(row)}: {listed([it.field for it in differences])}", "bold")
+        screen.line(f"{_place(row)}: {listed([difference.field for difference in differences])}", "bold")
         for line in row.kind.draw(row.record, differences):
             screen.line(f"    {line}")
     if len(tally.divergences) < tally.diverged:
@@ -88,7 +88,7 @@ def reproduction(
     """
     if not tally.status or "-" not in files:
         return again if tally.status else None
-    rows = [it.row for it in tally.divergences] or [row for row, _ in tally.undecided]
+    rows = [divergence.row for divergence in tally.divergences] or [row for row, _ in tally.undecided]
     if not rows:
         return None
     line = quoted(rows[0].text.decode())

@@ -48,7 +48,7 @@ class ClaimStatus(NamedTuple):
         for check, outcome in self.checks:
             found.setdefault(check.means, []).append(outcome)
         if tests := found.get(Means.TEST):
-            found[Means.TEST] = [it for it in tests if it is not Outcome.NOT_RUN] or tests
+            found[Means.TEST] = [test for test in tests if test is not Outcome.NOT_RUN] or tests
         return {means: _worst(outcomes) for means, outcomes in found.items()}
 
     @property
@@ -92,11 +92,11 @@ class ClaimStatus(NamedTuple):
         """List the steps and count the tests with a result. Only a step that passed is said to establish anything."""
         checks = [check for check, its in self.checks if its is outcome]
         steps = dict.fromkeys(
-            f"{it.by} ({it.means.value})" if outcome is Outcome.PASSED else it.by
-            for it in checks
-            if it.means is not Means.TEST
+            f"{check.by} ({check.means.value})" if outcome is Outcome.PASSED else check.by
+            for check in checks
+            if check.means is not Means.TEST
         )
-        tests = sum(it.means is Means.TEST for it in checks)
+        tests = sum(check.means is Means.TEST for check in checks)
         return ", ".join([*steps, *[counted(tests, "test")] * bool(tests)])
 
 
@@ -106,7 +106,8 @@ def _worst(outcomes: Iterable[Outcome]) -> Outcome:
 
 def claim_statuses() -> list[ClaimStatus]:
     """Return the status of every claim."""
-    found, evidence = checks(), Evidence()
+    found = checks()
+    evidence = Evidence()
     return [
         ClaimStatus(
             claim,
@@ -125,10 +126,12 @@ def show(number: str | None, as_json: bool) -> ExitStatus:
     if number is not None:
         if number not in CLAIMS:
             raise click.UsageError(f"unknown claim {number!r}, expected {min(CLAIMS)} to {max(CLAIMS)}")
-        known = [it for it in known if it.claim == number]
+        known = [status for status in known if status.claim == number]
     status = status_of(known)
     if as_json:
-        click.echo(json.dumps({"command": "claims", "status": status, "claims": [_as_json(it) for it in known]}))
+        click.echo(
+            json.dumps({"command": "claims", "status": status, "claims": [_as_json(status) for status in known]})
+        )
     elif number is not None:
         _print_one(known[0], CLAIMS[number])
     else:
@@ -138,27 +141,28 @@ def show(number: str | None, as_json: bool) -> ExitStatus:
 
 def status_of(known: Sequence[ClaimStatus]) -> ExitStatus:
     """Return DIFFER if a check failed or a claim has none, UNDECIDED if a result is missing, else AGREE."""
-    if any(it.outcome is Outcome.FAILED or not it.is_checked for it in known):
+    if any(status.outcome is Outcome.FAILED or not status.is_checked for status in known):
         return ExitStatus.DIFFER
-    return ExitStatus.UNDECIDED if any(it.outcome is not Outcome.PASSED for it in known) else ExitStatus.AGREE
+    return ExitStatus.UNDECIDED if any(status.outcome is not Outcome.PASSED for status in known) else ExitStatus.AGREE
 
 
 def _print_all(known: Sequence[ClaimStatus]) -> None:
-    screen, section = Screen(), ""
-    for it in known:
-        claim = CLAIMS[it.claim]
+    screen = Screen()
+    section = ""
+    for status in known:
+        claim = CLAIMS[status.claim]
         if claim.section != section:
             section = claim.section
             screen.line(section, "bold")
-        screen.line(f"  {it.claim}  {textwrap.shorten(claim.promise, WIDTH - 7)}")
-        for line in it.lines():
-            screen.line(f"       {line}", STYLES[it.outcome] if it.is_checked else "bold yellow")
-        if gap := GAPS.get(it.claim):
+        screen.line(f"  {status.claim}  {textwrap.shorten(claim.promise, WIDTH - 7)}")
+        for line in status.lines():
+            screen.line(f"       {line}", STYLES[status.outcome] if status.is_checked else "bold yellow")
+        if gap := GAPS.get(status.claim):
             screen.line(f"       one part is {gap.status}")
     not_passed: dict[Outcome, dict[str, None]] = {Outcome.FAILED: {}, Outcome.STALE: {}, Outcome.NOT_RUN: {}}
-    for check, outcome in (one for it in known for one in it.checks if one[1] in not_passed):
+    for check, outcome in (one for claim_status in known for one in claim_status.checks if one[1] in not_passed):
         not_passed[outcome]["tests" if check.means is Means.TEST else check.by] = None
-    counts = Counter(it.outcome.value if it.is_checked else "not checked" for it in known)
+    counts = Counter(claim_status.outcome.value if claim_status.is_checked else "not checked" for claim_status in known)
     screen.line()
     screen.line(f"{len(known)} claims: {', '.join(f'{count} {what}' for what, count in counts.most_common())}", "bold")
     for outcome, its in not_passed.items():
@@ -171,7 +175,7 @@ def _print_all(known: Sequence[ClaimStatus]) -> None:
 
 def _print_commands(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     """Print the commands that run the checks that have not passed on the current sources."""
-    pending = [check for it in known for check, outcome in it.checks if outcome is not Outcome.PASSED]
+    pending = [check for status in known for check, outcome in status.checks if outcome is not Outcome.PASSED]
     if steps := dict.fromkeys(check.by for check in pending if check.means is not Means.TEST):
         screen.line(f"Run the steps with: {pasted('verify', *steps)}")
     if any(check.means is Means.TEST for check in pending):
@@ -181,46 +185,46 @@ def _print_commands(screen: Screen, known: Sequence[ClaimStatus]) -> None:
 def _print_step_summaries(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     """Print the summaries of the steps whose results are current."""
     screen.line()
-    for step, summary in {step: summary for it in known for step, summary in it.said.items()}.items():
+    for step, summary in {step: summary for status in known for step, summary in status.said.items()}.items():
         for line in textwrap.wrap(f"{step}: {summary}", WIDTH, subsequent_indent="  "):
             screen.line(line)
 
 
-def _print_one(it: ClaimStatus, claim: Claim) -> None:
+def _print_one(status: ClaimStatus, claim: Claim) -> None:
     screen = Screen()
     where = f"lines {claim.lines}" if claim.lines else "derived"
-    for line in textwrap.wrap(f"{it.claim} ({where}): {claim.promise}", WIDTH, subsequent_indent="  "):
+    for line in textwrap.wrap(f"{status.claim} ({where}): {claim.promise}", WIDTH, subsequent_indent="  "):
         screen.line(line, "bold")
-    for line in it.lines():
-        screen.line(line, STYLES[it.outcome])
-    if gap := GAPS.get(it.claim):
+    for line in status.lines():
+        screen.line(line, STYLES[status.outcome])
+    if gap := GAPS.get(status.claim):
         screen.line(f"{gap.status}: {gap.part}")
-    for finding in it.findings:
+    for finding in status.findings:
         screen.line(f"  $ {pasted('findings', finding)}")
-    for check, outcome in it.checks:
+    for check, outcome in status.checks:
         screen.line()
         screen.line(f"{METHODS[check.means]}: {for_display(check.name)}", STYLES[outcome])
         for line in textwrap.wrap(check.says, WIDTH, initial_indent="  ", subsequent_indent="  "):
             screen.line(line)
         screen.line(f"  {check.by}: {outcome.value}")
-        for by, mutants in it.mutants[check].items():
+        for by, mutants in status.mutants[check].items():
             some = textwrap.shorten("; ".join(mutants), 2 * WIDTH, placeholder=" ...")
             text = f"{counted(len(mutants), 'mutant')} killed ({by}): {some}"
             for line in textwrap.wrap(text, WIDTH, initial_indent="  ", subsequent_indent="    "):
                 screen.line(line)
-    _print_step_summaries(screen, [it])
-    _print_commands(screen, [it])
+    _print_step_summaries(screen, [status])
+    _print_commands(screen, [status])
 
 
-def _as_json(it: ClaimStatus) -> dict[str, Any]:
-    claim = CLAIMS[it.claim]
+def _as_json(status: ClaimStatus) -> dict[str, Any]:
+    claim = CLAIMS[status.claim]
     return {
-        "claim": it.claim,
+        "claim": status.claim,
         "lines": claim.lines or None,
         "promise": claim.promise,
-        "gap": gap._asdict() if (gap := GAPS.get(it.claim)) else None,
-        "findings": list(it.findings),
-        "outcome": it.outcome.value if it.is_checked else "not checked",
+        "gap": gap._asdict() if (gap := GAPS.get(status.claim)) else None,
+        "findings": list(status.findings),
+        "outcome": status.outcome.value if status.is_checked else "not checked",
         "checks": [
             {
                 "means": check.means.value,
@@ -228,9 +232,9 @@ def _as_json(it: ClaimStatus) -> dict[str, Any]:
                 "says": check.says or None,
                 "by": check.by,
                 "outcome": outcome.value,
-                "said": it.said.get(check.by),
-                "mutants": it.mutants[check],
+                "said": status.said.get(check.by),
+                "mutants": status.mutants[check],
             }
-            for check, outcome in it.checks
+            for check, outcome in status.checks
         ],
     }

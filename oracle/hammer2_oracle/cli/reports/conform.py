@@ -91,7 +91,8 @@ def deliver(
         outputs: the files to write.
         writers: write further files, before the results are described.
     """
-    kept, errors = list[Path](), []
+    kept = list[Path]()
+    errors = []
 
     @contextmanager
     def noting_errors() -> Iterator[None]:

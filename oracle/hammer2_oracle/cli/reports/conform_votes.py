@@ -63,8 +63,8 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
     try:
         for report in reports:
             _test(Port(examination, profile), report, plan, allowed if options.properties_only else None)
-            for it in report.counterexamples:
-                kept.append(vote_report.record(it, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
+            for counterexample in report.counterexamples:
+                kept.append(vote_report.record(counterexample, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
             if report.counterexamples and not profile.one_node:
                 report.like_one_node = votes.is_like_one_node(Port(examination, profile), report.decision, plan.seed)
                 report.like_synchronous = votes.is_like_synchronous(examination, report)
@@ -77,7 +77,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
 
     writers = []
     if options.baseline and options.update_baseline and not status:
-        verdicts = known | {name: verdict for it in reports for name, verdict in it.properties.items()}
+        verdicts = known | {name: verdict for report in reports for name, verdict in report.properties.items()}
         writers.append(partial(baseline.write, options.baseline, verdicts))
     summary = vote_report.as_json(examination, reports, kept) | {"status": status, "reproduce": options.reproduce}
     describe = partial(vote_report.results, examination.introduction, reports, kept)

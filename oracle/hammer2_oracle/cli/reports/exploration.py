@@ -166,7 +166,8 @@ def draw(console: "Console", model: Model[Any, Any], trace: "Trace", end: Sequen
 
     from hammer2_proofs.explorer.table import RENUMBERED, columns, rows
 
-    heads, lines = columns(trace), [*rows(model, trace), *end]
+    heads = columns(trace)
+    lines = [*rows(model, trace), *end]
     table = Table(*heads, show_lines=True)
     for line in lines:
         table.add_row(*(Text(cell) for cell in line))

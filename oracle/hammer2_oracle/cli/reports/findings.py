@@ -78,7 +78,8 @@ def matrices(decision: Decision | Vote, number: str | None) -> None:
 
 def one(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
     """Print one finding in full."""
-    entry, screen = entries(*kinds_of(decision))[number], Screen()
+    entry = entries(*kinds_of(decision))[number]
+    screen = Screen()
     if as_json:
         return _print_json(entry.as_json() | {"evidence": entry.evidence()._asdict()})
     screen.line(f"{number}  {entry.title}", "bold")
@@ -89,7 +90,8 @@ def one(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
 
 def report(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
     """Repeat the search for a finding, and print the result."""
-    entry, screen = entries(*kinds_of(decision))[number], Screen()
+    entry = entries(*kinds_of(decision))[number]
+    screen = Screen()
     if as_json:
         first, *others = ({"number": number, **found._asdict()} for found in entry.searches())
         return _print_json({"decision": entry.decision, "again": first} | ({"others": others} if others else {}))

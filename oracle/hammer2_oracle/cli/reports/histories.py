@@ -50,7 +50,8 @@ class Histories:
             return False
         self.found = True
         compared = None if self.failed_cas is None else self.failed_cas == "compared"
-        history, verdict = read_history(lines, compared=compared, initial=self.initial), Verdict(None)
+        history = read_history(lines, compared=compared, initial=self.initial)
+        verdict = Verdict(None)
         shown, fitting = 0, list[Value]()
 
         def note(so_far: Verdict, share: float) -> None:
@@ -71,7 +72,9 @@ class Histories:
         return True
 
     def _check(self, history: History, note: Callable[[Verdict, float], None]) -> Verdict:
-        explain = not self.explanations or sum(bool(it.verdict.violation) for it in self.reports) < self.explanations
+        explain = (
+            not self.explanations or sum(bool(report.verdict.violation) for report in self.reports) < self.explanations
+        )
         return check_history(history, seconds=self.seconds, megabytes=self.megabytes, explain=explain, progress=note)
 
     def report(
@@ -84,16 +87,16 @@ class Histories:
         as_json: bool,
     ) -> ExitStatus:
         """Print the results together with those of other records, write the page, and return the exit status."""
-        status = worst(tally.status, *(it.verdict.status for it in self.reports))
+        status = worst(tally.status, *(report.verdict.status for report in self.reports))
         arguments = self._arguments(files, records)
         again = reproduce("check", decision, semantics, arguments) if tally.records else pasted("check", *arguments)
         command = again if status and "-" not in files else None
         if as_json:
             result = summary(tally, decision, semantics, self.explanations)
-            for it in self.reports:
+            for history in self.reports:
                 result["records"] += 1
-                result[{True: "agreed", False: "diverged", None: "skipped"}[it.verdict.linearizable]] += 1
-            histories = [it.as_json() for it in self.reports]
+                result[{True: "agreed", False: "diverged", None: "skipped"}[history.verdict.linearizable]] += 1
+            histories = [report.as_json() for report in self.reports]
             click.echo(json.dumps(result | {"histories": histories, "status": int(status), "reproduce": command}))
         else:
             self._show()
@@ -102,7 +105,7 @@ class Histories:
             elif status and self.reports:
                 Screen().line(f"Reproduce with: {command or f'... | {again}'}")
         for file in tally.unreadable_places:
-            complain(str(next(it for it in tally.unreadable if it.file == file)))
+            complain(str(next(unreadable for unreadable in tally.unreadable if unreadable.file == file)))
         if tally.interrupted:
             complain("stopped before all records were checked")
         self._draw()
@@ -116,7 +119,7 @@ class Histories:
             "--initial": self.initial is not None and json.dumps(self.initial),
             "--records": records,
         }
-        names = [f"./{it}" if it.startswith("-") and it != "-" else it for it in files]
+        names = [f"./{file}" if file.startswith("-") and file != "-" else file for file in files]
         return [*(f"{name}={value}" for name, value in options.items() if value), *names]
 
     def _show(self) -> None:
@@ -126,11 +129,11 @@ class Histories:
             screen.line(report.headline(), "bold red" if report.verdict.status else "bold green")
             for line in report.details():
                 screen.line(f"    {line}")
-        if any(it.verdict.limit not in {None, "interrupted"} for it in self.reports):
+        if any(report.verdict.limit not in {None, "interrupted"} for report in self.reports):
             screen.line("To search further, raise --time-limit or --memory-limit.")
         if len(self.reports) > 1:
-            totals = Counter(it.verdict.linearizable for it in self.reports)
-            parts = ", ".join(f"{totals[it]:,} {name}" for it, name in VERDICTS.items() if totals[it])
+            totals = Counter(report.verdict.linearizable for report in self.reports)
+            parts = ", ".join(f"{totals[verdict]:,} {name}" for verdict, name in VERDICTS.items() if totals[verdict])
             screen.line(f"{counted(len(self.reports), 'history')}: {parts}", "bold")
 
     def _draw(self) -> None:

@@ -20,7 +20,7 @@ def location_json(location: Location) -> Json:
         "file": location.file,
         "partition": None if location.partition.name == WHOLE else location.partition.name,
         "offset": location.partition.start,
-        "disk_damage": [str(it) for it in location.damage],
+        "disk_damage": [str(damage) for damage in location.damage],
         "skipped": [{"partition": name, "content": content} for name, content in location.skipped],
     }
 
@@ -32,32 +32,33 @@ def _volume_name(volume: Json) -> str:
 def _image_name(report: Json) -> str:
     """Name an image, with the partitions that were read."""
     volumes = report.get("volumes", [])
-    if any(it["partition"] for it in volumes):
+    if any(volume["partition"] for volume in volumes):
         return " and ".join(map(_volume_name, volumes))
     return str(report["image"])
 
 
 def _skipped_text(volume: Json) -> Iterator[str]:
-    for it in volume.get("skipped", []):
-        yield f"not read: {volume['file']}, partition {it['partition']} ({it['content']})"
+    for partition in volume.get("skipped", []):
+        yield f"not read: {volume['file']}, partition {partition['partition']} ({partition['content']})"
 
 
 def info_json(image: Image) -> Json:
     """Describe the headers and the PFSs."""
-    volume, current = image.volume, image.volume.current
+    volume = image.volume
+    current = image.volume.current
     root = volume.members[0]
     headers = [
         {
-            "index": it.copy,
-            "offset": it.copy * ZONE_BYTES,
-            "mirror_tid": it.mirror_tid,
-            "freemap_tid": it.freemap_tid,
-            "valid": it in root.valid,
-            "sums": it.sums,
-            "problem": root.problem(it),
-            "unwritten": root.unwritten(it),
+            "index": header.copy,
+            "offset": header.copy * ZONE_BYTES,
+            "mirror_tid": header.mirror_tid,
+            "freemap_tid": header.freemap_tid,
+            "valid": header in root.valid,
+            "sums": header.sums,
+            "problem": root.problem(header),
+            "unwritten": root.unwritten(header),
         }
-        for it in volume.headers
+        for header in volume.headers
     ]
     return {
         "image": volume.name,
@@ -65,15 +66,16 @@ def info_json(image: Image) -> Json:
         "version": current.version if current else None,
         "fsid": current.fsid.hex() if current else None,
         "current_header": current.copy if current else None,
-        "volumes": [location_json(it.location) | {"size": it.newest.volu_size} for it in volume.members],
+        "volumes": [location_json(member.location) | {"size": member.newest.volu_size} for member in volume.members],
         "headers": headers,
-        "pfs": [_pfs_json(it) for it in image.filesystems.values()],
-        "damage": [str(it) for it in image.lost],
+        "pfs": [_pfs_json(pfs) for pfs in image.filesystems.values()],
+        "damage": [str(loss) for loss in image.lost],
     }
 
 
 def _pfs_json(pfs: Pfs) -> Json:
-    inode, ref = pfs.root.inode, pfs.root.node.ref
+    inode = pfs.root.inode
+    ref = pfs.root.node.ref
     return {
         "name": pfs.name,
         "type": pfs.type,
@@ -90,24 +92,24 @@ def _pfs_json(pfs: Pfs) -> Json:
 def info_text(info: Json) -> Iterator[str]:
     """Yield a line for the volume, each header and each PFS."""
     yield f"{info['image']}: HAMMER2 version {info['version'] or 'unknown'}, {info['size']:,} bytes"
-    for number, it in enumerate(info["volumes"]):
-        if it["partition"] or len(info["volumes"]) > 1:
-            place = f", partition {it['partition']} at byte {it['offset']:,}" if it["partition"] else ""
-            yield f"volume {number}: {it['file']}{place}, {it['size']:,} bytes"
-        yield from _skipped_text(it)
-        yield from (f"damaged: {damage}" for damage in it.get("disk_damage", []))
-    for it in info["headers"]:
-        if it["unwritten"]:
-            yield f"header {it['index']}: not written since the volume was grown"
+    for number, entry in enumerate(info["volumes"]):
+        if entry["partition"] or len(info["volumes"]) > 1:
+            place = f", partition {entry['partition']} at byte {entry['offset']:,}" if entry["partition"] else ""
+            yield f"volume {number}: {entry['file']}{place}, {entry['size']:,} bytes"
+        yield from _skipped_text(entry)
+        yield from (f"damaged: {damage}" for damage in entry.get("disk_damage", []))
+    for entry in info["headers"]:
+        if entry["unwritten"]:
+            yield f"header {entry['index']}: not written since the volume was grown"
             continue
-        state = "current" if it["index"] == info["current_header"] else it["problem"] or "valid"
-        yield f"header {it['index']}: mirror_tid {it['mirror_tid']}, freemap_tid {it['freemap_tid']}, {state}"
-    for it in info["pfs"]:
-        numbers = ", ".join(f"{name} {it[name]}" for name in ("nmasters", "modify_tid", "mirror_tid"))
-        kind = it["type"] + SUBTYPES.get(it["subtype"], "")
-        yield f"PFS {it['name']}: {kind}, cluster id {it['cluster_id']}, {numbers}"
-    yield from (f"damaged: {it}" for it in info["damage"])
-    if info["damage"] and sum(it["valid"] for it in info["headers"]) > 1:
+        state = "current" if entry["index"] == info["current_header"] else entry["problem"] or "valid"
+        yield f"header {entry['index']}: mirror_tid {entry['mirror_tid']}, freemap_tid {entry['freemap_tid']}, {state}"
+    for entry in info["pfs"]:
+        numbers = ", ".join(f"{name} {entry[name]}" for name in ("nmasters", "modify_tid", "mirror_tid"))
+        kind = entry["type"] + SUBTYPES.get(entry["subtype"], "")
+        yield f"PFS {entry['name']}: {kind}, cluster id {entry['cluster_id']}, {numbers}"
+    yield from (f"damaged: {damage}" for damage in info["damage"])
+    if info["damage"] and sum(header["valid"] for header in info["headers"]) > 1:
         yield "image fsck looks for an older header whose tree is intact, which --header N reads"
 
 
@@ -136,10 +138,10 @@ def fsck_json(name: str, report: FsckReport) -> Json:
     """Describe the bad blocks."""
     return {
         "image": name,
-        "volumes": [location_json(it) for it in report.locations],
+        "volumes": [location_json(location) for location in report.locations],
         "clean": bool(report.clean),
-        "bad": [_finding_json(it) for it in report.findings],
-        "unsupported": [_finding_json(it) for it in report.unsupported],
+        "bad": [_finding_json(finding) for finding in report.findings],
+        "unsupported": [_finding_json(finding) for finding in report.unsupported],
         "intact_header": report.intact_header,
         "blockrefs": report.blockrefs,
         "unchecked": report.unchecked,
@@ -158,14 +160,14 @@ def _finding_json(finding: Finding) -> Json:
 def fsck_text(report: Json) -> Iterator[str]:
     """Yield each bad or unverified block with its paths, then the totals."""
     unsupported = report.get("unsupported", [])
-    for it in unsupported:
-        yield from _finding_text(it)
-    for it in report["bad"]:
-        yield from _finding_text(it)
-        if it["pfs"] is None and it["place"].startswith("sroot"):
+    for finding in unsupported:
+        yield from _finding_text(finding)
+    for finding in report["bad"]:
+        yield from _finding_text(finding)
+        if finding["pfs"] is None and finding["place"].startswith("sroot"):
             yield "    / and everything below it, in each PFS stored there"
-        elif it["pfs"] is not None and not it["affected"]:
-            yield f"    PFS {it['pfs']}: no path was found to inode {it['inum'] or 'numbers in this block'}"
+        elif finding["pfs"] is not None and not finding["affected"]:
+            yield f"    PFS {finding['pfs']}: no path was found to inode {finding['inum'] or 'numbers in this block'}"
     if (older := report.get("intact_header")) is not None:
         yield f"The older tree of header {older} is intact, without the latest changes. Read it with --header {older}"
     disk_faults = 0
@@ -195,7 +197,10 @@ def compare_json(names: Sequence[str], result: Comparison) -> Json:
         "pfs": cluster.pfs,
         "agree": result.agree,
         "nodes": [
-            {"image": names[index], "volumes": [location_json(it) for it in result.locations.get(index, [])]}
+            {
+                "image": names[index],
+                "volumes": [location_json(location) for location in result.locations.get(index, [])],
+            }
             | (_pfs_json(pfs) if pfs else {})
             for index, pfs in zip(cluster.images, cluster.members, strict=False)
         ],
@@ -204,42 +209,52 @@ def compare_json(names: Sequence[str], result: Comparison) -> Json:
         "quorum": cluster.quorum,
         "problems": cluster.problems,
         "paths": result.paths,
-        "differences": [_difference_json(it) for it in result.differences],
+        "differences": [_difference_json(difference) for difference in result.differences],
         "unnoticed": result.unnoticed,
         "warnings": result.warnings,
         "interrupted": result.interrupted,
     }
 
 
-def _difference_json(it: Difference) -> Json:
+def _difference_json(difference: Difference) -> Json:
     nodes = [
         {"state": state, "modify_tid": copy.tids[1] if copy.entry else None, "damage": copy.damage and str(copy.damage)}
-        for state, copy in zip(it.states, it.copies, strict=True)
+        for state, copy in zip(difference.states, difference.copies, strict=True)
     ]
-    votes = {"upstream": it.upstream._asdict(), "repaired": it.repaired._asdict(), "votes_differ": it.votes_differ}
-    return {"path": it.path, "kind": it.kind, "fields": it.fields, "quorum": it.quorum, "nodes": nodes} | votes
+    votes = {
+        "upstream": difference.upstream._asdict(),
+        "repaired": difference.repaired._asdict(),
+        "votes_differ": difference.votes_differ,
+    }
+    return {
+        "path": difference.path,
+        "kind": difference.kind,
+        "fields": difference.fields,
+        "quorum": difference.quorum,
+        "nodes": nodes,
+    } | votes
 
 
 def compare_text(report: Json) -> Iterator[str]:
     """Yield the nodes, the differences with the worst kind first, and the totals."""
-    labels = {it["name"] for it in report["nodes"] if "name" in it}
-    for node, it in enumerate(report["nodes"]):
-        label = f" {it['name']}" if "name" in it and len(labels) > 1 else ""
-        yield f"node {node}: {_image_name(it)} ({it.get('type', 'no PFS')}{label})"
+    labels = {node["name"] for node in report["nodes"] if "name" in node}
+    for node, entry in enumerate(report["nodes"]):
+        label = f" {entry['name']}" if "name" in entry and len(labels) > 1 else ""
+        yield f"node {node}: {_image_name(entry)} ({entry.get('type', 'no PFS')}{label})"
     yield f"{counted(report['nmasters'], 'master')}, quorum {report['quorum']} ({report['derivation']})"
     yield from report["problems"]
-    totals = Counter(it["kind"] for it in report["differences"])
-    kinds = [it for it in KINDS if totals[it]]
+    totals = Counter(difference["kind"] for difference in report["differences"])
+    kinds = [kind for kind in KINDS if totals[kind]]
     for kind in kinds:
         yield f"{kind} ({KINDS[kind]}):"
-        for it in report["differences"]:
-            if it["kind"] == kind:
-                yield from _difference_text(it)
+        for entry in report["differences"]:
+            if entry["kind"] == kind:
+                yield from _difference_text(entry)
     if report.get("unnoticed"):
         yield _unnoticed_text(report)
     yield from (f"warning: {warning}" for warning in report.get("warnings", []))
     verdict = {True: "the replicas agree", False: "the replicas differ", None: "undecided"}[report["agree"]]
-    counts = [counted(report["paths"], "path"), *(f"{totals[it]:,} {it}" for it in kinds)]
+    counts = [counted(report["paths"], "path"), *(f"{totals[kind]:,} {kind}" for kind in kinds)]
     yield f"PFS {report['pfs']}: {verdict}; {', '.join(counts)}"
 
 
@@ -255,14 +270,22 @@ def _unnoticed_text(report: Json) -> str:
 def _difference_text(difference: Json) -> Iterator[str]:
     quorum = ", ".join(map(str, difference["quorum"]))
     parts = [f"quorum {quorum}" if quorum else "no quorum"]
-    for node, it in enumerate(difference["nodes"]):
-        parts.append(f"node {node} {it['state']}" + ("" if it["modify_tid"] is None else f" (tid {it['modify_tid']})"))
+    for node, copy in enumerate(difference["nodes"]):
+        parts.append(
+            f"node {node} {copy['state']}" + ("" if copy["modify_tid"] is None else f" (tid {copy['modify_tid']})")
+        )
     fields = f" [{', '.join(difference['fields'])}]" if difference["kind"] == "metadata" else ""
     yield f"  {difference['path']}{fields}: {'; '.join(parts)}"
-    yield from (f"      node {node}: {it['damage']}" for node, it in enumerate(difference["nodes"]) if it["damage"])
+    yield from (
+        f"      node {node}: {node_copy['damage']}"
+        for node, node_copy in enumerate(difference["nodes"])
+        if node_copy["damage"]
+    )
     is_read_despite_damage = difference["kind"] == "damaged" and difference["upstream"]["code"] == "OK"
     if difference["votes_differ"] or difference["kind"] == "conflict" or is_read_despite_damage:
-        yield "      " + "; ".join(f"{it} vote: {_answer(difference[it])}" for it in ("upstream", "repaired"))
+        yield "      " + "; ".join(
+            f"{semantics} vote: {_answer(difference[semantics])}" for semantics in ("upstream", "repaired")
+        )
 
 
 def _answer(answer: Json) -> str:

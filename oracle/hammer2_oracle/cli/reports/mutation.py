@@ -37,7 +37,8 @@ def run_mutation_testing(
     mutation = mutation or mutants_of_resolve()
     least = LEAST_MUTANTS
     if sample and len(mutation.mutants) >= max(least, sample):
-        mutation, least = mutation._replace(mutants=(*draw_sample(mutation.mutants, sample, SEED_OF_CALLS),)), sample
+        mutation = mutation._replace(mutants=(*draw_sample(mutation.mutants, sample, SEED_OF_CALLS),))
+        least = sample
     teeth = teeth or MutationTester()
     screen = Screen()
 
@@ -90,7 +91,8 @@ def call_in_words(kill: Kill) -> str:
 
 def show(summary: Summary, screen: Screen) -> None:
     """Print the summary."""
-    mutation, counts = summary.mutation, summary.counts
+    mutation = summary.mutation
+    counts = summary.counts
     screen.line()
     for name, count in summary.by_obligation.most_common():
         screen.line(f"{count:5} refuted by the specification, {name}")
@@ -116,7 +118,8 @@ def show(summary: Summary, screen: Screen) -> None:
 
 def summary_as_json(summary: Summary) -> dict[str, Any]:
     """Return the object that ``--json`` prints."""
-    mutation, counts = summary.mutation, summary.counts
+    mutation = summary.mutation
+    counts = summary.counts
     return {
         "command": "prove --teeth",
         "mutants": len(mutation.mutants),
@@ -136,7 +139,8 @@ def summary_as_json(summary: Summary) -> dict[str, Any]:
 
 def result_as_json(fate: Classification) -> dict[str, Any]:
     """Return the result of one mutant as JSON."""
-    mutant, kill = fate.mutant, fate.kill
+    mutant = fate.mutant
+    kill = fate.kill
     result: dict[str, Any] = {
         "mutant": mutant.name,
         "function": mutant.function,

@@ -44,7 +44,8 @@ def prove(
 ) -> ExitStatus:
     """Run the solvers, printing each result. After Ctrl-C, summarize the results so far."""
     to_ask = questions(asked, solvers)
-    tally, screen = Tally(len(to_ask)), Screen()
+    tally = Tally(len(to_ask))
+    screen = Screen()
     with progress_display("proving", len(to_ask)) as update:
         try:
             before = ""
@@ -63,7 +64,7 @@ def prove(
         click.echo(json.dumps(_as_json(tally, semantics, decision, status) | {"reproduce": again}))
         return status
     for family, rest in NOT_PROVED.items():
-        if any(it.name.startswith(f"{family}: ") for it in asked):
+        if any(prop.name.startswith(f"{family}: ") for prop in asked):
             screen.line(f"{family}: {rest}")
     screen.line(tally.sentence, "bold red" if status else "bold green")
     if again:
@@ -74,7 +75,7 @@ def prove(
 def list_obligations(asked: Sequence[Obligation], as_json: bool) -> None:
     """Print the names, and which solvers must prove each."""
     if as_json:
-        click.echo(json.dumps({"obligations": [{"name": it.name, "solvers": it.solvers} for it in asked]}))
+        click.echo(json.dumps({"obligations": [{"name": prop.name, "solvers": prop.solvers} for prop in asked]}))
         return
     for obligation in asked:
         click.echo(f"{'+'.join(obligation.solvers):<8} {obligation.name}")

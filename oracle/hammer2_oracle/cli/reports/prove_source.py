@@ -87,9 +87,9 @@ class Request(NamedTuple):
         words = ["--source", from_here(str(self.source)), "--decision", self.decision]
         words += ["--semantics", semantics_name(semantics), *(["--properties-only"] if properties_only else [])]
         words += ["--profile", "one-node"] if one_node else ["--slots", str(self.sizes[-1])]
-        words += [word for it in self.headers for word in ("--header", from_here(str(it)))]
-        words += [word for it in self.defines for word in ("--define", it)]
-        words += [word for it in self.include_dirs for word in ("--include-dir", from_here(str(it)))]
+        words += [word for header in self.headers for word in ("--header", from_here(str(header)))]
+        words += [word for define in self.defines for word in ("--define", define)]
+        words += [word for directory in self.include_dirs for word in ("--include-dir", from_here(str(directory)))]
         words += ["--function", self.function] if self.function else []
         words += [word for name in self.assumed for word in ("--assume", name)]
         words += ["--timeout", f"{self.timeout:g}"] if self.timeout else []
@@ -167,9 +167,9 @@ def _origin(standing: Standing) -> str | None:
 def _proof(request: Request) -> Proof:
     defined, *claims = request.standard.claims()
     for name in request.names:
-        if not any(name in it.name for it in (defined, *claims)):
+        if not any(name in claim.name for claim in (defined, *claims)):
             raise click.UsageError(f"no claim's name contains {name!r}; without a NAME, all claims are tried")
-    claims = [it for it in claims if not request.names or any(name in it.name for name in request.names)]
+    claims = [claim for claim in claims if not request.names or any(name in claim.name for name in request.names)]
     function = Function(
         request.source,
         request.decision,
@@ -204,12 +204,15 @@ class _Printer:
     """Prints each result once, as soon as it is final. The assumptions come before the first."""
 
     def __init__(self, proof: Proof) -> None:
-        self.screen, self._proof = Screen(), proof
+        self.screen = Screen()
+        self._proof = proof
         self._waiting = list(proof.standings)
 
     def print_decided(self) -> None:
         """Print the claims that need no further step."""
-        self._print([it for it in self._waiting if it.status is Status.PROVED or it.slots is not None])
+        self._print(
+            [waiting for waiting in self._waiting if waiting.status is Status.PROVED or waiting.slots is not None]
+        )
 
     def print_rest(self) -> None:
         """Print all claims that are left."""
@@ -233,11 +236,12 @@ class _Printer:
             self.screen.line(_headline(standing), "" if standing.status is Status.PROVED else "bold red")
             for line in _drawn(standing, self._proof.standard):
                 self.screen.line(f"    {line}")
-        self._waiting = [it for it in self._waiting if it not in standings]
+        self._waiting = [waiting for waiting in self._waiting if waiting not in standings]
 
 
 def _preamble(function: Function) -> Iterator[str]:
-    text, known = function.unit.text, function.unit.assumptions
+    text = function.unit.text
+    known = function.unit.assumptions
     system = [counted(len(text.system_headers), "system header")] if text.system_headers else []
     yield f"{function.name} at {function.program.place}"
     for title, items in {
@@ -284,7 +288,8 @@ def _headline(standing: Standing) -> str:
 
 def _summary(proof: Proof, status: ExitStatus) -> str:
     semantics, one_node, properties_only = proof.standard
-    name, claims = proof.function.name, proof.standings[1:]
+    name = proof.function.name
+    claims = proof.standings[1:]
     if not claims:
         subject = f"{name}, defined behaviour only"
     elif properties_only:
@@ -296,19 +301,21 @@ def _summary(proof: Proof, status: ExitStatus) -> str:
     else:
         subject = f"{name} against {semantics_name(semantics)}{' for one node' * one_node}"
     if status is ExitStatus.DIFFER:
-        return f"{subject}: refuted with {_slots([min(it.slots or 0 for it in proof.standings if it.counterexample)])}"
+        fewest = min(standing.slots or 0 for standing in proof.standings if standing.counterexample)
+        return f"{subject}: refuted with {_slots([fewest])}"
     others = [standing for standing in proof.standings if standing.status is not Status.VACUOUS]
     if status and all(standing.status is Status.PROVED for standing in others):
         return f"{subject}: not proved for {_slots(proof.sizes)}"
     proved = min((standing.proved for standing in others), key=len)
     sizes = {"proved": proved, "undecided": proof.sizes[len(proved) :]}
-    return f"{subject}: {', '.join(f'{word} for {_slots(it)}' for word, it in sizes.items() if it)}"
+    return f"{subject}: {', '.join(f'{word} for {_slots(size)}' for word, size in sizes.items() if size)}"
 
 
 def _judged(case: Configuration, got: Answer, semantics: Semantics) -> Judgement:
     """Name a failed assertion by the port's line, or like the reference if that asserts too."""
     outputs: Lifted = got.outputs
-    reply, expected = answer(outputs), resolve(*case, semantics)
+    reply = answer(outputs)
+    expected = resolve(*case, semantics)
     for place, _ in got.execution.assertions:
         reply = Reply(
             expected.outcome.text if expected.outcome else f"kkassert:L{place.line}", reply.F, reply.e, reply.g
@@ -317,7 +324,8 @@ def _judged(case: Configuration, got: Answer, semantics: Semantics) -> Judgement
 
 
 def _drawn(standing: Standing, standard: Standard) -> Iterator[str]:
-    found, semantics = standing.counterexample, standard.semantics
+    found = standing.counterexample
+    semantics = standard.semantics
     if found is None:
         yield from [standing.detail] if standing.detail else []
         return
@@ -364,8 +372,8 @@ def _as_replay_reorders(found: Counterexample, function: Function) -> Call:
     def outputs(call: Call) -> Lifted:
         return function.run(call).outputs
 
-    calls = [it for it, _ in found.calls if isinstance(it, Call)]
-    rotations = (it._replace(slots=it.slots[i:] + it.slots[:i]) for it in calls for i in range(len(it.slots)))
+    calls = [call for call, _ in found.calls if isinstance(call, Call)]
+    rotations = (call._replace(slots=call.slots[i:] + call.slots[:i]) for call in calls for i in range(len(call.slots)))
     return next(
         call
         for call in rotations
@@ -410,16 +418,16 @@ def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Store
             **common,
         )
         return
-    for it in (_judged(case, got, semantics) for case, got in found.calls if isinstance(case, Configuration)):
-        fields = [] if found.hazard else [field for field, _, _ in it.fields]
+    for judged in (_judged(case, got, semantics) for case, got in found.calls if isinstance(case, Configuration)):
+        fields = [] if found.hazard else [field for field, _, _ in judged.fields]
         if fields or found.hazard:
             yield Divergence(
-                question=question(it.configuration),
-                expected=answer(it.expected),
-                got=it.reply if fields and isinstance(it.reply, Reply) else None,
+                question=question(judged.configuration),
+                expected=answer(judged.expected),
+                got=judged.reply if fields and isinstance(judged.reply, Reply) else None,
                 fields=fields,
-                like=[*it.like] if fields else [],
-                rules=[*it.rules(semantics)] if fields else [],
+                like=[*judged.like] if fields else [],
+                rules=[*judged.rules(semantics)] if fields else [],
                 **common,
             )
 
@@ -440,7 +448,8 @@ def _claim_as_json(standing: Standing, standard: Standard) -> dict[str, Any]:
 
 
 def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str, Any]:
-    text, known = proof.function.unit.text, proof.function.unit.assumptions
+    text = proof.function.unit.text
+    known = proof.function.unit.assumptions
     return {
         "command": "prove --source",
         "decision": request.decision,

@@ -43,7 +43,7 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> E
         raise click.ClickException(str(unreadable)) from None
     except ProtocolError as misbehaved:
         raise click.ClickException(f"{shlex.join(command) or place}: {misbehaved}") from None
-    status = worst(*(it.fate.status for it in replayed))
+    status = worst(*(replayed_case.fate.status for replayed_case in replayed))
     options = [] if timeout == 10.0 else ["--timeout", f"{timeout:g}"]
     reproduce = pasted("replay", *options, from_here(str(place)), *(["--", *command] if command else []))
     if as_json:
@@ -62,7 +62,7 @@ def _show(replayed: Sequence[Replayed], status: ExitStatus, reproduce: str) -> N
             lines = judgement.lines if isinstance(judgement, Counterexample) else drawn(judgement, divergence.judged_by)
             for line in lines:
                 screen.line(f"    {line}")
-    counts = Counter(it.fate for it in replayed)
+    counts = Counter(replayed_case.fate for replayed_case in replayed)
     parts = ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in ReplayOutcome if counts[outcome])
     screen.line(f"{counted(len(replayed), 'divergence')}: {parts}", "bold red" if status else "bold green")
     if status:
@@ -72,20 +72,20 @@ def _show(replayed: Sequence[Replayed], status: ExitStatus, reproduce: str) -> N
 def _as_json(
     replayed: Sequence[Replayed], command: Sequence[str], status: ExitStatus, reproduce: str
 ) -> dict[str, object]:
-    counts = Counter(it.fate for it in replayed)
+    counts = Counter(replayed_case.fate for replayed_case in replayed)
     return {
         "command": "replay",
         "implementation": [*command] or None,
         **{outcome.name.lower(): counts[outcome] for outcome in ReplayOutcome},
         "divergences": [
             {
-                "file": str(it.path),
-                "fate": it.fate.name.lower(),
-                "why": it.why or None,
-                "got": _got(it.judgement),
-                "found": msgspec.to_builtins(it.divergence),
+                "file": str(replayed_case.path),
+                "fate": replayed_case.fate.name.lower(),
+                "why": replayed_case.why or None,
+                "got": _got(replayed_case.judgement),
+                "found": msgspec.to_builtins(replayed_case.divergence),
             }
-            for it in replayed
+            for replayed_case in replayed
         ],
         "status": status,
         "reproduce": reproduce,

@@ -33,7 +33,8 @@ def report(configuration: Configuration, decision: Decision, semantics: Semantic
 def show(configuration: Configuration, explanation: Explanation, decision: Decision, semantics: Semantics) -> None:
     """Print an explanation as text."""
     screen = Screen()
-    verdict, parts = explanation.verdict, explanation.parts
+    verdict = explanation.verdict
+    parts = explanation.parts
     for line in draw(configuration.slots, {"focus before": configuration.prior, "focus after": verdict.focus}):
         screen.line(line)
     screen.line()

@@ -54,7 +54,8 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
     for name in wanted:
         lines += [f"refuted   {name}", *_indented(found[name], repairs)] if name in found else [f"explored  {name}"]
     lines.append(f"{len(wanted) - len(found)} of {len(wanted)} properties hold within these bounds")
-    status, again = ExitStatus.DIFFER if found else ExitStatus.AGREE, reproduce("prove", decision, repairs, names)
+    status = ExitStatus.DIFFER if found else ExitStatus.AGREE
+    again = reproduce("prove", decision, repairs, names)
     summary = {
         "command": "prove",
         "decision": decision.name,

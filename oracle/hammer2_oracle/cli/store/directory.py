@@ -1,11 +1,12 @@
 """Open stores and local files for the ``store`` commands."""
 
+import math
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import IO
+from typing import IO, Any, TypeVar
 
 import click
 
@@ -15,19 +16,25 @@ from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.content import as_sized_file
 from hammer2_cluster.api.directory import Directory, members_in
 from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
+from hammer2_cluster.api.reader import Rescue
 from hammer2_cluster.api.store_files import IMAGE, UNFINISHED, images, in_words
 from hammer2_cluster.api.store_files import initialize as make_store
+from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import DeviceError
-from hammer2_cluster.device.file import copy_access, sync_directory
+from hammer2_cluster.device.file import real_path, sync_directory
 from hammer2_cluster.filesystem.directory import FilesystemError
+from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.store.images import OLD, unique_id
 from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_oracle.terminal.files import output
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 __all__ = ["StoreError", "images", "members_in", "sync_directory", "unique_id"]  # released from here
+
+Result = TypeVar("Result")
 
 
 class _FileError(StoreError):
@@ -50,11 +57,34 @@ def named_errors(directory: Path) -> Iterator[None]:
         raise StoreError(f"{directory}: {in_words(error)}") from None
 
 
+def _options(group: str) -> dict[str, Any]:
+    """Return the options ``timeouts`` or ``waiting`` of ``store``. A caller outside a command has none."""
+    context = click.get_current_context(silent=True)
+    return context.meta.get(group, {}) if context else {}
+
+
+def timeout_option() -> float | None:
+    """Return the seconds of ``--timeout``, if it was given."""
+    return _options("waiting").get("timeout")
+
+
+def within_timeout(work: Callable[[], Result]) -> Result:
+    """Call a function that changes nothing, and that uses the nodes without a cluster. Raises TimedOutError."""
+    seconds = timeout_option()
+    return Deadline.after(math.inf if seconds is None else seconds).run(work)
+
+
+class TimedRescue(Rescue):
+    """A rescue whose reads end at ``--timeout``."""
+
+    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+        return super()._read(timeout_option() if timeout is None else timeout, look)
+
+
 def media_in(directory: Path, *, must_write: bool = True) -> Directory:
     """Return the store in a directory, with the timeouts of the command line. Raises StoreError."""
-    context = click.get_current_context(silent=True)
     try:
-        return Directory(directory, must_write=must_write, **(context.meta.get("timeouts", {}) if context else {}))
+        return Directory(directory, must_write=must_write, **_options("timeouts"))
     except ValueError as error:
         raise StoreError(str(error)) from None
 
@@ -63,7 +93,7 @@ def media_in(directory: Path, *, must_write: bool = True) -> Directory:
 def cluster_in(directory: Path, semantics: Semantics = REPAIRED_2, *, read_only: bool = False) -> Iterator[Cluster]:
     """Open a store for one command, and name the nodes that it did without. Raises StoreError."""
     connection = Connection(media_in(directory, must_write=not read_only), semantics, read_only=read_only)
-    with Cluster(connection, auto_resync=False) as cluster, named_errors(directory):
+    with Cluster(connection, auto_resync=False, **_options("waiting")) as cluster, named_errors(directory):
         yield cluster
         connection.settle()
         connection.take_notes()
@@ -82,36 +112,26 @@ def name_in_json(name: bytes) -> dict[str, str | None]:
 
 @contextmanager
 def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
-    """Open a file that appears only when it is complete, with the mode of any earlier one. A pipe is written directly.
-
-    store: the directory whose images must not be overwritten. Raises StoreError.
-    """
-    file = file.resolve()
-    if _is_an_image(file, store):
-        raise _FileError(f"{file}: is an image of the store")
-    special = file.exists() and not file.is_file()
-    part = file if special else file.with_name(f".{os.getpid()}.part")
+    """Open an ``output``, unless it is an image of the store in that directory. Raises StoreError."""
     try:
-        try:
-            with part.open("wb" if special else "xb") as target:
-                if not special and file.exists():
-                    copy_access(file.stat(), target.fileno())
-                yield target
-            if not special:
-                part.replace(file)
-        finally:
-            if not special:
-                part.unlink(missing_ok=True)
+        if _is_an_image(file, store):
+            raise _FileError(f"{file}: is an image of the store")
+        with output(file) as target:
+            yield target
     except OSError as error:
         raise _FileError(f"{file}: {error.strerror}") from None
 
 
 def _is_an_image(file: Path, store: Path) -> bool:
-    """Return whether a file is one of the store's images, or has the name of one."""
-    name = file.name.removesuffix(UNFINISHED).removesuffix(OLD)
-    if file.parent == store.resolve() and (IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name)):
+    """Return whether a file is one of the store's images, or has the name or the place of one."""
+    target = real_path(file)
+    name = target.name.removesuffix(UNFINISHED).removesuffix(OLD)
+    if target.parent == real_path(store) and (IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name)):
         return True
-    return file.exists() and any(path is not None and path.samefile(file) for path in images(store))
+    for image in (*store.glob("[0-7].img"), *store.glob(f"[0-7].img{OLD}"), *store.glob("[0-7].node")):
+        if real_path(image) == target or (file.exists() and image.exists() and image.samefile(file)):
+            return True
+    return False
 
 
 @contextmanager

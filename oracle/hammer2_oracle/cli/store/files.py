@@ -1,7 +1,9 @@
 """The output of ``store get``, ``store ls`` and ``store rescue``."""
 
+import io
 import json
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -9,6 +11,7 @@ import click
 from hammer2_cluster.api.reader import Reader
 from hammer2_cluster.filesystem.directory import printable, shown
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
+from hammer2_oracle.terminal.files import sync_output
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import ExitStatus
 
@@ -20,6 +23,8 @@ def copy_out(reader: Reader, directory: Path, name: str, file: Path | None, labe
         if file is None or file == Path("-"):
             reader.download(name_of(name), sys.stdout.buffer, snapshot=snapshot, progress=counter.advance)
             sys.stdout.buffer.flush()
+            with suppress(io.UnsupportedOperation):  # a program has put another object in its place
+                sync_output(sys.stdout.fileno())
         else:
             with complete(file, directory) as target:
                 reader.download(name_of(name), target, snapshot=snapshot, progress=counter.advance)

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.opening import inspected
+from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.device.device import Device, ReadError
 from hammer2_cluster.device.frozen_queue import lost_views
 from hammer2_cluster.filesystem.directory import shown
@@ -36,6 +37,7 @@ async def _check(node: int, device: Device, confirmed: int, counter: Counter) ->
     problems: list[str] = []
     unreadable: list[str] = []
     async for progress in fsck(device, confirmed):
+        check_deadline()
         blocks = progress.blocks
         problems += map(str, progress.problems)
         unreadable += [str(problem) for problem in progress.problems if problem.kind in UNREADABLE_KINDS]
@@ -54,14 +56,15 @@ def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
                 continue
             with byte_progress(f"fsck of node {node}", at_once(used_bytes(device, confirmed))) as counter:
                 checked, unreadable = at_once(_check(node, device, confirmed, counter))
+            with suppress(BadVolumeError, ReadError):  # the check reports it
+                files[node] = at_once(files_on(device, confirmed))
             if lost := lost_views(members.devices).get(node):
+                files.pop(node, None)  # the files that were not read would count as differences
                 nodes.append(Checked(node, checked.blocks, [lost.cause], []))
                 continue
             nodes.append(checked)
             if unreadable:
                 media.note(notes.UNREADABLE, {node: unreadable[0]})
-            with suppress(BadVolumeError, ReadError):  # reported above
-                files[node] = at_once(files_on(device, confirmed))
         return nodes, list(differences(files))
 
 

@@ -4,6 +4,7 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
+from hammer2_cluster.api.errors import TimedOutError, UnknownOutcomeError
 from hammer2_cluster.api.opening import watch
 from hammer2_cluster.api.repair import NodeReport
 from hammer2_oracle.cli.store.directory import cluster_in, images, media_in
@@ -30,6 +31,12 @@ def resynchronize(directory: Path, replace: int | None = None, size: int | None 
         except KeyboardInterrupt:
             copied = "; ".join(_in_words(node) for node in done if node.passes)
             raise KeyboardInterrupt(f"{copied or 'nothing was copied'}; run resync to continue") from None
+        except TimedOutError as error:
+            if replace is None:
+                raise
+            # The status of a refusal would promise that the node has kept its image.
+            advice = f"node {replace} may have its new image already; if status shows that, run resync to fill it"
+            raise UnknownOutcomeError(f"{directory}: {error}; {advice}") from None
 
 
 def _in_words(node: Node) -> str:

@@ -7,7 +7,7 @@ import click
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.health import Status, assess, observed
+from hammer2_cluster.api.health import Status, assess, look_at
 from hammer2_cluster.api.notes import How
 from hammer2_cluster.core import timing
 from hammer2_cluster.filesystem.directory import printable
@@ -36,15 +36,19 @@ def configuration_of(nodes: list[NodeStatus]) -> Configuration:
 def show(directory: Path, semantics: Semantics, as_json: bool) -> bool:
     """Print the status of a store, and return whether it is healthy. Raises StoreError if no node opens."""
     media = media_in(directory)
-    with observed(media, semantics, timing.COMMIT_SECONDS) as (store, health):
-        if store is None:
-            raise StoreError(f"{directory}: {in_one_line([node.problem for node in health.nodes])}")
-        for node, trouble in enumerate(store.trouble):
-            if trouble:
-                complain(f"node {node} takes no part: {trouble}")
-        missed, unreadable = media.notes(notes.CAUSES), media.notes(notes.UNREADABLE)
-        report(store, semantics, as_json, notes.injected_failures(directory), missed, unreadable, health)
-        return health.healthy
+    health, findings = look_at(media, semantics, timing.COMMIT_SECONDS)
+    unopened = {n: node.trouble for n, node in enumerate(findings.nodes) if node.trouble and not node.size}
+    if len(unopened) == len(findings.nodes):
+        raise StoreError(f"{directory}: {in_one_line([node.problem for node in health.nodes])}")
+    for node, trouble in unopened.items():
+        complain(f"node {node} takes no part: {trouble}")
+    for node in sorted(findings.outrun):
+        complain(f"node {node} is written faster than it can be read; only its tid is certain")
+    missed = media.notes(notes.CAUSES)
+    unreadable = media.notes(notes.UNREADABLE)
+    failing = notes.injected_failures(directory)
+    _print(findings.nodes, findings.snapshots, health, semantics, as_json, failing, missed, unreadable)
+    return health.healthy
 
 
 def report(
@@ -60,8 +64,20 @@ def report(
 
     failing: the injected failures. missed: why each node has missed a write. unreadable: each node's read error.
     """
-    nodes, snapshots = store.status(), store.snapshots()
     health = health or assess(store, {n: f"told to fail: {how.value}" for n, how in failing.items()}, unreadable)
+    _print(store.status(), store.snapshots(), health, semantics, as_json, failing, missed, unreadable)
+
+
+def _print(
+    nodes: list[NodeStatus],
+    snapshots: list[bytes],
+    health: Status,
+    semantics: Semantics,
+    as_json: bool,
+    failing: dict[int, How],
+    missed: dict[int, str],
+    unreadable: dict[int, str],
+) -> None:
     configuration = configuration_of(nodes)
     explanation = explain(configuration, semantics)
     verdict, agreed, needed, parts, focus_why = explanation[:5]

@@ -52,7 +52,7 @@ class ConcurrentResult:
     @property
     def acknowledged(self) -> int:
         """The number of acknowledged changes."""
-        return sum(it.mutates and it.certain for it in self.history.operations)
+        return sum(operation.mutates and operation.certain for operation in self.history.operations)
 
     @property
     def inconclusive(self) -> str:
@@ -103,8 +103,10 @@ class _Driver:
     """
 
     def __init__(self, examination: Examination, workload: Workload, result: ConcurrentResult) -> None:
-        self._examination, self._window = examination, workload.window
-        self._result, self._history = result, result.history
+        self._examination = examination
+        self._window = workload.window
+        self._result = result
+        self._history = result.history
         self._random = [random.Random(f"{workload.seed}/{client}") for client in range(workload.clients)]  # noqa: S311 - reproducible, not secret
         """One generator for each client, so that its choices do not depend on the order of the replies."""
         self._idle = dict.fromkeys(range(workload.clients), 0.0)
@@ -183,7 +185,8 @@ class _Driver:
 
     def _invoke(self, client: int) -> None:
         del self._idle[client]
-        key, draw = self._random[client].choice(KEYS), self._random[client].random()
+        key = self._random[client].choice(KEYS)
+        draw = self._random[client].random()
         step: Step
         if self._probed is not None and client not in self._probed:
             step = Get(self._frozen or self._last_written, client)

@@ -63,20 +63,24 @@ class NestedVersions:
         """Record an acknowledged or unknown change. Return whether it certainly altered the file."""
         altered = change[1] not in self.possible(change[0])
         if acknowledged:
-            self._states = {Possible(_changed(files, change), ()) for it in self._states for files in _outcomes(it)}
+            self._states = {
+                Possible(_changed(files, change), ()) for state in self._states for files in _outcomes(state)
+            }
         else:
             self._states = {Possible(files, (*pending, change)) for files, pending in self._states}
         return altered
 
     def read(self, name: str, content: str | None) -> bool:
         """Record a read if its result is possible, and return whether it is."""
-        states = {later for it in self._states for later in _successors(it) if dict(later.files).get(name) == content}
+        states = {
+            later for state in self._states for later in _successors(state) if dict(later.files).get(name) == content
+        }
         self._states = states or self._states
         return bool(states)
 
     def possible(self, name: str) -> set[str | None]:
         """Return the results that a read may have now."""
-        return {dict(files).get(name) for it in self._states for files in _outcomes(it)}
+        return {dict(files).get(name) for state in self._states for files in _outcomes(state)}
 
 
 def _changed(files: Files, change: Change) -> Files:

@@ -27,8 +27,9 @@ def schedule(nodes: int, capabilities: Collection[str], rounds: int, seed: int) 
 
 def _kinds(n: int, nodes: int, capabilities: Collection[str]) -> list[list[Phase]]:
     everyone = range(nodes)
-    others = [it for it in everyone if it != n]
-    outgoing, incoming = [(n, it) for it in others], [(it, n) for it in others]
+    others = [node for node in everyone if node != n]
+    outgoing = [(n, node) for node in others]
+    incoming = [(node, n) for node in others]
 
     def partition(name: str, cut: list[tuple[int, int]], *, available: bool = False) -> list[Phase]:
         return [Phase(name, [Partition(cut)], available), Phase("heal the network", [Heal()], True)]

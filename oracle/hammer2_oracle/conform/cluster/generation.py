@@ -141,7 +141,8 @@ NEW_MEDIA: Final = {
 
 def smoke(capabilities: Sequence[Capability]) -> dict[str, Program]:
     """Return the scripted scenarios that a cluster supports."""
-    clients, replace = ("clients" in capabilities), ("replace" in capabilities)
+    clients = "clients" in capabilities
+    replace = "replace" in capabilities
     return SMOKE | (TWO_CLIENTS if clients else {}) | (NEW_MEDIA if replace else {})
 
 
@@ -174,7 +175,8 @@ class Episode(NamedTuple):
 def fitted(nodes: Nodes, episodes: Sequence[Episode]) -> Program:
     """Turn episodes into a program."""
     scenario = ScenarioQuestion(nodes, nodes.count("master"))
-    ghost, steps = ScenarioChecker(scenario), list[Step]()
+    ghost = ScenarioChecker(scenario)
+    steps = list[Step]()
 
     def take(step: Step) -> None:
         if isinstance(step, Resync):
@@ -182,23 +184,27 @@ def fitted(nodes: Nodes, episodes: Sequence[Episode]) -> Program:
         ghost.prepare(step)
         steps.append(step)
 
-    for it in episodes:
+    for episode in episodes:
         there = [n for n, presence in enumerate(ghost.presence) if presence is Presence.UP]
-        for n in _chosen(there, it.leaving):
-            take((Crash if it.crashing else Fail)(n, LATER[it.at]))
-        losable = [n for n in range(len(nodes)) if ghost.can_lose(n)] if it.replaced else []
+        for n in _chosen(there, episode.leaving):
+            take((Crash if episode.crashing else Fail)(n, LATER[episode.at]))
+        losable = [n for n in range(len(nodes)) if ghost.can_lose(n)] if episode.replaced else []
         if losable:
-            take(Replace(losable[(it.replaced - 1) % len(losable)]))
-        if it.change:
-            other = it.clients & 1
-            take(put(NAMES[it.name], len(steps), other) if it.change == "put" else Remove(NAMES[it.name], other))
+            take(Replace(losable[(episode.replaced - 1) % len(losable)]))
+        if episode.change:
+            other = episode.clients & 1
+            take(
+                put(NAMES[episode.name], len(steps), other)
+                if episode.change == "put"
+                else Remove(NAMES[episode.name], other)
+            )
         gone = [n for n, presence in enumerate(ghost.presence) if presence is not Presence.UP]
-        for n in _chosen(gone, it.returning):
+        for n in _chosen(gone, episode.returning):
             take(Reconnect(n))
-        if it.resync:
+        if episode.resync:
             take(Resync())
-        if it.look:
-            take(Status() if it.look == "status" else Get(NAMES[it.name], it.clients >> 1))
+        if episode.look:
+            take(Status() if episode.look == "status" else Get(NAMES[episode.name], episode.clients >> 1))
     return Program(scenario, tuple(steps))
 
 
@@ -230,8 +236,10 @@ def search(
     capabilities = examination.introduction.capabilities
     clients = st.integers(0, 3) if "clients" in capabilities else st.just(0)
     replaced = st.sampled_from([0, 0, 0, 1, 2, 3]) if "replace" in capabilities else st.just(0)
-    some, all_or_some = st.sampled_from([0, 0, 1, 2, 4, 6, 3, 5, 8, 24]), st.sampled_from([0, 255, 255, 1, 2, 3])
-    change, look = st.sampled_from(["", "put", "put", "remove"]), st.sampled_from(["", "get", "get", "status"])
+    some = st.sampled_from([0, 0, 1, 2, 4, 6, 3, 5, 8, 24])
+    all_or_some = st.sampled_from([0, 255, 255, 1, 2, 3])
+    change = st.sampled_from(["", "put", "put", "remove"])
+    look = st.sampled_from(["", "get", "get", "status"])
     now_or_later = st.sampled_from([0, 0, 1, 1, 2])
     episode = st.builds(
         Episode,

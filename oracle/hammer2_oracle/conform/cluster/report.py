@@ -69,7 +69,8 @@ class ClusterReport:
     def lines(self) -> Iterator[str]:
         """Yield the counts, and the explanation of a failed concurrent test."""
         if self.scenarios:
-            changes, faults = counted(self.acknowledged, "change"), counted(self.faults_applied, "fault")
+            changes = counted(self.acknowledged, "change")
+            faults = counted(self.faults_applied, "fault")
             yield f"{counted(self.scenarios, 'sequential scenario')}: {faults} applied, {changes} acknowledged"
         if run := self.concurrent:
             history = HistoryReport.of("concurrent test", run.history, run.verdict)

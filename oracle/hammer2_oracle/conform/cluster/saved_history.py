@@ -34,7 +34,7 @@ def save(history: History, rerun: Rerun, directory: Path) -> Path:
     """Write a history and, beside it, the arguments that rerun its test. Return the history's path. Raise OSError."""
     path = directory / HISTORY_FILE
     directory.mkdir(parents=True, exist_ok=True)
-    write_whole(path, "".join(f"{json.dumps(it)}\n" for it in history.events()).encode())
+    write_whole(path, "".join(f"{json.dumps(event)}\n" for event in history.events()).encode())
     write_whole(path.with_suffix(RERUN_SUFFIX), json.dumps(rerun._asdict()).encode() + b"\n")
     return path
 

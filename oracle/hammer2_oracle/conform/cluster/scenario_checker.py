@@ -169,7 +169,7 @@ class ScenarioChecker:
             if not self.may_serve:
                 return Violation((rules.QUORUM,), "not acknowledged: no majority of the masters is up", ended)
             if self._contents.change(change, acknowledged=True):
-                self._missed[:] = [it is Presence.DOWN for it in self.presence]
+                self._missed[:] = [presence is Presence.DOWN for presence in self.presence]
             return None
         if ended == "unknown":
             self._contents.change(change, acknowledged=False)
@@ -204,11 +204,12 @@ class ScenarioChecker:
 
     def _expected(self, name: str) -> str:
         contents = self._contents.possible(name)
-        return " or ".join(map(_quoted, sorted(contents, key=lambda it: (it is not None, it or ""))))
+        return " or ".join(map(_quoted, sorted(contents, key=lambda content: (content is not None, content or ""))))
 
     def _why_not(self, read: Change) -> tuple[Rule, ...]:
         """Return the rules that an impossible read violates."""
-        lost, fate = rules.SURVIVES if self._crashed else rules.CURRENT, self._change_results.get(read)
+        lost = rules.SURVIVES if self._crashed else rules.CURRENT
+        fate = self._change_results.get(read)
         if read[1] is None:  # no file: an old state, or a refused removal
             return (lost, rules.RETRIED) if fate == "refused" else (lost,)
         match fate:

@@ -79,13 +79,17 @@ class ScenarioJudgement(NamedTuple):
 
     def _count(self, kinds: tuple[type, ...], ended: str) -> int:
         replies = zip(self.program.steps, self.replies, strict=False)
-        return sum(isinstance(step, kinds) and isinstance(it, StepResult) and it.ended == ended for step, it in replies)
+        return sum(
+            isinstance(step, kinds) and isinstance(reply, StepResult) and reply.ended == ended
+            for step, reply in replies
+        )
 
 
 def judge_program(program: Program, examination: Examination, guarantees: Guarantees = STRICT) -> ScenarioJudgement:
     """Run a program and check each reply. Raise GivenUp."""
     count = len(program.scenario.nodes)
-    ghost, replies = ScenarioChecker(program.scenario, strict=guarantees.strict), list[Reply]()
+    ghost = ScenarioChecker(program.scenario, strict=guarantees.strict)
+    replies = list[Reply]()
     reply: Reply = examination.take(program.scenario, count)
     for step in program.steps if isinstance(reply, StepResult) else ():
         reply, breach = _attempt(step, examination, ghost, guarantees.window)
@@ -101,7 +105,8 @@ def _attempt(
     step: Step, examination: Examination, ghost: ScenarioChecker, window: float | None
 ) -> tuple[Reply, Violation | None]:
     """Send a step, and retry it during the recovery window if the cluster must serve and does not."""
-    deadline, delay = time.monotonic() + (window or 0), RETRY_SECONDS
+    deadline = time.monotonic() + (window or 0)
+    delay = RETRY_SECONDS
     while True:
         reply = examination.take(step, len(ghost.presence))
         breach = ghost.judge(step, reply) if isinstance(reply, StepResult) else None
@@ -125,14 +130,14 @@ def _case_result(reply: Reply) -> CaseResult:
 
 def alike(one: ScenarioJudgement, other: ScenarioJudgement) -> bool:
     """Return whether two scenarios failed in the same way."""
-    rules = [it.breach.rules[0] if it.breach else None for it in (one, other)]
+    rules = [run.breach.rules[0] if run.breach else None for run in (one, other)]
     return one.standing is other.standing and rules[0] == rules[1]
 
 
 def smallest(bad: ScenarioJudgement, judge: Callable[[Program], ScenarioJudgement]) -> ScenarioJudgement:
     """Remove steps and nodes until removing any more would change the failure."""
     best = bad._replace(program=bad.asked)
-    while (smaller := next((it for it in map(judge, _smaller(best.program)) if alike(it, bad)), None)) is not None:
+    while (smaller := next((run for run in map(judge, _smaller(best.program)) if alike(run, bad)), None)) is not None:
         best = smaller._replace(program=smaller.asked)
     return best
 
@@ -183,7 +188,8 @@ def step_in_words(step: Step) -> str:
     """Format a step, such as ``put a 'x1'``."""
     fields = msgspec.to_builtins(step)
     words = [fields.pop("do")]
-    at, client = fields.pop("at", "now"), fields.pop("client", 0)
+    at = fields.pop("at", "now")
+    client = fields.pop("client", 0)
     words += [repr(value) if name == "content" else str(value) for name, value in fields.items()]
     return " ".join(words) + ("" if at == "now" else f" at its next {at}") + (f", client {client}" if client else "")
 
@@ -215,7 +221,8 @@ def rows(program: Program, replies: Sequence[Reply]) -> Iterator[Row]:
     ghost = ScenarioChecker(program.scenario, strict=False)
     for step, reply in zip(program.steps, replies, strict=True):
         before = list(ghost.presence)
-        cells, breach = list[str](), None
+        cells = list[str]()
+        breach = None
         if isinstance(reply, StepResult):
             breach = ghost.judge(step, reply)
             cells += [] if isinstance(reply.nodes, UnsetType) else reply.nodes

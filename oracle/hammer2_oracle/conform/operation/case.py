@@ -40,5 +40,5 @@ NOTHING: Final[dict[type[records.AnyCall], dict[str, Any]]] = {
     records.Uuidgen: {"byte": 0},
 }
 """The replies to unexpected calls that need a return value."""
-MOST_LOST: Final = 100
+MAX_LOST: Final = 100
 """The number of calls that are still answered after the first unexpected one."""

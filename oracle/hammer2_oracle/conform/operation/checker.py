@@ -10,7 +10,7 @@ from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.case import (
-    MOST_LOST,
+    MAX_LOST,
     NOTHING,
     OperationCase,
 )
@@ -53,8 +53,11 @@ class OperationJudgement(NamedTuple):
 def performances(trace: records.Trace) -> Iterator[OperationCase]:
     """Yield each operation of a trace as a test case with its own initial state."""
     world = trace.world
-    pmps, inodes, chains = [*world.pmps], [*world.inodes], [*world.chains]
-    clusters, following = dict(enumerate(world.clusters)), len(world.clusters)
+    pmps = [*world.pmps]
+    inodes = [*world.inodes]
+    chains = [*world.chains]
+    clusters = dict(enumerate(world.clusters))
+    following = len(world.clusters)
     for step in trace.steps:
         op = str(type(step).__struct_config__.tag)
         if op != "env" and step.outcome != "uaf":
@@ -104,7 +107,9 @@ class Below:
     """
 
     def __init__(self, calls: Sequence[records.AnyCall]) -> None:
-        self.calls, self.answered, self._lost = calls, 0, 0
+        self.calls = calls
+        self.answered = 0
+        self._lost = 0
         self.said: Final[list[AskedCall]] = []
         """The calls received."""
         self.diverged: Diverged | None = None
@@ -119,7 +124,7 @@ class Below:
             except Diverged as at:
                 self.diverged = at
         self._lost += 1
-        if self._lost > MOST_LOST:
+        if self._lost > MAX_LOST:
             raise self.diverged
         return NOTHING.get(SAID[type(said)], {})
 
@@ -131,7 +136,8 @@ class Below:
         if type(said) is not ASKED[type(right)]:
             raise Diverged(f"calls[{at}]", wire_format(right), msgspec.to_builtins(said))
         for name in said.__struct_fields__:
-            expected, got = getattr(right, name), getattr(said, name)
+            expected = getattr(right, name)
+            got = getattr(said, name)
             if expected != got:
                 raise Diverged(f"calls[{at}].{name}", _plain(expected), _plain(got))
         self.answered += 1

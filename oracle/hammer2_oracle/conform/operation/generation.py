@@ -17,7 +17,7 @@ from hammer2_proofs.operations.search import Case, cases
 from hammer2_proofs.support.isolation import ahead
 from hammer2_spec.semantics import Semantics
 
-MOST_ANSWERS: Final = 60
+MAX_ANSWERS: Final = 60
 """The maximum number of random chain-layer answers in a run. Later calls succeed."""
 LARGEST_ANSWER: Final = 3
 DRAWERS: Final = 2
@@ -43,7 +43,7 @@ def _fault_free_runs(cases: Iterable[Case], semantics: Semantics) -> Iterator[Ru
     """Yield the operations of each program's fault-free run."""
     for case in cases:
         asked = of_case(case, [], semantics)
-        yield [(sha256(msgspec.msgpack.encode([it.question, it.calls])).digest(), it) for it in asked]
+        yield [(sha256(msgspec.msgpack.encode([case.question, case.calls])).digest(), case) for case in asked]
 
 
 def _without_duplicates(runs: Iterable[Run]) -> Iterator[OperationCase]:
@@ -95,7 +95,7 @@ def search(
             if not (spare and performance.asserts):
                 notes.take(judge_performance(performance, examination))
 
-    answers = st.lists(st.integers(0, LARGEST_ANSWER), max_size=MOST_ANSWERS)
+    answers = st.lists(st.integers(0, LARGEST_ANSWER), max_size=MAX_ANSWERS)
     runs = st.tuples(st.sampled_from(every_case()), answers)
     found: OperationJudgement | None = smallest_bad(runs, faulty_run, examples, seed_number)
     return found

@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple, Self
 import msgspec
 from msgspec import UNSET, structs
 
-from hammer2_oracle.conform.operation.case import MOST_LOST, NOTHING, OperationCase, world_of
+from hammer2_oracle.conform.operation.case import MAX_LOST, NOTHING, OperationCase, world_of
 from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
@@ -96,7 +96,7 @@ class Listening(Recorded):
             except Diverged:
                 pass
         self._lost += 1
-        if self._lost > MOST_LOST:
+        if self._lost > MAX_LOST:
             raise Diverged("calls", None, None)
         if (nothing := NOTHING.get(type(call))) is not None:
             call.fx = msgspec.convert(nothing, type(call.fx))

@@ -105,7 +105,8 @@ class Inquiry:
     """
 
     def __init__(self, claimed: Semantics, known: Sequence[str]) -> None:
-        self.claimed, self.known = claimed, known
+        self.claimed = claimed
+        self.known = known
         self._replies = list[tuple[OperationCase, list[AskedCall], OperationReply]]()
 
     def ask(self, examination: Examination) -> None:
@@ -122,7 +123,9 @@ class Inquiry:
 
     def infer(self) -> Inferred:
         """Infer the repairs from the replies so far."""
-        return infer([Observation(it, said) for it, said in self._observations()], self.claimed, self.known)
+        return infer(
+            [Observation(observation, said) for observation, said in self._observations()], self.claimed, self.known
+        )
 
     def _observations(self) -> Iterator[tuple[OperationCase, Transcript]]:
         for performance, calls, reply in self._replies:
@@ -178,7 +181,8 @@ class _Scorer:
         for before, look in self._known[n]:
             if all(getattr(before, name) == getattr(semantics, name) for name in look.read):
                 return look
-        watched, heard = Watched(*semantics), self._observations[n]
+        watched = Watched(*semantics)
+        heard = self._observations[n]
         look = Look(likeness(predicted_reply(watched, heard.performance), heard.said), frozenset(watched.read))
         self._known[n].append((semantics, look))
         return look

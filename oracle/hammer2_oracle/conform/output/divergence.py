@@ -163,10 +163,10 @@ def save(divergences: Sequence[Stored], directory: Path) -> list[Path]:
     """Write each divergence atomically, and return the paths. Raise OSError."""
     if divergences:
         directory.mkdir(parents=True, exist_ok=True)
-    paths = [directory / file_name(it) for it in divergences]
-    for path, it in zip(paths, divergences, strict=True):
+    paths = [directory / file_name(saved) for saved in divergences]
+    for path, divergence in zip(paths, divergences, strict=True):
         # Unlike msgspec, json round-trips command arguments that are not UTF-8.
-        write_whole(path, json.dumps(msgspec.to_builtins(it), indent=1).encode() + b"\n")
+        write_whole(path, json.dumps(msgspec.to_builtins(divergence), indent=1).encode() + b"\n")
     return paths
 
 

@@ -15,7 +15,8 @@ def xml(results: Results) -> bytes:
     for name, value in (("semantics", results.semantics), ("language", port.language)):
         suite.add_property(name, printable(value))
     suite.add_testcases([*map(_test_case, results.rows)])
-    document, text = JUnitXml("hammer2-cluster conform"), BytesIO()
+    document = JUnitXml("hammer2-cluster conform")
+    text = BytesIO()
     document.add_testsuite(suite)
     document.update_statistics()
     document.write(text, pretty=True)
@@ -23,7 +24,8 @@ def xml(results: Results) -> bytes:
 
 
 def _test_case(row: Row) -> TestCase:
-    case, text = TestCase(row.name, f"conform.{row.group}"), printable("\n".join(row.lines))
+    case = TestCase(row.name, f"conform.{row.group}")
+    text = printable("\n".join(row.lines))
     if row.verdict is not Verdict.PASSED:
         kind = {Verdict.FAILED: Failure, Verdict.SKIPPED: Skipped, Verdict.STOPPED: Error}[row.verdict]
         result = kind(printable(row.message), row.category)

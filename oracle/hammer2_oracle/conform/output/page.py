@@ -25,7 +25,7 @@ def html(results: Results) -> str:
         results=results,
         summary=". ".join(part.summary for part in results.parts),
         rows=[row for row in results.rows if row.message and row.group != "divergences"],
-        pictures=[it for row in results.rows if (it := _picture(row))],
+        pictures=[picture for row in results.rows if (picture := _picture(row))],
     )
 
 

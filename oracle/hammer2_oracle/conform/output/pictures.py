@@ -72,7 +72,9 @@ def title(divergence: AnyDivergence) -> str:
     if isinstance(divergence, ScenarioDivergence):
         return f"{scenario_in_words(divergence.question.scenario)}, {counted(len(divergence.question.steps), 'step')}"
     configuration = divergence.question.configuration
-    members = " ".join("*" * (i == configuration.prior) + format_slot(it) for i, it in enumerate(configuration.slots))
+    members = " ".join(
+        "*" * (i == configuration.prior) + format_slot(slot) for i, slot in enumerate(configuration.slots)
+    )
     return f"{members or 'no members'}, {format_nmasters(configuration.pfs_nmasters)}"
 
 
@@ -96,12 +98,14 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
     steps = []
     for n, call in enumerate(divergence.calls):
         message = wire_format(call)
-        name, home = message.pop("f"), homes.get(getattr(call, "chain", getattr(call, "parent", -1)), -1)
+        name = message.pop("f")
+        home = homes.get(getattr(call, "chain", getattr(call, "parent", -1)), -1)
         wrong = divergence.field.startswith(f"calls[{n}]")
         cells = ["●" if i == home else "" for i in range(count)]
         steps.append(Step(f"{n} {name}", cells, "expected" if wrong else "", in_json(message)))
     if divergence.field.startswith("calls["):
-        field, got = divergence.field.rpartition(".")[2], divergence.got
+        field = divergence.field.rpartition(".")[2]
+        got = divergence.got
         message = got if isinstance(got, dict) else {field: got}
         at = {home for chain, home in homes.items() if chain == message.get("chain", message.get("parent"))}
         cells = ["●" if i in at else "" for i in range(count)]
@@ -122,11 +126,13 @@ def _remarks(divergence: AnyDivergence) -> str:
 
 def _scenario(divergence: ScenarioDivergence, path: str, commands: list[str]) -> Picture:
     """Draw a scenario, with each node's state in its column."""
-    question, results = divergence.question, divergence.came
-    answered, unanswered = question.steps[: len(results)], question.steps[len(results) :]
+    question = divergence.question
+    results = divergence.came
+    answered = question.steps[: len(results)]
+    unanswered = question.steps[len(results) :]
     drawn = rows(Program(question.scenario, tuple(answered)), results)
     steps = [Step(row.name, row.cells, "", row.result, NO_CELL if row.wrong is None else row.wrong) for row in drawn]
-    steps += [Step(step_in_words(it), [""] * len(question.scenario.nodes)) for it in unanswered]
+    steps += [Step(step_in_words(step), [""] * len(question.scenario.nodes)) for step in unanswered]
     if steps:
         steps[-1] = steps[-1]._replace(kind="got")
     wrong = divergence.standing == "differs"
@@ -138,7 +144,8 @@ def _scenario(divergence: ScenarioDivergence, path: str, commands: list[str]) ->
 
 def _decision(divergence: Divergence, path: str, replay: list[str]) -> Picture:
     """Draw a call of resolve."""
-    configuration, semantics = divergence.question.configuration, divergence.judged_by
+    configuration = divergence.question.configuration
+    semantics = divergence.judged_by
     parts = explain(configuration, semantics).parts
     commands = [pasted("resolve", "--semantics", described(semantics), *arguments(configuration)), *replay]
     wrong = f"differs in {', '.join(divergence.fields)}" if divergence.got else str(divergence.detail)

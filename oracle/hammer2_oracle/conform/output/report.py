@@ -140,10 +140,22 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
     """Prepare a report for the writers. ``kept`` has the files of the divergences, or is empty."""
     details, commands = ([*report.cluster.lines()], [*report.cluster.commands()]) if report.cluster else ([], [])
     rows = [*_rows(report, details + commands)]
-    for judgement, it, path in zip_longest(report.tally.first[: len(divergences)], divergences, kept):
+    for judgement, divergence, path in zip_longest(report.tally.first[: len(divergences)], divergences, kept):
         drawing = [*drawn(judgement, report.semantics)] if judgement else []
-        message, file = it.detail or _failure_message(it), str(path or "")
-        rows.append(Row("divergences", title(it), Verdict.FAILED, message, drawing, it.standing, it, file))
+        message = divergence.detail or _failure_message(divergence)
+        file = str(path or "")
+        rows.append(
+            Row(
+                "divergences",
+                title(divergence),
+                Verdict.FAILED,
+                message,
+                drawing,
+                divergence.standing,
+                divergence,
+                file,
+            )
+        )
     notes = [comparison(report.introduction, report.described, report.matches)]
     notes += [f"{count} skipped: {reason}" for reason, count in report.tally.reasons.most_common()]
     part = Part([*lines(report, kept)][1:], report.summary, report.status)
@@ -322,7 +334,7 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
         breach = judgement.breach
         return ScenarioDivergence(
             question=ScenarioProgram(judgement.program.scenario, [*judgement.asked.steps]),
-            came=[it for it in judgement.replies if isinstance(it, StepResult)],
+            came=[reply for reply in judgement.replies if isinstance(reply, StepResult)],
             expected=breach.expected if breach else None,
             got=breach.got if breach else None,
             rules=[*map(str, breach.rules)] if breach else [],
@@ -343,4 +355,4 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
 
 def records(report: Report, command: Sequence[str], reproduce: str) -> list[AnyDivergence]:
     """Return the record of the smallest failure in each class."""
-    return [record(it, report, command, reproduce) for it in report.tally.first]
+    return [record(judgement, report, command, reproduce) for judgement in report.tally.first]

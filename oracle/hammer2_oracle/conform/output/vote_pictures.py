@@ -16,7 +16,8 @@ from hammer2_spec.vote.notation import code_name, format_slot
 
 def picture(divergence: VoteDivergence, path: str) -> Picture:
     """Draw a scan as a timeline for each node, or a call with a column for each slot."""
-    case, got = divergence.case(), divergence.answers()
+    case = divergence.case()
+    got = divergence.answers()
     profile = divergence.profile()
     found = profile.differences(case, got) if got is not None and not divergence.violates else []
     values = [
@@ -25,10 +26,11 @@ def picture(divergence: VoteDivergence, path: str) -> Picture:
     ]
     if isinstance(case, Run):
         columns, rows = timeline(case, got)
-        marked = {it.step for it in found}
+        marked = {turn.step for turn in found}
         steps = [Step(str(i), cells, "got" * (i in marked), "", len(case.types)) for i, cells in enumerate(rows)]
     else:
-        columns, steps = [f"{type_name(slot.type)} {i}" for i, slot in enumerate(case.slots)], _of_a_call(case, got)
+        columns = [f"{type_name(slot.type)} {i}" for i, slot in enumerate(case.slots)]
+        steps = _of_a_call(case, got)
     quorum = "no PFS" if case.nmasters is None else f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
     rules = [statement(case, divergence.violates)] if divergence.violates else []
     commands = [command_line(case, profile.repairs), *([pasted("replay", from_here(path))] if path else [])]
@@ -41,7 +43,8 @@ def _of_a_call(call: Call, got: Answers | None) -> list[Step]:
     steps = [Step("tid or state", states, remark=f"vote on {'the end' if call.end else f'key {call.key}'}")]
     for result in got or ():
         marks = [
-            ("INVALID" if it & INVALID else "valid") + (" FEMOD" if it & FEMOD else "") for it in result.slot_flags
+            ("INVALID" if flags & INVALID else "valid") + (" FEMOD" if flags & FEMOD else "")
+            for flags in result.slot_flags
         ]
         focus = ["●" if i == result.focus else "" for i in range(len(call.slots))]
         steps += [Step("flags after", marks), Step("focus", focus, remark=f"returns {code_name(result.code)}")]

@@ -35,22 +35,27 @@ def results(
 ) -> Results:
     """Prepare the reports for the writers. The divergences and their files are in the order of the counterexamples."""
     saved = zip_longest(divergences, kept)
-    parts, rows = [], []
+    parts = []
+    rows = []
     for report in reports:
         *lines, summary = _lines(report)
         parts.append(Part(lines, summary, status_of(report)))
-        failures = [(it, *next(saved, (None, None))) for it in report.counterexamples]
+        failures = [(counterexample, *next(saved, (None, None))) for counterexample in report.counterexamples]
         for name in (None, *report.properties):
             row = _row(report, name)
             rows += [
                 row._replace(
-                    verdict=Verdict.FAILED, message=it.title, lines=it.lines, divergence=one, file=str(path or "")
+                    verdict=Verdict.FAILED,
+                    message=counterexample.title,
+                    lines=counterexample.lines,
+                    divergence=one,
+                    file=str(path or ""),
                 )
-                for it, one, path in failures
-                if it.violates == name
+                for counterexample, one, path in failures
+                if counterexample.violates == name
             ] or [row]
-    notes = dict.fromkeys(comparison(port, describe(it.profile.repairs), it.matches) for it in reports)
-    semantics = " and ".join(dict.fromkeys(describe(it.profile.repairs) for it in reports))
+    notes = dict.fromkeys(comparison(port, describe(report.profile.repairs), report.matches) for report in reports)
+    semantics = " and ".join(dict.fromkeys(describe(report.profile.repairs) for report in reports))
     commands = [f"Test a fix with: {pasted('replay', from_here(str(path.parent)))}" for path in kept[:1]]
     hints = _hints(reports)
     return Results(port, semantics, parts, rows, [*notes, *hints], commands=[*hints, *commands])
@@ -141,14 +146,18 @@ def as_json(examination: Examination, reports: Sequence[VoteReport], kept: Seque
         "command": "conform",
         "implementation": [*examination.command],
         "introduction": msgspec.to_builtins(examination.introduction),
-        "decisions": sum(it.cases for it in reports),
-        "differs": sum(it.differed for it in reports),
+        "decisions": sum(report.cases for report in reports),
+        "differs": sum(report.differed for report in reports),
         "parts": {
-            it.decision: {"cases": it.cases, "semantics": describe(it.profile.repairs), "matches": it.matches}
-            for it in reports
+            report.decision: {
+                "cases": report.cases,
+                "semantics": describe(report.profile.repairs),
+                "matches": report.matches,
+            }
+            for report in reports
         },
-        "properties": {name: verdict for it in reports for name, verdict in it.properties.items()},
-        "stopped": next((it.stopped for it in reports if it.stopped), None),
+        "properties": {name: verdict for report in reports for name, verdict in report.properties.items()},
+        "stopped": next((report.stopped for report in reports if report.stopped), None),
         "hints": _hints(reports),
         "divergences": msgspec.to_builtins(kept),
     }

@@ -95,7 +95,9 @@ class Examination:
     """
 
     def __init__(self, command: Sequence[str], timeout: float, stride: int = STRIDE) -> None:
-        self.command, self.timeout, self.stride = command, timeout, stride
+        self.command = command
+        self.timeout = timeout
+        self.stride = stride
         self.restarts = self._timeouts = 0
         self._number = 0
         self._deadlines: dict[int, float] = {}
@@ -154,7 +156,7 @@ class Examination:
 
     def _send(self, batch: Batch) -> int:
         self._next_run_number()
-        self._implementation.send(RunResolve(self._number, [question(it) for it in batch]))
+        self._implementation.send(RunResolve(self._number, [question(case) for case in batch]))
         return self._number
 
     def _receive(self, number: int, batch: Batch) -> list[Reply]:

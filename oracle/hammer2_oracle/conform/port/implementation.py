@@ -54,7 +54,9 @@ class ProtocolError(Exception):
 
     def __init__(self, kind: ProtocolErrorKind, detail: str, *, by_many: bool = False) -> None:
         super().__init__(f"{kind.value}: {detail}")
-        self.kind, self.detail, self.by_many = kind, detail, by_many
+        self.kind = kind
+        self.detail = detail
+        self.by_many = by_many
 
 
 class Implementation:
@@ -64,7 +66,8 @@ class Implementation:
     """
 
     def __init__(self, command: Sequence[str], timeout: float, log: PortLog | None = None) -> None:
-        self.timeout, self._log = timeout, log or PortLog()
+        self.timeout = timeout
+        self._log = log or PortLog()
         self.timed_out = False
         self._out = bytearray()
         self._in = bytearray()
@@ -96,7 +99,8 @@ class Implementation:
         self._stdin, self._stdout = (pipe.fileno() for pipe in self._pipes)
         os.set_blocking(self._stdin, False)
         os.set_blocking(self._stdout, False)
-        self._answers, self._both = select.poll(), select.poll()
+        self._answers = select.poll()
+        self._both = select.poll()
         self._answers.register(self._stdout, select.POLLIN)
         self._both.register(self._stdout, select.POLLIN)
         self._both.register(self._stdin, select.POLLOUT)
@@ -153,7 +157,8 @@ class Implementation:
         """Return the next line, without its line end."""
         if self._early_reply is not None:
             raise self.misbehaved(ProtocolErrorKind.TOO_EARLY, shown(bytes(self._early_reply)))
-        searched, has_partial_line = 0, bool(self._in)
+        searched = 0
+        has_partial_line = bool(self._in)
         deadline = time.monotonic() + self.timeout
         while (end := self._in.find(b"\n", searched)) < 0:
             searched = len(self._in)
@@ -211,7 +216,7 @@ class Implementation:
         if status is None:
             return "it closed its standard output"
         if status < 0:
-            names = {it.value: it.name for it in signal.Signals}
+            names = {number.value: number.name for number in signal.Signals}
             return f"killed by {names.get(-status, f'signal {-status}')}"
         return f"exit status {status}"
 

@@ -58,7 +58,8 @@ class PortLog:
                 _write(f"({omitted:,} more lines of the port's log are not shown)".encode() + ending)
             for line in self._before_crash:
                 _write(line)
-            self._lines, self._before_crash = min(self._lines, FIRST_LINES), []
+            self._lines = min(self._lines, FIRST_LINES)
+            self._before_crash = []
 
 
 def _write(line: bytes) -> None:

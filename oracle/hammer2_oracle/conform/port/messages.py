@@ -323,9 +323,9 @@ class Done(Message):
 def _asked(call: type[records.Call]) -> Any:  # noqa: ANN401 - a msgspec type
     """Return the wire type of a call, which lacks its effects."""
     fields: list[Any] = [
-        (it.name, it.type) if it.required else (it.name, it.type, it.default)
-        for it in msgspec.structs.fields(call)
-        if it.name != "fx"
+        (field.name, field.type) if field.required else (field.name, field.type, field.default)
+        for field in msgspec.structs.fields(call)
+        if field.name != "fx"
     ]
     config = call.__struct_config__
     return msgspec.defstruct(

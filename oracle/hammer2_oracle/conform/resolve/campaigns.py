@@ -81,7 +81,7 @@ def rivals() -> Iterator[Configuration]:
     for kind in (PfsType.SUPROOT, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.MASTER, PfsType.SLAVE):
         for one, other in (((1, 1), (1, 2)), ((1, 0), (2, 0))):
             for pair in ((one, other), (other, one)):
-                yield Configuration(tuple(Slot(True, kind, *it) for it in pair), 1, None, ClusterFlag.LOCKED)
+                yield Configuration(tuple(Slot(True, kind, *tids) for tids in pair), 1, None, ClusterFlag.LOCKED)
 
 
 def small(most: int) -> Iterator[Configuration]:

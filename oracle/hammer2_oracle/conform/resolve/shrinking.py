@@ -15,7 +15,7 @@ def smallest(bad: Judgement, examination: Examination, semantics: Semantics) -> 
     best: Judgement | None = bad
     while best is not None:
         bad = best
-        simpler = (it for it in smaller(bad.configuration) if not asserts(it, semantics))
+        simpler = (smaller_case for smaller_case in smaller(bad.configuration) if not asserts(smaller_case, semantics))
         best = _first_with_same_failure(bad, simpler, examination, semantics)
     return bad
 
@@ -38,7 +38,7 @@ def smaller(configuration: Configuration) -> list[Configuration]:
         *_with_simpler_context(configuration),
         *_with_simpler_members(configuration),
     }
-    return sorted((it for it in steps if size(it) < size(configuration)), key=size)
+    return sorted((step for step in steps if size(step) < size(configuration)), key=size)
 
 
 def _with_fewer_members(configuration: Configuration) -> Iterator[Configuration]:

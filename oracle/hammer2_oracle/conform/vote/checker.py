@@ -40,7 +40,8 @@ class NoAnswer(Exception):
         else:
             reason = f"crashed: {reply.detail}" if reply.kind is ProtocolErrorKind.DIED else str(reply)
         super().__init__(reason)
-        self.case, self.reply = case, reply
+        self.case = case
+        self.reply = reply
 
 
 class Counterexample(NamedTuple):
@@ -57,14 +58,17 @@ class Counterexample(NamedTuple):
 def _is_a_panic(reply: Skipped | Failed | ProtocolError) -> bool:
     """Test whether a port stopped itself, as after a failed assertion. A memory fault does not count."""
     died = isinstance(reply, ProtocolError) and reply.kind is ProtocolErrorKind.DIED
-    return isinstance(reply, Failed) or (died and not any(it in str(reply) for it in ("SIGSEGV", "SIGBUS")))
+    return isinstance(reply, Failed) or (
+        died and not any(signal_name in str(reply) for signal_name in ("SIGSEGV", "SIGBUS"))
+    )
 
 
 class Port:
     """A running port. Its answers are cached, because shrinking and reordering repeat cases."""
 
     def __init__(self, examination: Examination, profile: Profile) -> None:
-        self.examination, self.profile = examination, profile
+        self.examination = examination
+        self.profile = profile
         self._answers: dict[Case, Answers] = {}
 
     def fetch(self, cases: Sequence[Case]) -> None:
@@ -76,7 +80,7 @@ class Port:
                 self._answers.update(zip(batch, reply, strict=True))
                 continue
             [expected, *_] = self.profile.accepted(batch[0])
-            if len(batch) == 1 and _is_a_panic(reply) and any(it.code is None for it in expected):
+            if len(batch) == 1 and _is_a_panic(reply) and any(answer.code is None for answer in expected):
                 self._answers[batch[0]] = expected
                 continue
             for case in batch if len(batch) > 1 else ():
@@ -99,7 +103,9 @@ class Port:
 
     def kinds(self, case: Case) -> list[str]:
         """Name the fields in which the port differs from the reference, the most important first."""
-        return sorted((it.field for it in self.profile.differences(case, self.ask(case))), key=KINDS.index)
+        return sorted(
+            (difference.field for difference in self.profile.differences(case, self.ask(case))), key=KINDS.index
+        )
 
     def differs_in(self, kind: str, leading: bool, case: Case) -> bool:
         """Test whether a case shows a kind of difference: as its first if ``leading``, else with the right code."""
@@ -113,13 +119,15 @@ class Port:
 
     def smallest(self, case: Case, fails: Callable[[Case], bool]) -> Case:
         """Shrink a case without leaving the profile, or the assumptions if it is within them."""
-        return shrink(case, lambda it: self.profile.admits(it) and assumed(it) >= assumed(case) and fails(it))
+        return shrink(
+            case, lambda smaller: self.profile.admits(smaller) and assumed(smaller) >= assumed(case) and fails(smaller)
+        )
 
     def counterexample(self, case: Case, name: str | None = None, only_here: bool = False) -> Counterexample:
         """Describe a case for which ``fails`` is true."""
         got = self.ask(case)
         found = self.profile.differences(case, got)
-        title = f"violates {name}" if name else f"differs in {', '.join(it.field for it in found)}"
+        title = f"violates {name}" if name else f"differs in {', '.join(difference.field for difference in found)}"
         reason = [statement(case, name)] if name else draw_differences(found)
         if isinstance(case, Run) and name in references.PROPERTIES:
             reason = [*reason, *draw_differences([references.violations(case, got)[name]])]
@@ -165,12 +173,12 @@ def infer(port: Port, cases: Sequence[Case]) -> Profile | None:
     """Find repairs that explain every answer. Each wrong guess eliminates all sets that fail on the same case."""
     port.fetch(cases)
     subsets = map(Repairs._make, sorted(product((False, True), repeat=len(UPSTREAM)), key=sum))
-    candidates = [port.profile._replace(repairs=it) for it in (UPSTREAM, REPAIRED, *subsets)]
+    candidates = [port.profile._replace(repairs=repairs) for repairs in (UPSTREAM, REPAIRED, *subsets)]
     while candidates:
         wrong = next((case for case in cases if candidates[0].differences(case, port.ask(case))), None)
         if wrong is None:
             return candidates[0]
-        candidates = [it for it in candidates if not it.differences(wrong, port.ask(wrong))]
+        candidates = [candidate for candidate in candidates if not candidate.differences(wrong, port.ask(wrong))]
     return None
 
 
@@ -183,17 +191,21 @@ def nearest(port: Port, cases: Sequence[Case]) -> Profile:
     def sample(among: Sequence[Case]) -> Sequence[Case]:
         return among[:: len(among) // NEAREST_SAMPLE + 1]
 
-    starts = (port.profile, *(port.profile._replace(repairs=it) for it in (UPSTREAM, REPAIRED)))
-    best = min(starts, key=lambda it: len(wrong(it, sample(cases))))
+    starts = (port.profile, *(port.profile._replace(repairs=repairs) for repairs in (UPSTREAM, REPAIRED)))
+    best = min(starts, key=lambda candidate: len(wrong(candidate, sample(cases))))
     unexplained = wrong(best, cases)
     while True:
         flipped = (best.repairs._replace(**{name: not on}) for name, on in best.repairs._asdict().items())
         tried = sample(unexplained)
-        left = {it: len(wrong(it, tried)) for it in (best._replace(repairs=repairs) for repairs in flipped)}
-        for candidate in sorted((it for it in left if left[it] < len(tried)), key=left.__getitem__):
+        left = {
+            candidate: len(wrong(candidate, tried))
+            for candidate in (best._replace(repairs=repairs) for repairs in flipped)
+        }
+        for candidate in sorted((case for case in left if left[case] < len(tried)), key=left.__getitem__):
             still = (case for case in cases if candidate.differences(case, port.ask(case)))
             if len(found := list(islice(still, len(unexplained)))) < len(unexplained):
-                best, unexplained = candidate, found
+                best = candidate
+                unexplained = found
                 break
         else:
             return best
@@ -218,7 +230,7 @@ def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Cal
         if kind in leading or (kind in anywhere and kind not in shown):
             case = port.smallest(leading.get(kind) or anywhere[kind], partial(port.differs_in, kind, kind in leading))
             shown.update(port.kinds(case))
-            if case not in (it.case for it in report.counterexamples):
+            if case not in (counterexample.case for counterexample in report.counterexamples):
                 report.counterexamples.append(port.counterexample(case))
 
 
@@ -271,13 +283,15 @@ def judge_properties(
     counted = False
     for case in _fetched(port, cases, progress, reorder=True):
         report.cases += 1
-        counted = counted or any(isinstance(it, references.Counted) for it in port.ask(case))
+        counted = counted or any(isinstance(answer, references.Counted) for answer in port.ask(case))
         if names := port.profile.violated_by(case, port.ask):
             upstream = port.profile.violated_upstream(case)
             for name in names:
                 first.setdefault((name, AS_UPSTREAM if name in upstream else ONLY_HERE), case)
     for name in (*port.profile.properties(report.decision), *(references.PROPERTIES if counted else ())):
-        verdict = report.properties[name] = next((it for it in reversed(VERDICTS) if (name, it) in first), HOLDS)
+        verdict = report.properties[name] = next(
+            (verdict for verdict in reversed(VERDICTS) if (name, verdict) in first), HOLDS
+        )
         if VERDICTS.index(verdict) > VERDICTS.index(allowed.get(name, HOLDS)):
             fails = partial(port.fails, name=name, only_here=verdict == ONLY_HERE)
             case = port.smallest(first[name, verdict], partial(_if_judged, port.profile, fails))

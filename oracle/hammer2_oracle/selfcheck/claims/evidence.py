@@ -110,22 +110,26 @@ def latest() -> dict[str, tuple[Record, bool]]:
     found: dict[str, tuple[Record, bool]] = {}
     for record in (*read(LAST), *read(KEPT)):
         one = record, record.is_current
-        found[record.step] = max(one, found.get(record.step, one), key=lambda it: (it[1], it[0].date))
+        found[record.step] = max(one, found.get(record.step, one), key=lambda pair: (pair[1], pair[0].date))
     return found
 
 
 def last_pass(step: str, command: Sequence[str]) -> Record | None:
     """Return a step's newest result for the current command, inputs and environment, if it is a pass."""
     now = [*command], text_of(command), environment()
-    records = [it for it in (*read(LAST, step), *read(KEPT, step)) if ([*it.command], it.text, it.environment) == now]
-    newest = max(records, key=lambda it: (it.date, it.outcome != "passed"), default=None)
+    records = [
+        record
+        for record in (*read(LAST, step), *read(KEPT, step))
+        if ([*record.command], record.text, record.environment) == now
+    ]
+    newest = max(records, key=lambda record: (record.date, record.outcome != "passed"), default=None)
     return newest if newest and newest.outcome == "passed" else None
 
 
 @cache
 def environment() -> str:
     """Hash the versions of Python and of the installed packages, and the variables that switch contracts."""
-    versions = sorted({f"{it.name} {it.version}" for it in distributions()})
+    versions = sorted({f"{distribution.name} {distribution.version}" for distribution in distributions()})
     switches = [os.environ.get(name, "") for name in ("ICONTRACT_SLOW", "PYTHONOPTIMIZE")]
     return sha256(repr((platform.python_version(), platform.machine(), versions, switches)).encode()).hexdigest()
 
@@ -163,14 +167,17 @@ def text_of(command: Sequence[str]) -> str:
 
     A path can be computed at run time, so this includes all data files outside tests/, not only the named ones.
     """
-    every, inputs = every_source(), files_of(command)
+    every = every_source()
+    inputs = files_of(command)
     if inputs == every:  # it runs tests, which also read the pages and pytest's settings
         others = [file for pattern in READ_BY_TESTS for file in ROOT.glob(pattern) if file.is_file()]
     else:
         tests = ROOT / "tests"
-        others = [it for it in every if it.suffix != ".py" and not it.is_relative_to(tests)]
-        others += [it for it in every if it.match(MAIN)]
-    hashes = [(str(it.relative_to(ROOT)), sha256(it.read_bytes()).hexdigest()) for it in sorted({*inputs, *others})]
+        others = [path for path in every if path.suffix != ".py" and not path.is_relative_to(tests)]
+        others += [path for path in every if path.match(MAIN)]
+    hashes = [
+        (str(path.relative_to(ROOT)), sha256(path.read_bytes()).hexdigest()) for path in sorted({*inputs, *others})
+    ]
     return sha256(repr(hashes).encode()).hexdigest()
 
 
@@ -193,21 +200,23 @@ def _inputs_of(command: Sequence[str], every: list[Path]) -> list[Path]:
             first = Path(script).stem
         case _:
             return every
-    modules = {module_name(it): it for it in every if it.suffix == ".py" and not it.is_relative_to(ROOT / "tests")}
+    modules = {
+        module_name(path): path for path in every if path.suffix == ".py" and not path.is_relative_to(ROOT / "tests")
+    }
     imported = _imported_from(first, modules)
     if not imported:
         return every
     strings = set(command).union(*(syntax.strings for syntax in imported.values()))
     named = {text.rpartition("/")[2] for text in strings}
     data = [file for file in every if file.suffix != ".py"]
-    while more := _included_by(it for it in data if it.name in named) - named:
+    while more := _included_by(path for path in data if path.name in named) - named:
         named |= more
     return [file for file in every if file in imported or (file.suffix != ".py" and file.name in named)]
 
 
 def _included_by(files: Iterable[Path]) -> set[str]:
     """Return the names of the headers that the C files among these include."""
-    texts = (it.read_text(encoding="utf-8", errors="replace") for it in files if it.suffix in (".c", ".h"))
+    texts = (path.read_text(encoding="utf-8", errors="replace") for path in files if path.suffix in (".c", ".h"))
     return {name for text in texts for name in INCLUDE.findall(text)}
 
 
@@ -227,14 +236,14 @@ def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax
         syntax = found[modules[name]] = syntax_of(modules[name].read_bytes())
         imported = {dotted for dotted, _ in syntax.imports}
         if name == FACADE:
-            waiting |= {it for it in imported if not it.startswith(API)}
+            waiting |= {name for name in imported if not name.startswith(API)}
             continue
-        if any(it == FACADE or (it.rpartition(".")[0] == FACADE and it not in modules) for it in imported):
-            imported |= {it for it in modules if it.startswith(API)}
+        if any(name == FACADE or (name.rpartition(".")[0] == FACADE and name not in modules) for name in imported):
+            imported |= {name for name in modules if name.startswith(API)}
         waiting |= imported
         if syntax.names & DYNAMIC and name not in RESOLVED:
             prefixes = tuple(text.partition(":")[0] for text in syntax.strings if text.startswith("hammer2_"))
-            loadable = {it for it in modules if it.startswith(prefixes)}
+            loadable = {name for name in modules if name.startswith(prefixes)}
             if not loadable:
                 return None
             waiting |= loadable

@@ -121,7 +121,7 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
             check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
     used = _used_attributes(CLUSTER, "rules") | _used_attributes(paths.RESULTS.with_name("operations"), "rules")
-    for function in (it for it in _functions(cluster_rules) if it.__name__ in used):
+    for function in (function for function in _functions(cluster_rules) if function.__name__ in used):
         yield (
             _claims_cited_by(function),
             Check(Means.EXPLORATION, function.__name__, _statement_of(function), "operations"),
@@ -132,9 +132,11 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         for node in tree_of.body:
             contract = stored.get(f"operations.{module}.{getattr(node, 'name', '')}")
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and contract is not None:
-                means, by = Means.EXPLORATION, "operations"
+                means = Means.EXPLORATION
+                by = "operations"
                 if "checked_by" not in contract:
-                    means, by = Means.PATHS, "contracts"
+                    means = Means.PATHS
+                    by = "contracts"
                 statement = "; ".join(text.partition(": ")[0] for text in contract["ensures"])
                 yield (
                     _claims_at_cited_lines(ast.get_docstring(node) or ""),
@@ -150,16 +152,18 @@ def _explored() -> dict[object, str]:
     found: dict[object, str] = {}
     for step, runs in ("protocol-deep", DEEP), ("protocol", STANDARD):
         for model in (build(run.model, run.bounds, run.switches) for run in runs):
-            of_steps = (it.holds for it in model.step_invariants)
+            of_steps = (invariant.holds for invariant in model.step_invariants)
             found |= dict.fromkeys((*of_steps, *model.invariants, *model.witnesses, model.goal), step)
     return found
 
 
 def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
-    explored, proved = _explored(), {*inductive.INDUCTIVE, *inductive.CONSEQUENCES}
+    explored = _explored()
+    proved = {*inductive.INDUCTIVE, *inductive.CONSEQUENCES}
     for module in (invariants, goals, witnesses, tree):
         for function in filter(explored.__contains__, _functions(module)):
-            name, step = stable_name(function).replace(" ", "_"), explored[function]
+            name = stable_name(function).replace(" ", "_")
+            step = explored[function]
             yield _claims_cited_by(function), Check(Means.EXPLORATION, name, _statement_of(function), step)
     for function in filter(proved.__contains__, _functions(inductive)):
         yield (
@@ -195,7 +199,7 @@ def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     from hammer2_proofs.stateful.clients import Clients
     from hammer2_proofs.stateful.system import System
 
-    for method in (it for owner in (*System.__mro__, Clients) for it in vars(owner).values()):
+    for method in (member for owner in (*System.__mro__, Clients) for member in vars(owner).values()):
         if isinstance(method, FunctionType) and _claims_cited_by(method):
             yield (
                 _claims_cited_by(method),
@@ -279,7 +283,8 @@ class Evidence:
     def of(self, check: Check) -> Outcome:
         """Return the result of a check."""
         if check.means is Means.TEST:
-            name, is_current = f"{check.by}::{check.name}", self._tests_are_current
+            name = f"{check.by}::{check.name}"
+            is_current = self._tests_are_current
             its = {outcome for ran, outcome in self._tests["outcomes"].items() if ran.partition("[")[0] == name}
         else:
             record, is_current = self._steps.get(check.by, (None, False))

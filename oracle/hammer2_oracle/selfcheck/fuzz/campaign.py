@@ -30,7 +30,8 @@ def fuzz(
     jobs: int = 1,
 ) -> ExitStatus:
     """Run a campaign over the named machines, or over the tests that its arguments select, and fill in its record."""
-    started, names = time.monotonic(), names or [*MACHINES]
+    started = time.monotonic()
+    names = names or [*MACHINES]
 
     weights = [WEIGHTS[name] for name in names]
 
@@ -113,7 +114,8 @@ def _again(command: str, campaign: Campaign, seconds: float) -> str:
         case [["fuzz"], ["--machine", name], ["--seed", seed]] if name in MACHINES and seed.isdecimal():
             turn = machines.Turn(name, int(seed))  # the failure was flaky, so Hypothesis gave no example
             turn.run(TURN_SECONDS)
-            result, failure = FAILS if turn.failure else CHANGED, turn.failure
+            result = FAILS if turn.failure else CHANGED
+            failure = turn.failure
         case _:
             return CHANGED
     if failure:

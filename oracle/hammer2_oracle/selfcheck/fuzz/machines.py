@@ -66,7 +66,8 @@ class Turn:
     """One machine with one seed."""
 
     def __init__(self, name: str, seed: int) -> None:
-        self.name, self.seed = name, seed
+        self.name = name
+        self.seed = seed
         self.passed = 0
         self.counts: Final = Counter[str]()
         """The steps, and whatever else the machine counts."""
@@ -144,7 +145,9 @@ def _run(
     counts: Counter[str],
 ) -> None:
     """Run a machine. It may set its own ``rules_per_run``, and keep ``counts`` of its own, with those of its steps."""
-    machine_class, passed, failed = resolve_name(MACHINES[name]), 0, False
+    machine_class = resolve_name(MACHINES[name])
+    passed = 0
+    failed = False
     limits = settings(limits, stateful_step_count=getattr(machine_class, "rules_per_run", limits.stateful_step_count))
 
     def make() -> RuleBasedStateMachine:
@@ -153,7 +156,8 @@ def _run(
             raise _TurnOver
         restart_cpu_limit()
         machine = machine_class()
-        teardown, check_invariants = machine.teardown, machine.check_invariants
+        teardown = machine.teardown
+        check_invariants = machine.check_invariants
 
         def after_step(*arguments: object, **options: object) -> None:
             check_interrupts()
@@ -177,7 +181,8 @@ def _run(
             failed = failed_so_far or (isinstance(error, Exception) and not isinstance(error, UnsatisfiedAssumption))
             passed += error is None
 
-        machine.teardown, machine.check_invariants = finish, after_step
+        machine.teardown = finish
+        machine.check_invariants = after_step
         return cast("RuleBasedStateMachine", machine)
 
     with insistent_interrupts() as check_interrupts, cpu_limit(RUN_CPU_SECONDS, EndlessLoopError):

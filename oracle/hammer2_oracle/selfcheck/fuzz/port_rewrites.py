@@ -171,7 +171,7 @@ def _choices(random: Random) -> dict[str, str]:
         "effect": ("n++", "(n = 1, 0)", "(int)sizeof(n++) & 0", "(int)sizeof(char[++n]) & 0", "0 ? n++ : 0"),
         "array": ("a", "(int *)a", "(0, a)", "*&a", "a + 0", '"eleven long"'),
     }
-    return {name: random.choice(it) for name, it in options.items()} | {"condition": condition(random, 3)}
+    return {name: random.choice(value) for name, value in options.items()} | {"condition": condition(random, 3)}
 
 
 def generate(example: str, random: Random) -> Generated:
@@ -181,7 +181,7 @@ def generate(example: str, random: Random) -> Generated:
     for number, rewrite in enumerate([*random.sample(ORDINARY, random.randint(1, 4)), *risky]):
         site = random.choice(VALUE_SITES if "$value" in rewrite.code else STATEMENT_SITES)
         choices = _choices(random) | {"value": site}
-        top, code, first = (Template(it.replace("@", str(number))).substitute(choices) for it in rewrite)
+        top, code, first = (Template(edit.replace("@", str(number))).substitute(choices) for edit in rewrite)
         before, found, after = text.rpartition(site)
         text = before + (f"({code})" if site in VALUE_SITES else f"\t{code}\n{found}") + after
         text = text.replace(INCLUDE, f"{first}\n{INCLUDE}{top}\n")

@@ -39,7 +39,7 @@ RANDOM_CALLS: Final = 400
 QUERY_SECONDS: Final = 10
 TOO_SLOW: Final = "ordinary and undecided in time"
 WORKS_BY_LUCK: Final = "refuted for undefined behaviour that the compiled port did not show"
-MOST_TOO_SLOW_SHARE: Final = 0.05
+MAX_TOO_SLOW_SHARE: Final = 0.05
 """Arithmetic on flags can be hard for the solver. Beyond this share of the ports, the run is undecided."""
 PREPROCESSORS: Final = {"cc": "cc", "built-in": "built-in"}
 """The value of $CC that selects each."""
@@ -74,18 +74,19 @@ def verdict_on(source: Path, compiler: str) -> Verdict:
         if found := standing.counterexample:
             call = found.calls[0][0]
             return Verdict("refuted", found.hazard, call if isinstance(call, Call) and not found.hazard else None)
-    return Verdict("proved" if all(it.status is Status.PROVED for it in proof.standings) else "undecided")
+    return Verdict("proved" if all(standing.status is Status.PROVED for standing in proof.standings) else "undecided")
 
 
 class Workshop:
     """A directory in which ports are built and judged."""
 
     def __init__(self, directory: Path) -> None:
-        self.source, self._directory = directory / "port.c", directory
+        self.source = directory / "port.c"
+        self._directory = directory
         self._example = (HARNESSES / "example_cluster.c").read_text()
         shutil.copy(HARNESSES / "example_hammer2.h", directory)
         random = Random(0)  # noqa: S311 - not a secret
-        self._calls = [it for it in cases("check", 1, 0, 0) if isinstance(it, Call) and len(it.slots) <= 1]
+        self._calls = [case for case in cases("check", 1, 0, 0) if isinstance(case, Call) and len(case.slots) <= 1]
         self._calls += [random_call(random, (random.choice(TYPES),), random.randrange(3)) for _ in range(RANDOM_CALLS)]
         if not self._compiles("-c", "-DH2P_CHECK_ONLY", "-o", "main.o", str(HARNESSES / "example_main.c")):
             raise click.ClickException("cc cannot compile the example's harness")
@@ -115,7 +116,9 @@ class Workshop:
         # A wrong port is quick to refute, so both preprocessors read it.
         names = [*PREPROCESSORS] if differs else ["cc" if is_ordinary else random.choice([*PREPROCESSORS])]
         verdicts = {name: verdict_on(self.source, PREPROCESSORS[name]) for name in names}
-        differs |= any(it.counterexample and self._differs([it.counterexample]) for it in verdicts.values())
+        differs |= any(
+            verdict.counterexample and self._differs([verdict.counterexample]) for verdict in verdicts.values()
+        )
         for name, verdict in verdicts.items():
             if differs and verdict.word == "proved":
                 return Trial("false proofs", f"the port differs from the reference, but is proved with {name}")
@@ -132,7 +135,8 @@ class Workshop:
 
 
 def _seeds(first: int, ports: int | None, seconds: float) -> Iterator[int]:
-    deadline, seed = time.monotonic() + seconds, first
+    deadline = time.monotonic() + seconds
+    seed = first
     while seed == first or (time.monotonic() < deadline and seed - first != ports):
         yield seed
         seed += 1
@@ -149,7 +153,8 @@ def main(seed: int | None, seconds: float, ports: int | None) -> None:
         click.echo("undecided: needs a C compiler")
         raise SystemExit(ExitStatus.UNDECIDED)
     click.echo(f"seed {seed}")
-    outcomes, status = Counter[str](), ExitStatus.AGREE
+    outcomes = Counter[str]()
+    status = ExitStatus.AGREE
     with TemporaryDirectory(prefix="hammer2-ports-") as scratch, progress_display("generated ports") as update:
         workshop = Workshop(Path(scratch))
         try:
@@ -163,7 +168,7 @@ def main(seed: int | None, seconds: float, ports: int | None) -> None:
                 update(text=f"{outcomes.total()} generated ports")
         except KeyboardInterrupt:
             status = ExitStatus.UNDECIDED
-    if outcomes[TOO_SLOW] > MOST_TOO_SLOW_SHARE * outcomes.total():
+    if outcomes[TOO_SLOW] > MAX_TOO_SLOW_SHARE * outcomes.total():
         status = ExitStatus.UNDECIDED
     counts = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     click.echo(f"no false proof in {outcomes.total()} generated ports of up to 1 slot: {counts}")

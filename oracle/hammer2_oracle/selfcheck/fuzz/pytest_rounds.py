@@ -49,9 +49,11 @@ class Ending(NamedTuple):
 def run(command: Sequence[str], campaign: Campaign, seconds: float) -> Ending:
     """Run tests for at most so many seconds, and count them. Raise KeyboardInterrupt on a signal."""
     with tempfile.TemporaryDirectory() as directory:
-        report, found = Path(directory) / "round.xml", Path(directory) / "found"
+        report = Path(directory) / "round.xml"
+        found = Path(directory) / "found"
         found.touch()
-        words, environment = [*command, f"--junit-xml={report}"], os.environ | {"FUZZ_FOUND": str(found)}
+        words = [*command, f"--junit-xml={report}"]
+        environment = os.environ | {"FUZZ_FOUND": str(found)}
         with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, process_group=0, env=environment) as process:  # noqa: S603 - pytest
             timer = threading.Timer(seconds, _end, [process])
             timer.start()

@@ -20,16 +20,21 @@ from hammer2_proofs.support.dask_cluster import DaskCluster
 
 def _round(names: Sequence[str], seed: int, seconds: float) -> Step:
     """Return a round as a command, because contracts must be switched on before the first import."""
-    options = [f"--minutes={max(seconds, 0.001) / 60}", f"--kept={os.devnull}", *(f"--machine={it}" for it in names)]
+    options = [
+        f"--minutes={max(seconds, 0.001) / 60}",
+        f"--kept={os.devnull}",
+        *(f"--machine={name}" for name in names),
+    ]
     return Step("fuzz", (NAME, "fuzz", "--json", "--jobs=1", f"--seed={seed}", *options), 60 + int(seconds))
 
 
 @contextmanager
 def beside(names: Sequence[str], seeds: range, campaign: Campaign, seconds: float) -> Iterator[None]:
     """Run rounds on this machine during the block. They are stopped if the block fails or finds a failure."""
-    stopper, has_ended = Stopper(), False
+    stopper = Stopper()
+    has_ended = False
     with ThreadPoolExecutor(len(seeds) or 1) as pool:
-        rounds = [pool.submit(process.run, _round(names, it, seconds), stopper, lambda _: None) for it in seeds]
+        rounds = [pool.submit(process.run, _round(names, seed, seconds), stopper, lambda _: None) for seed in seeds]
         try:
             yield
             if not campaign.failing:
@@ -38,13 +43,14 @@ def beside(names: Sequence[str], seeds: range, campaign: Campaign, seconds: floa
         finally:
             if not has_ended:
                 stopper.interrupt(0, None)
-    for it in rounds if has_ended else ():
-        _add(it.result(), campaign)
+    for round_ in rounds if has_ended else ():
+        _add(round_.result(), campaign)
 
 
 def run_rounds(cluster: DaskCluster, names: Sequence[str], seed: int, campaign: Campaign, seconds: float) -> None:
     """Run the rounds and add them to the campaign, which is undecided if one of them is lost."""
-    stopper, count = Stopper(), sum(cluster.threads.values())
+    stopper = Stopper()
+    count = sum(cluster.threads.values())
 
     def run(seed: int) -> Result:
         return run_on(cluster, _round(names, seed, seconds), stopper, lambda _: None)
@@ -74,4 +80,4 @@ def _add(result: Result, campaign: Campaign) -> None:
     campaign.runs = dict(Counter(campaign.runs) + Counter(part.runs))
     campaign.steps = dict(Counter(campaign.steps) + Counter(part.steps))
     campaign.counts = dict(Counter(campaign.counts) + Counter(part.counts))
-    campaign.failing += [pasted(*shlex.split(it)[1:]) for it in part.failing]
+    campaign.failing += [pasted(*shlex.split(command)[1:]) for command in part.failing]

@@ -8,7 +8,9 @@ from hammer2_oracle.terminal.status import ExitStatus
 
 def main() -> ExitStatus:
     """Print one line per finding, and a summary."""
-    wrong, summaries, status = [], [], ExitStatus.AGREE
+    wrong = []
+    summaries = []
+    status = ExitStatus.AGREE
     for kind in KINDS:
         if not kind.can_be_replayed():
             summaries.append(f"none in {kind.subject}, whose stored counterexamples are out of date")

@@ -21,22 +21,22 @@ def as_json(run: Run) -> bytes:
     """Return the JSON report."""
     steps = [
         {
-            "name": it.step.name,
-            "kind": it.step.kind.name.lower(),
-            "command": it.step.shown,
-            "status": it.status,
-            "result": it.word,
-            "reused": it.reused or None,
-            "said": it.summary,
-            "seconds": it.seconds,
-            "cpu_seconds": it.cpu_seconds,
-            "cpu_budget": it.step.cpu_budget,
-            "over_budget": it.over_budget,
-            "memory": it.memory,
-            "noticed": it.killed,
-            "output": it.output,
+            "name": result.step.name,
+            "kind": result.step.kind.name.lower(),
+            "command": result.step.shown,
+            "status": result.status,
+            "result": result.word,
+            "reused": result.reused or None,
+            "said": result.summary,
+            "seconds": result.seconds,
+            "cpu_seconds": result.cpu_seconds,
+            "cpu_budget": result.step.cpu_budget,
+            "over_budget": result.over_budget,
+            "memory": result.memory,
+            "noticed": result.killed,
+            "output": result.output,
         }
-        for it in run.results
+        for result in run.results
     ]
     reasons = {step.name: reason for step, reason in _skipped(run).items()}
     document = {
@@ -70,7 +70,8 @@ def as_junit(run: Run) -> bytes:
         case = TestCase(step.name, "verify")
         case.result = [Skipped(reason)]
         suite.add_testcase(case)
-    xml, text = JUnitXml(), BytesIO()
+    xml = JUnitXml()
+    text = BytesIO()
     xml.add_testsuite(suite)
     xml.update_statistics()
     xml.write(text, pretty=True)

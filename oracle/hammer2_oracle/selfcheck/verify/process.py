@@ -127,7 +127,8 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
 
 
 def _run_part(step: Step, stopper: Stopper, say: Callable[[str], object], killed: dict[str, list[str]]) -> Result:
-    started, limit = time.monotonic(), max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
+    started = time.monotonic()
+    limit = max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
     process = subprocess.Popen(  # noqa: S603 - our own commands
         [*GUARDED, *LIMITED, str(limit), *step.argv],
         cwd=step.directory,
@@ -139,7 +140,8 @@ def _run_part(step: Step, stopper: Stopper, say: Callable[[str], object], killed
         errors="replace",
         process_group=0,
     )
-    summary, output = "", list[str]()
+    summary = ""
+    output = list[str]()
     with process, ThreadPoolExecutor(1) as pool, stopper.watching(process, DEADLOCK_FACTOR * limit) as running:
         ended = pool.submit(os.wait4, process.pid, 0)
         # The workers of a killed step would keep its output open.
@@ -153,10 +155,12 @@ def _run_part(step: Step, stopper: Stopper, say: Callable[[str], object], killed
         _, wait_status, usage = ended.result()
         process.returncode = code = os.waitstatus_to_exitcode(wait_status)
     if running.why or code == -signal.SIGXCPU:
-        status, remark = ExitStatus.UNDECIDED, running.why or f"stopped after {limit} s of CPU time"
+        status = ExitStatus.UNDECIDED
+        remark = running.why or f"stopped after {limit} s of CPU time"
     elif -code in FROM_OUTSIDE:
         cause = ", perhaps for lack of memory" if code == -signal.SIGKILL else ""
-        status, remark = ExitStatus.UNDECIDED, f"killed by {signal.Signals(-code).name}{cause}"
+        status = ExitStatus.UNDECIDED
+        remark = f"killed by {signal.Signals(-code).name}{cause}"
     else:
         status, remark = (ExitStatus(code), "") if code in WORDS else (ExitStatus.DIFFER, f"ended with {code}")
     return Result(

@@ -26,7 +26,9 @@ def _on_worker(step: Step) -> Result:
 
     if step.obstacle:
         return Result(step, ExitStatus.UNDECIDED, f"on the Dask worker: {step.obstacle}", "", 0, 0, 0, {})
-    worker, stopper, finished = get_worker(), process.Stopper(), threading.Event()
+    worker = get_worker()
+    stopper = process.Stopper()
+    finished = threading.Event()
     task = worker.state.tasks[worker.get_current_task()]
 
     def stop_when_abandoned() -> None:  # Dask cannot stop a running task itself

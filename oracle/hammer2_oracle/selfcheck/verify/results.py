@@ -38,16 +38,18 @@ def property_tables(run: Run) -> Iterator[tuple[str, list[PropertyRow]]]:
     ):
         if run.passed(step):  # which fails unless every property holds when repaired
             rows = [
-                PropertyRow(it.name, it.upstream == verdict, True) for it in property_table() if it.repaired == verdict
+                PropertyRow(row.name, row.upstream == verdict, True)
+                for row in property_table()
+                if row.repaired == verdict
             ]
             yield f"{title} (upstream)", rows
     if run.passed("sync-orders"):
-        rows = [PropertyRow(it.name, it.upstream == "explored", True) for it in of_sync.property_table()]
+        rows = [PropertyRow(row.name, row.upstream == "explored", True) for row in of_sync.property_table()]
         yield "sync_slaves (upstream)", rows
     if run.passed("properties"):
         rows = [
-            PropertyRow(it["property"], it["seed"]["standing"] == "holds", it["repaired"]["standing"] == "holds")
-            for it in stored_matrix.load()["rows"]
+            PropertyRow(row["property"], row["seed"]["standing"] == "holds", row["repaired"]["standing"] == "holds")
+            for row in stored_matrix.load()["rows"]
         ]
         yield "cluster_resolve (2015)", rows
 

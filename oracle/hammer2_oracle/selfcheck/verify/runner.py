@@ -37,16 +37,18 @@ class Run:
     def status(self) -> ExitStatus:
         """The worst status. A missing step makes the run undecided, unless no installed package has that step."""
         complete = self.results and set(self.not_run.values()) <= {NEEDS_CHECKOUT}
-        return worst(*(it.status for it in self.results), ExitStatus.AGREE if complete else ExitStatus.UNDECIDED)
+        return worst(
+            *(result.status for result in self.results), ExitStatus.AGREE if complete else ExitStatus.UNDECIDED
+        )
 
     @property
     def cpu_seconds(self) -> float:
         """The CPU time of all steps."""
-        return sum(it.cpu_seconds for it in self.results)
+        return sum(result.cpu_seconds for result in self.results)
 
     def passed(self, name: str) -> bool:
         """Return whether the named step ran and passed."""
-        return any(it.step.name == name and it.status is ExitStatus.AGREE for it in self.results)
+        return any(result.step.name == name and result.status is ExitStatus.AGREE for result in self.results)
 
 
 def run_steps(
@@ -62,7 +64,8 @@ def run_steps(
 
     ``keep`` stores the results for a release. ``changed`` reuses the result of each step that has passed on its inputs.
     """
-    started, stopper = time.monotonic(), process.Stopper()
+    started = time.monotonic()
+    stopper = process.Stopper()
     done = {step: result for step in steps if changed and (result := _reused(step, keep=keep))}
     runnable = [step for step in steps if not step.obstacle and step not in done]
     if jobs > 1:
@@ -101,7 +104,8 @@ def _reused(step: Step, *, keep: bool) -> Result | None:
 
 
 def _store(result: Result, sources: str, text: str, *, keep: bool) -> None:
-    step, date = result.step, datetime.now(UTC).isoformat(timespec="seconds")
+    step = result.step
+    date = datetime.now(UTC).isoformat(timespec="seconds")
     record = evidence.Record(
         step.name,
         step.command,

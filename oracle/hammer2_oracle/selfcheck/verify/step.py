@@ -90,8 +90,8 @@ class Step(NamedTuple):
 
     def _arguments(self) -> list[str]:
         parents = {"data": paths.DATA.parent, "harnesses": Path(__file__).parents[2]}
-        found = ((it, parents.get(it.partition("/")[0]) if "/" in it else None) for it in self.command[1:])
-        return [from_here(str(parent / it)) if parent else it for it, parent in found]
+        found = ((word, parents.get(word.partition("/")[0]) if "/" in word else None) for word in self.command[1:])
+        return [from_here(str(parent / word)) if parent else word for word, parent in found]
 
 
 @dataclass(frozen=True)

@@ -190,16 +190,15 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "state-machine",
-        _module("stateful", "--depth", "1", "--runs", "10", "--bugs"),
+        _module("stateful", "--depth", "1", "--runs", "10"),
         30,
-        about="The simulated store survives faults; injected bugs are caught",
+        about="The simulated store survives faults",
     ),
     Step(
         "collect-random",
         _module("vote", "random"),
         5,
         about="The results for the vote hold on random larger clusters",
-        quick=True,
     ),
     Step(
         "sync-random", _module("sync", "random"), 10, about="The model's results for the thread hold on random clusters"
@@ -216,9 +215,11 @@ STEPS: tuple[Step, ...] = (
         5,
         about="The model checker finds the known number of states of a model",
         needs=LLVM,
-        quick=True,
     ),
 )
+
+DEEP_ONLY: Final = ("advice", "callers", "collect-random", "sync-random", "mutation", "calibration")
+"""The checks of advice and of the checkers among STEPS. They run only in a deep run, or by name."""
 
 DAILY_SEED: Final = str(1000 * datetime.now(UTC).toordinal())
 """The seed of the deep steps that draw a sample. Days are far apart, because some steps also use the next seeds."""
@@ -286,7 +287,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         "state-machine",
         550,
         joined(_module("stateful", "--runs", "50", "--bugs", "--seed", DAILY_SEED), _module("stateful.reach")),
-    ),
+    )._replace(about="The simulated store survives faults; injected bugs are caught"),
     _larger(
         "mutation",
         400,
@@ -411,7 +412,9 @@ RELEASED_DEEP: Final = {
 
 def level(*, deep: bool = True, nightly: bool = True) -> tuple[Step, ...]:
     """Return the steps of a standard or deep run. ``nightly`` is the released name of ``deep``."""
-    by_name = {step.name: step for step in (*STEPS, *(DEEP_STEPS if deep or nightly else ()))}
+    if not (deep or nightly):
+        return *(step for step in STEPS if step.name not in DEEP_ONLY), LEDGER
+    by_name = {step.name: step for step in (*STEPS, *DEEP_STEPS)}
     return *by_name.values(), LEDGER
 
 
@@ -419,7 +422,7 @@ def named(name: str, steps: Sequence[Step]) -> Step | None:
     """Return the step of a present or released name: one of these steps, or else a deep one."""
     name = name.replace("teeth", "mutation")
     name = RELEASED.get(name, name)
-    present = (step for step in (*steps, *DEEP_STEPS) if step.name == name)
+    present = (step for step in (*steps, *STEPS, *DEEP_STEPS) if step.name == name)
     released = (step for step in DEEP_STEPS if name in RELEASED_DEEP.get(step.name, ()))
     return next(chain(present, released), None)
 
@@ -432,7 +435,7 @@ def present_name(name: str) -> str:
 
 def selected(steps: Sequence[Step], names: Sequence[str]) -> list[Step]:
     """Return the named steps, each once. Raise click.UsageError for an unknown name."""
-    order = [*dict.fromkeys(step.name for step in (*steps, *DEEP_STEPS))]
+    order = [*dict.fromkeys(step.name for step in (*steps, *STEPS, *DEEP_STEPS))]
     found: dict[str, Step] = {}
     for name in names:
         if (step := named(name, steps)) is None:

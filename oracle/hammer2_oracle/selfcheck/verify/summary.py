@@ -32,7 +32,9 @@ def described(result: Result) -> str:
 
 def conclusion(run: Run) -> str:
     """Return the last line of the summary."""
-    counts = Counter(it.word for it in sorted(run.results, key=lambda it: (it.status, bool(it.reused))))
+    counts = Counter(
+        result.word for result in sorted(run.results, key=lambda result: (result.status, bool(result.reused)))
+    )
     counts.update({"not run": len(run.not_run), "left out": len(run.left_out)})
     counted = ", ".join(f"{count} {word}" for word, count in counts.items() if count)
     return f"verify: {counted} in {duration(run.seconds)} ({duration(run.cpu_seconds)} of CPU time)"
@@ -40,14 +42,14 @@ def conclusion(run: Run) -> str:
 
 def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
     """Yield each line with its style. ``verbose`` adds the property tables and each step's own summary."""
-    failed = [it for it in run.results if it.status]
+    failed = [result for result in run.results if result.status]
     for result in failed[:1]:
         yield f"End of the output of {result.step.name}", "bold"
         yield from ((INDENT + line, "") for line in result.output.splitlines()[-FAILURE_LINES:])
     if verbose and not failed:
         yield from _property_tables(run)
     for kind in Kind:
-        if results := [it for it in run.results if it.step.kind is kind]:
+        if results := [result for result in run.results if result.step.kind is kind]:
             yield kind.value, "bold"
         for result in results:
             yield from _step(result, verbose=verbose)
@@ -57,7 +59,7 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
         yield f"{step.name}: not run ({reason})", "yellow"
     if run.left_out:
         yield from _wrapped(f"Left out by --quick: {', '.join(step.name for step in run.left_out)}", "yellow")
-    if verbose and (slow := [it.step.name for it in run.results if it.over_budget]):
+    if verbose and (slow := [result.step.name for result in run.results if result.over_budget]):
         yield from _wrapped(f"More CPU time than expected: {', '.join(slow)}", "dim")
     if not verbose and not failed:
         yield (
@@ -65,7 +67,7 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
             "dim",
         )
     yield conclusion(run), "bold red" if run.status else "bold green"
-    yield from ((f"Reproduce with: {it.reproduction}", "") for it in failed)
+    yield from ((f"Reproduce with: {result.reproduction}", "") for result in failed)
 
 
 def _step(result: Result, *, verbose: bool) -> Iterator[tuple[str, str]]:

@@ -4,6 +4,7 @@ Whether a call must succeed follows from the faults and the disks alone, not fro
 damage that a read may meet depends on the version that it reads, so the model asks ``may_be_unreadable`` for that.
 """
 
+import math
 from collections.abc import Iterator
 from enum import Enum
 from typing import Final
@@ -22,8 +23,9 @@ from hammer2_proofs.stateful.audit import newest_on
 from hammer2_proofs.stateful.contents import TWINS
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.images import CHUNK_BYTES
-from hammer2_proofs.stateful.model import READ
+from hammer2_proofs.stateful.model import READ, Change
 from hammer2_proofs.stateful.world import Call, Interrupted, SourceFailed, World
+from hammer2_spec.vocabulary import INODE_BYTES
 
 _ROUNDING_SECONDS: Final = 1e-6
 
@@ -71,7 +73,7 @@ class Availability:
             yield Limit.TIME
         if sum(self._has_space(call, node, self._new_bytes(call)) for node in sound) < world.majority:
             yield Limit.SPACE
-        if self._needs_unreadable_inode(call):
+        if self._needs_unreadable_file(call):
             yield Limit.DAMAGE
         if _is_change(call) and self._has_rival(call) and history.since(call.began):
             yield Limit.OVERTAKEN
@@ -101,7 +103,8 @@ class Availability:
         """Return the space that a call and those beside it need for new content, or None if it adds none."""
         if call.request is None or call.request.kind in (READ, "remove", "delete_snapshot"):
             return None
-        size = sum(other.request.size for other in {call, *self._world.calls} if other.request)
+        requests = [other.request for other in {call, *self._world.calls} if other.request]
+        size = sum(map(_space_for, requests))
         return size + CHUNK_BYTES if call.request.kind == "snapshot" else size
 
     def _has_space(self, call: Call, node: int, new_bytes: int | None) -> bool:
@@ -118,13 +121,17 @@ class Availability:
         others = [call.disks[other].version for other in self.sound_masters(call)]
         return all(version.damaged or version.missing_snapshots for version in others)
 
-    def _needs_unreadable_inode(self, call: Call) -> bool:
-        """A put must read the inode of each other file whose name has the same hash, to tell the two apart."""
-        if call.request is None or call.request.kind not in ("put", "put_many"):
+    def _needs_unreadable_file(self, call: Call) -> bool:
+        """A write or a rename must read its file. Like a put, it must also tell apart the names with one hash."""
+        request = call.request
+        if request is None or request.kind not in ("put", "put_many", "write", "move"):
             return False
-        twins = {("", TWINS[name]) for name in (call.request.name, *dict(call.request.others)) if name in TWINS}
+        names = (request.name, request.new_name, *dict(request.others))
+        needed = {("", TWINS[name]) for name in names if name in TWINS}
+        if request.kind in ("write", "move"):
+            needed.add(("", request.name))
         files = (file for contents in self._world.model.possible() for file in contents.items())
-        return any(key in twins and self.may_be_unreadable(call, key, data) for key, data in files)
+        return any(key in needed and self.may_be_unreadable(call, key, data) for key, data in files)
 
     def may_be_unreadable(self, call: Call, key: tuple[str, str], data: bytes) -> bool:
         """Return whether a call may report a file as damaged: only if no node that it could use has a good copy."""
@@ -140,6 +147,14 @@ class Availability:
         newest = max(disk.tid for disk in world.disks())
         has_good_copy = any(versions[n].tid == newest and versions[n].seen.files.get(key) == data for n in usable)
         return not (has_good_copy and call.is_alone)
+
+
+def _space_for(request: Change) -> int:
+    """A write stores each block that it touches anew, and may move the content of an inode to a block."""
+    if request.kind != "write":
+        return request.size
+    blocks = math.ceil((request.offset % CHUNK_BYTES + len(request.data)) / CHUNK_BYTES)
+    return blocks * CHUNK_BYTES + 2 * INODE_BYTES
 
 
 def _is_change(call: Call) -> bool:

@@ -174,7 +174,9 @@ def test_the_line_to_reproduce_a_divergence_can_be_pasted(
 
 
 def test_unreadable_input_decides_the_status_and_divergences_are_still_reported(tmp_path: Path) -> None:
-    good, bad, empty = tmp_path / "good.jsonl", tmp_path / "bad.jsonl", tmp_path / "empty.jsonl"
+    good = tmp_path / "good.jsonl"
+    bad = tmp_path / "bad.jsonl"
+    empty = tmp_path / "empty.jsonl"
     good.write_text("\n".join(golden()[:10]))
     bad.write_text("\n".join([golden()[0].replace('"e":0', '"e":5'), "{}", golden()[1], "7", golden()[2]]))
     empty.write_bytes(b"")

@@ -75,14 +75,16 @@ def test_every_kind_has_a_matrix_and_a_page(number: str, matrix: str) -> None:
     assert "\n## Counterexample" in rendering.markdown(entries()[number])
 
 
-@pytest.mark.parametrize("number", [pytest.param(it, marks=[pytest.mark.slow] * (it != "Q01")) for it in vote.FINDINGS])
+@pytest.mark.parametrize(
+    "number", [pytest.param(number, marks=[pytest.mark.slow] * (number != "Q01")) for number in vote.FINDINGS]
+)
 def test_a_finding_of_the_vote_is_found_again(number: str) -> None:
     assert json.loads(printed(number, "--reproduce", "--json"))["again"]["breaks"] in vote.FINDINGS[number].examples
 
 
 def test_reproduce_shows_the_properties_of_both_check_and_collect() -> None:
     lines = printed("Q01", "--reproduce").splitlines()
-    assert {it.removeprefix("violated: ") for it in lines[1::2]} == vote.FINDINGS["Q01"].examples.keys()
+    assert {line.removeprefix("violated: ") for line in lines[1::2]} == vote.FINDINGS["Q01"].examples.keys()
 
 
 def test_a_finding_of_the_vote_is_not_reproduced_by_another_defect(monkeypatch: pytest.MonkeyPatch) -> None:

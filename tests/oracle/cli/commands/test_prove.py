@@ -32,7 +32,8 @@ def describe_model(read: Read) -> str:
 
 
 def hard() -> Obligation:
-    holes, pigeons = 11, 12
+    holes = 11
+    pigeons = 12
     sits = [[z3.Bool(f"sits {i} {j}") for j in range(holes)] for i in range(pigeons)]
     rows = [z3.Or(*row) for row in sits]
     pairs = [(i, k, j) for i in range(pigeons) for k in range(i) for j in range(holes)]

@@ -38,7 +38,7 @@ def prove(text, *options, header=HEADER):
 
 
 def standings(result):
-    return {it["name"]: it for it in json.loads(result.stdout)["claims"]}
+    return {claim["name"]: claim for claim in json.loads(result.stdout)["claims"]}
 
 
 @pytest.mark.parametrize(
@@ -114,8 +114,10 @@ def test_a_missing_assertion_is_refuted():
 def test_the_properties_of_check_fail_as_the_findings_say():
     result = prove(EXAMPLE, "--decision", "check", "--properties-only", "--slots", "2", "--json")
     found = standings(result)
-    known = {name: it for finding in FINDINGS.values() for name, it in finding.examples.items() if name in found}
-    refuted = {name for name, it in found.items() if it["answer"] == "refuted"}
+    known = {
+        name: example for finding in FINDINGS.values() for name, example in finding.examples.items() if name in found
+    }
+    refuted = {name for name, claim in found.items() if claim["answer"] == "refuted"}
     assert result.exit_code == 1
     assert {name for name, call in known.items() if len(call.slots) <= 2} <= refuted <= set(known)
     assert {found[name]["origin"] for name in refuted} == {"violated as upstream does"}
@@ -126,8 +128,8 @@ def test_the_properties_of_check_fail_as_the_findings_say():
 def test_the_properties_of_resolve_are_judged_for_the_c():
     found = standings(prove(RESOLVE, "--properties-only", "--slots", "2", "--json"))
     assert len(found) == 36
-    assert {it["answer"] for it in found.values()} == {"proved", "refuted"}
-    assert any("and then" in (it["detail"] or "") for it in found.values())
+    assert {claim["answer"] for claim in found.values()} == {"proved", "refuted"}
+    assert any("and then" in (claim["detail"] or "") for claim in found.values())
 
 
 ONE_NODE = """KKASSERT(cluster->nchains == 1); cluster->error = cluster->array[0].error;
@@ -146,10 +148,11 @@ def test_a_one_node_port_needs_its_profile():
 
 
 def test_the_one_node_profile_is_that_of_conform():
-    profile, calls = Profile(one_node=True), list(cases("check", 1, 500, 1))
+    profile = Profile(one_node=True)
+    calls = list(cases("check", 1, 500, 1))
     admitted = list(filter(profile.admits, calls))
     assert list(filter(claims.is_one_node, calls)) == admitted != []
-    assert all(profile.accepted(it)[1] == answer(claims.as_one_node_sees(it), UPSTREAM) for it in admitted)
+    assert all(profile.accepted(case)[1] == answer(claims.as_one_node_sees(case), UPSTREAM) for case in admitted)
 
 
 @pytest.mark.parametrize(
@@ -257,7 +260,7 @@ static __inline int other(struct vnode *vp) { TAILQ_FOREACH(x, &y, z) { __asm("n
         lambda text: text.encode("utf-8-sig"),
         lambda text: text.encode("utf-16"),
         lambda text: "".join(
-            f"{n or 'title'} {it}\n" for n, it in enumerate(["", *text.replace(" ", "\xa0").splitlines()])
+            f"{n or 'title'} {line}\n" for n, line in enumerate(["", *text.replace(" ", "\xa0").splitlines()])
         ).encode(),
     ],
     ids=["crlf-latin-1", "bom", "utf-16", "listing"],

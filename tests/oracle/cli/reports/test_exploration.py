@@ -51,7 +51,8 @@ def starvation_cycle() -> tuple[Model[Any, Any], Trace]:
 
 def test_the_table_has_a_column_per_node_and_client_and_a_row_of_changes_per_step() -> None:
     model, trace = lost_write_trace()
-    heads, lines = columns(trace), [*rows(model, trace)]
+    heads = columns(trace)
+    lines = [*rows(model, trace)]
     assert heads == ["", "action", "node 0", "node 1", "node 2", "client 0", "cluster"]
     begin, deliver = (dict(zip(heads, line, strict=True)) for line in lines[1:3])
     assert begin["client 0"].splitlines() == ["phase write", "tid 0.1", "content a"]
@@ -92,8 +93,10 @@ def test_sets_of_writes_and_clients_have_a_notation() -> None:
 def test_a_half_copied_leaf_is_shown_as_mixed() -> None:
     model = build("tree", {}, frozenset({"without-mark_leaf", "without-stamp_last"}))
     [(_, trace)] = traces(search(model)).items()
-    heads, lines = columns(trace), [*rows(model, trace)]
-    leaf, copied = heads.index("element 3"), ("BeginCopy", "Flush")
+    heads = columns(trace)
+    lines = [*rows(model, trace)]
+    leaf = heads.index("element 3")
+    copied = ("BeginCopy", "Flush")
     cells = [line[leaf].splitlines() for line in lines if line[1].startswith(copied)]
     assert cells == [["tid 0", "content mixed"], ["durable 0 mixed"]]
     assert notation.data(model.setup, 1) == "1"
@@ -214,7 +217,9 @@ def test_symmetry_without_interchangeable_nodes_prints_a_note() -> None:
 
 def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
     output = re.sub(r"\s+", " ", run_explore("--help").stdout)
-    for key, bound in {key: it for entry in reversed(MODELS.values()) for key, it in entry.bounds.items()}.items():
+    for key, bound in {
+        key: bound for entry in reversed(MODELS.values()) for key, bound in entry.bounds.items()
+    }.items():
         assert f"--{key.replace('_', '-')} INTEGER {bound.meaning.capitalize()}: {bound.values}. --" in output
     assert "Elections: 0 to 15 (no bound), default 2." in output
     assert "the interpreter, some 100 MiB, comes on top" in output

@@ -19,7 +19,6 @@ from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.network import messages, sockets
 from hammer2_cluster.network.address import Address, load_keys, make_keys
 from hammer2_oracle.cli import main
-from hammer2_oracle.history import check_history
 from tests.support.network_kit import serving
 from tests.support.paths import ROOT
 from tests.support.store_command_kit import COMMAND, good, refused, run
@@ -180,9 +179,9 @@ def test_how_to_matches_the_output_of_the_commands(tmp_path):
 def test_two_client_processes_stay_linearizable_under_kills_stops_and_partitions(tmp_path, run_seed):
     result = partitions.run(tmp_path, 0, int(run_seed))
     assert {fault.f for fault in result.history.faults} == {*partitions.FAULTS}
-    assert min(result.acknowledged["read"], result.acknowledged["write"]) >= 5
+    assert result.calls("ok").keys() == {*partitions.KINDS}
     assert result.problems == []
-    assert check_history(result.history).linearizable
+    assert not result.violation()
 
 
 @pytest.mark.parametrize("numeric", ["127.0.0.1", "::1"])

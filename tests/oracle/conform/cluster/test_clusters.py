@@ -65,7 +65,7 @@ def test_only_the_strict_profile_orders_timed_out_changes(steps):
     for strict in (True, False):
         ghost = ScenarioChecker(ScenarioQuestion(["master"] * 3, 3), strict=strict)
         breaches = [ghost.judge(*step) for step in steps]
-        assert any(it and not it.unavailable for it in breaches) == strict
+        assert any(breach and not breach.unavailable for breach in breaches) == strict
     assert not ghost.judge(*read("a", None)).unavailable, "a value cannot disappear in either profile"
 
 
@@ -127,7 +127,7 @@ def run_printed(command):
 
 def saved_faults():
     events = map(json.loads, Path("divergences/history.jsonl").read_text().splitlines())
-    return [it["f"] for it in events if it["process"] == "nemesis"]
+    return [event["f"] for event in events if event["process"] == "nemesis"]
 
 
 @pytest.mark.slow
@@ -169,7 +169,10 @@ def test_the_choices_of_a_client_do_not_depend_on_the_order_of_replies():
         for client in order:
             driver._invoke(client)  # noqa: SLF001 - as above
             driver._complete(Get("a", client), "fail", None, counts=False)  # noqa: SLF001 - as above
-        return [[(it.f, it.key) for it in result.history.operations if it.process == client] for client in (0, 1)]
+        return [
+            [(operation.f, operation.key) for operation in result.history.operations if operation.process == client]
+            for client in (0, 1)
+        ]
 
     assert choices([0, 1] * 10) == choices([1] * 10 + [0] * 10)
 
@@ -210,7 +213,7 @@ def test_our_cluster_fails_with_a_quorum_of_one():
     options = "--concurrent-only --fault-rounds 2 --recovery-window 60 --timeout 60 --seed"
     # The stale read depends on timing, so repeat the test until it occurs.
     runs = (conform(f"{options} {seed}", command) for seed in range(20))
-    assert_stale_read(*next(it for it in runs if it[1][0] == "failed"))
+    assert_stale_read(*next(run for run in runs if run[1][0] == "failed"))
 
 
 @pytest.mark.slow

@@ -85,11 +85,11 @@ def conformance_report(*words: str, plan: Plan = SMOKE_ONLY) -> Report:
 
 
 def failures(report: Report) -> list[ScenarioJudgement]:
-    return [it for it in report.tally.first if isinstance(it, ScenarioJudgement)]
+    return [judgement for judgement in report.tally.first if isinstance(judgement, ScenarioJudgement)]
 
 
 def violated_rules(judgements: list[ScenarioJudgement]) -> set[str]:
-    return {rule.name for it in judgements if it.breach for rule in it.breach.rules}
+    return {rule.name for judgement in judgements if judgement.breach for rule in judgement.breach.rules}
 
 
 def test_a_correct_cluster_passes() -> None:
@@ -171,7 +171,7 @@ def test_protocol_errors_are_distinguished_from_divergences(bug: str, message: s
 def test_repeated_failures_are_all_counted_but_reported_once() -> None:
     report = conformance_report("dies")
     assert report.tally.counts[CaseResult.MISBEHAVED] == len(SMOKE)
-    assert [(len(it.program.scenario.nodes), len(it.asked.steps)) for it in failures(report)] == [
+    assert [(len(judgement.program.scenario.nodes), len(judgement.asked.steps)) for judgement in failures(report)] == [
         (1, 1),
         (3, 1),
         (3, 1),
@@ -210,13 +210,15 @@ def test_scenarios_use_only_declared_capabilities(monkeypatch: pytest.MonkeyPatc
     for programs in (asked, scripted.values()):
         steps = [step for program in programs for step in program.steps]
         for kind in (Put, Get):
-            assert any(isinstance(it, kind) and it.client for it in steps) == ("clients" in capabilities)
+            assert any(isinstance(step, kind) and step.client for step in steps) == ("clients" in capabilities)
         assert any(isinstance(step, Replace) for step in steps) == ("replace" in capabilities)
     assert len(scripted) == len(SMOKE) + len(TWO_CLIENTS) * ("clients" in capabilities) + len(NEW_MEDIA) * (
         "replace" in capabilities
     )
     assert not any(
-        isinstance(step, Replace) for it in conformance_report("one-client").tally.first for step in it.asked.steps
+        isinstance(step, Replace)
+        for judgement in conformance_report("one-client").tally.first
+        for step in judgement.asked.steps
     )  # type: ignore[union-attr]  # scenarios
 
 
@@ -439,8 +441,8 @@ def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
         assert [step.kind for step in drawing.steps] == [""] * (len(again.question.steps) - 1) + ["got"]
         assert drawing.rules
         assert again.rules[0].endswith(")")
-    assert [it.fate for it in replay(read(tmp_path), [], 30)] == [ReplayOutcome.FAILS] * len(paths)
-    assert [it.fate for it in replay(read(tmp_path), PORT, 30)] == [ReplayOutcome.FIXED] * len(paths)
+    assert [replayed.fate for replayed in replay(read(tmp_path), [], 30)] == [ReplayOutcome.FAILS] * len(paths)
+    assert [replayed.fate for replayed in replay(read(tmp_path), PORT, 30)] == [ReplayOutcome.FIXED] * len(paths)
     junit.write(tmp_path / "junit.xml", report, divergences)
     assert "a_tid_has_one_content" in (tmp_path / "junit.xml").read_text()
     assert page(report, divergences, []).count("<section>") == len(divergences)
@@ -461,10 +463,13 @@ def test_messages_match_the_published_schema() -> None:
     endings = {"read": StepResult("read", None), "shown": StepResult("shown", nodes=["away"])}
     messages: list[msgspec.Struct] = [RunScenario(1, THREE)]
     messages += [
-        RunStep(2, step) for step in {type(step): step for it in SCRIPTED.values() for step in it.steps}.values()
+        RunStep(2, step)
+        for step in {type(step): step for script in SCRIPTED.values() for step in script.steps}.values()
     ]
     messages += [
-        Stepped(3, endings[it] if it in endings else StepResult(it)) for ended in ENDINGS.values() for it in ended
+        Stepped(3, endings[number] if number in endings else StepResult(number))
+        for ended in ENDINGS.values()
+        for number in ended
     ]
     messages += [Stepped(4, skipped="not yet"), Stepped(5, error="no memory")]
     for message in messages:
@@ -508,7 +513,7 @@ def test_replay_reports_the_actual_answer(tmp_path: Path) -> None:
 
 
 def test_scripted_scenarios_are_distinct_and_end_with_an_observation() -> None:
-    assert len({msgspec.json.encode([*it]) for it in SCRIPTED.values()}) == len(SCRIPTED)
+    assert len({msgspec.json.encode([*script]) for script in SCRIPTED.values()}) == len(SCRIPTED)
     for program in SCRIPTED.values():
         assert isinstance(program.steps[-1], Get | Status)
         contents = [step.content for step in program.steps if isinstance(step, Put)]
@@ -554,8 +559,14 @@ def test_the_drawing_shows_which_nodes_are_up() -> None:
 
 
 def test_every_violated_rule_cites_a_claim() -> None:
-    assert all(it.standing in GOOD for it in failures(conformance_report()))
-    rules = {rule for bug in BUGS for it in failures(conformance_report(bug)) if it.breach for rule in it.breach.rules}
+    assert all(judgement.standing in GOOD for judgement in failures(conformance_report()))
+    rules = {
+        rule
+        for bug in BUGS
+        for judgement in failures(conformance_report(bug))
+        if judgement.breach
+        for rule in judgement.breach.rules
+    }
     for rule in rules:
         assert rule.claims
         assert str(rule).endswith(")")

@@ -27,7 +27,7 @@ from hammer2_oracle.conform.operation.checker import (
 )
 from hammer2_oracle.conform.operation.generation import (
     LARGEST_ANSWER,
-    MOST_ANSWERS,
+    MAX_ANSWERS,
     drawn_ahead,
     every_case,
     fault_free_cases,
@@ -125,10 +125,10 @@ class FaultFreeChecker:
     name, semantics, straight = "fault-free runs", REPAIRED, True
 
     def __init__(self) -> None:
-        rare = [it for it in every_case() if (it.program_name, it.world_name) in RARE_MUTANT_CASES]
+        rare = [case for case in every_case() if (case.program_name, case.world_name) in RARE_MUTANT_CASES]
         asked = (performance for case in (*every_case()[:60], *rare) for performance in of_case(case, [], REPAIRED))
-        self.performances = [it for it in asked if not it.asserts]
-        self._expected = [predicted_reply(REPAIRED, it) for it in self.performances]
+        self.performances = [case for case in asked if not case.asserts]
+        self._expected = [predicted_reply(REPAIRED, performance) for performance in self.performances]
 
     def parts(self) -> dict[str, int]:
         return {"operations": self.count()}
@@ -145,12 +145,12 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
     judge = FaultFreeChecker()
     coverage = coverage_of(judge)
     families: dict[str, list[Mutant]] = {}
-    for mutant in (it for module in (locking, modifying, topology) for it in mutate(module).mutants):
+    for mutant in (mutant for module in (locking, modifying, topology) for mutant in mutate(module).mutants):
         families.setdefault(mutant.operator, []).append(mutant)
     assert len(families) >= 19
     found = {}
     for family, members in families.items():
-        results = (run_mutant(judge, it, cases_for(it, coverage)) for it in members)
+        results = (run_mutant(judge, mutant, cases_for(mutant, coverage)) for mutant in members)
         mutant, case = next((fate.mutant, fate.case) for fate in results if fate.case is not None)
         file = tmp_path / f"{family}.py"
         file.write_text(mutant.text)
@@ -159,14 +159,15 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
             judgement = judge_performance(judge.performances[case], examination)
         found[family] = judgement.standing
     assert {*found.values()} == {CaseResult.DIFFERS, CaseResult.MISBEHAVED}  # some mutants crash the port
-    assert sum(it is CaseResult.DIFFERS for it in found.values()) > 0.5 * len(families)
+    assert sum(result is CaseResult.DIFFERS for result in found.values()) > 0.5 * len(families)
 
 
 def test_a_wrong_call_does_not_require_a_restart() -> None:
     report = conformance_report("repaired", "repaired", "wrong-argument")
     assert list(report.tally.like) == [NOBODY]
     assert any(
-        it.endswith("differing answers match neither the original nor the repaired code") for it in lines(report, [])
+        line.endswith("differing answers match neither the original nor the repaired code")
+        for line in lines(report, [])
     )
     assert not report.stopped  # the port did not need a restart for each failure
     assert report.tally.counts[CaseResult.DIFFERS] > 10
@@ -200,7 +201,7 @@ def test_protocol_errors_are_distinguished_from_divergences(
         "repaired", "repaired", fault, plan=QUICK._replace(programs=3, timeout=2 if fault == "silent" else 30)
     )
     assert report.status == Status.DIFFER
-    assert {it.standing for it in report.tally.first} == {CaseResult.MISBEHAVED}
+    assert {judgement.standing for judgement in report.tally.first} == {CaseResult.MISBEHAVED}
     assert str(first_failure(report).reply).startswith(message)
 
 
@@ -233,10 +234,10 @@ def test_each_operation_starts_from_the_state_before_its_step() -> None:
             if type(step).__struct_config__.tag != "env":
                 given = world_of(next(asked).question.world)
                 assert look(given.chains).records() == look(world.chains).records()
-                assert {n: cluster_record(it) for n, it in given.clusters.items()} == {
-                    n: cluster_record(it) for n, it in world.clusters.items()
+                assert {n: cluster_record(cluster) for n, cluster in given.clusters.items()} == {
+                    n: cluster_record(cluster) for n, cluster in world.clusters.items()
                 }
-                assert [it.flags for it in given.inodes] == [it.flags for it in world.inodes]
+                assert [inode.flags for inode in given.inodes] == [inode.flags for inode in world.inodes]
             world.become(step.state)
             world.replace_pfss(step.args)
         assert next(asked, None) is None
@@ -244,9 +245,9 @@ def test_each_operation_starts_from_the_state_before_its_step() -> None:
 
 def test_fault_free_cases_are_unique_and_cover_the_operations() -> None:
     asked = list(fault_free_cases(REPAIRED, 60))
-    assert len({msgspec.json.encode([it.question, it.calls]) for it in asked}) == len(asked)
-    assert len({it.question.op for it in asked}) >= 28
-    assert any(it.asserts for it in fault_free_cases(SEED, 60))
+    assert len({msgspec.json.encode([case.question, case.calls]) for case in asked}) == len(asked)
+    assert len({case.question.op for case in asked}) >= 28
+    assert any(case.asserts for case in fault_free_cases(SEED, 60))
     assert list(drawn_ahead(REPAIRED, 60)) == asked
 
 
@@ -267,16 +268,18 @@ def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
         drawing = picture(again, str(path))
         assert all(len(step.cells) == len(drawing.columns) for step in drawing.steps)
         assert len(drawing.steps) == len(again.calls) + 1
-    results = [it.fate for it in replay(read(tmp_path), [], 30)]
+    results = [replayed.fate for replayed in replay(read(tmp_path), [], 30)]
     assert results == [ReplayOutcome.FAILS] * len(paths)
-    assert [it.fate for it in replay(read(tmp_path), [*PORT, "repaired"], 30)] == [ReplayOutcome.FIXED] * len(paths)
+    assert [replayed.fate for replayed in replay(read(tmp_path), [*PORT, "repaired"], 30)] == [
+        ReplayOutcome.FIXED
+    ] * len(paths)
     junit.write(tmp_path / "junit.xml", report, divergences)
     assert page(report, divergences, []).count("<section>") == len(divergences)
 
 
 @pytest.mark.slow
 def test_messages_match_the_published_schema() -> None:
-    performance: OperationCase = next(it for it in fault_free_cases(REPAIRED, 20) if it.calls)
+    performance: OperationCase = next(case for case in fault_free_cases(REPAIRED, 20) if case.calls)
     run = RunOperation(1, performance.question)
     effects = Effects(1, msgspec.to_builtins(getattr(performance.calls[0], "fx", {}) or {}))
     for message in (run, effects, Answered(1, result=performance.expected), Answered(1, result=Done("fault"))):
@@ -313,7 +316,7 @@ FLIPS = EVERY_FLIP if NIGHTLY else [(SEED, "believed_writes"), (REPAIRED, "absta
 @pytest.mark.parametrize(("base", "name"), FLIPS)
 def test_inference_detects_a_single_added_or_missing_repair(base: Semantics, name: str) -> None:
     has = base._replace(**{name: not getattr(base, name)})
-    found = infer([Observation(it, predicted_reply(has, it)) for it in questions()], claimed=base)
+    found = infer([Observation(question, predicted_reply(has, question)) for question in questions()], claimed=base)
     assert found.unexplained == 0
     assert found.semantics == has or (base == SEED and name in found.untold)
     assert len(found.untold) <= (8 if base == SEED else 3)  # some repairs show only together with others
@@ -339,7 +342,7 @@ def test_unexplained_decisions_are_reported_for_a_port_that_offers_operations(
 
 def test_an_unobservable_repair_is_taken_as_claimed_and_listed() -> None:
     claimed = SEED._replace(emptied_slot=True, valid_data=True)
-    found = infer([Observation(it, predicted_reply(SEED, it)) for it in questions()], claimed)
+    found = infer([Observation(question, predicted_reply(SEED, question)) for question in questions()], claimed)
     assert found.semantics == SEED._replace(emptied_slot=True)
     assert "emptied_slot" in found.untold
 
@@ -352,16 +355,20 @@ PORTED_FIRST = (
 
 @pytest.mark.slow
 def test_inference_for_a_partial_port_fits_the_ported_operations() -> None:
-    observations = [Observation(it, predicted_reply(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
+    observations = [
+        Observation(question, predicted_reply(SEED, question))
+        for question in questions()
+        if question.question.op in PORTED_FIRST
+    ]
     found = infer(observations, claimed=REPAIRED).semantics
     assert not found.failed_lock  # this repair shows only when a member fails
-    asked = [it for it in fault_free_cases(found, 1_000) if it.question.op in PORTED_FIRST]
+    asked = [case for case in fault_free_cases(found, 1_000) if case.question.op in PORTED_FIRST]
     assert len(asked) > 1_000
-    assert all(predicted_reply(SEED, it).done == it.expected for it in asked if not it.asserts)
+    assert all(predicted_reply(SEED, case).done == case.expected for case in asked if not case.asserts)
 
 
 def test_a_contract_violation_is_never_the_expected_outcome() -> None:
-    outcomes = {said.done.outcome for it in questions() if (said := predicted_reply(REPAIRED, it)).done}
+    outcomes = {said.done.outcome for question in questions() if (said := predicted_reply(REPAIRED, question)).done}
     assert "ok" in outcomes
     assert not any("contract" in outcome for outcome in outcomes)
 
@@ -369,7 +376,8 @@ def test_a_contract_violation_is_never_the_expected_outcome() -> None:
 def test_the_resolve_operation_agrees_with_the_resolve_function() -> None:
     for configuration in smoke():
         for semantics in (SEED, REPAIRED):
-            verdict, done = resolve(*configuration, semantics), predicted_reply(semantics, decision(configuration)).done
+            verdict = resolve(*configuration, semantics)
+            done = predicted_reply(semantics, decision(configuration)).done
             assert done is not None
             assert done.outcome == verdict.outcome.text
             after = (done.state.clusters or {}).get(0)
@@ -406,10 +414,11 @@ def test_every_operation_but_the_plain_sleep_has_a_rule() -> None:
 
 @pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=["seed", "repaired"])
 def test_expected_transcripts_match_the_reference_under_random_faults(semantics: Semantics) -> None:
-    random, reads = Random(11), 0
+    random = Random(11)
+    reads = 0
     loads = [case for case in every_case() if case.program_name == "load"]
     for case in [*random.sample(every_case(), 60), *random.sample(loads, 30)]:
-        picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MOST_ANSWERS)]
+        picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MAX_ANSWERS)]
         for performance in of_case(case, picks, semantics):
             calls = [msgspec.convert(wire_format(call), ASKED[type(call)]) for call in performance.calls]
             assert predicted_reply(semantics, performance) == normalized_reply(calls, performance.expected)
@@ -418,7 +427,7 @@ def test_expected_transcripts_match_the_reference_under_random_faults(semantics:
 
 
 def test_an_omitted_last_call_is_detected() -> None:
-    asked = [it for it in fault_free_cases(REPAIRED, 20) if it.calls]
+    asked = [case for case in fault_free_cases(REPAIRED, 20) if case.calls]
     for performance in asked:
         below = Below(performance.calls)
         for call in performance.calls[:-1]:

@@ -33,7 +33,7 @@ MARKUP_AND_CONTROL_CHARACTERS = "<b>port</b> & \x00co\x1b"
 def conformance_result(*fake: str) -> tuple[Report, list[Divergence]]:
     report = run_conformance([*FAKE, *fake], Plan(slots=1, lives=5, timeout=30))
     divergences = records(report, [*FAKE, *fake], "conform ...")
-    return report, [it for it in divergences if isinstance(it, Divergence)]
+    return report, [divergence for divergence in divergences if isinstance(divergence, Divergence)]
 
 
 def page(report, divergences, kept):
@@ -80,14 +80,14 @@ def test_every_divergence_is_a_failed_junit_case(tmp_path: Path) -> None:
 
 def test_skipped_cases_keep_their_reason(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "seed", "seed", "skip-all")
-    assert [it.get("message") for it in suite.iter("skipped")] == ["not written yet"] * 5
+    assert [element.get("message") for element in suite.iter("skipped")] == ["not written yet"] * 5
 
 
 @pytest.mark.slow
 def test_an_abandoned_run_is_a_junit_error(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "repaired", "repaired", "exit", "0")
-    assert [it.get("message") for it in suite.iter("error")] == ["the implementation was restarted 20 times"]
-    assert {it.get("message") for it in suite.iter("failure")} >= {"exited: exit status 7"}
+    assert [element.get("message") for element in suite.iter("error")] == ["the implementation was restarted 20 times"]
+    assert {element.get("message") for element in suite.iter("failure")} >= {"exited: exit status 7"}
 
 
 def test_text_from_a_port_is_escaped_in_xml_and_html(tmp_path: Path) -> None:
@@ -98,7 +98,7 @@ def test_text_from_a_port_is_escaped_in_xml_and_html(tmp_path: Path) -> None:
     junit.write(
         tmp_path / "junit.xml",
         strange,
-        [structs.replace(it, detail=MARKUP_AND_CONTROL_CHARACTERS) for it in divergences],
+        [structs.replace(divergence, detail=MARKUP_AND_CONTROL_CHARACTERS) for divergence in divergences],
     )
     suite = ET.parse(tmp_path / "junit.xml").getroot().find("testsuite")  # noqa: S314 - written a line above
     assert suite is not None
@@ -110,7 +110,7 @@ def test_text_from_a_port_is_escaped_in_xml_and_html(tmp_path: Path) -> None:
 
 def test_the_page_is_self_contained_and_draws_every_divergence() -> None:
     report, divergences = conformance_result("repaired", "seed")
-    text = page(report, divergences, [Path("divergences") / file_name(it) for it in divergences])
+    text = page(report, divergences, [Path("divergences") / file_name(divergence) for divergence in divergences])
     assert not re.search(r"https?:|src=|<link|<script|url\(|@import", text)
     assert text.count("<section>") == text.count("</section>") == len(divergences) == 7
     for divergence in divergences:
@@ -151,7 +151,8 @@ def test_a_port_of_the_vote_gets_the_same_files(tmp_path: Path, options: list[st
     port = [sys.executable, PORTS / "vote_port.py", "upstream"]
     finished = subprocess.run([PROGRAM, *words, "--", *port], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert (finished.returncode, finished.stderr) == (Status.DIFFER, "")
-    text, shown = (tmp_path / "p.html").read_text(), re.findall(r"(?m)^(?:check|collect) [dv].*", finished.stdout)
+    text = (tmp_path / "p.html").read_text()
+    shown = re.findall(r"(?m)^(?:check|collect) [dv].*", finished.stdout)
     assert text.count("<section>") == JUnitXml.fromfile(str(tmp_path / "j.xml")).failures == len(shown) > 1
     for file in (tmp_path / "divergences").iterdir():
         assert f"replay divergences/{file.name}" in text

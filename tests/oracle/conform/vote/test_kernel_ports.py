@@ -40,7 +40,9 @@ def run(*words):
 
 def build(*edits, files=EXAMPLE, check=True):
     for old, new in edits:
-        [file] = [it for it in map(Path, (*files, "example_hammer2.h")) if it.is_file() and old in it.read_text()]
+        [file] = [
+            name for name in map(Path, (*files, "example_hammer2.h")) if name.is_file() and old in name.read_text()
+        ]
         file.write_text(file.read_text().replace(old, new))
     command = ["cc", "-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror", "-o", "port", *files]
     return subprocess.run(command, check=check, capture_output=True, text=True)
@@ -128,7 +130,7 @@ def test_the_properties_find_a_bug_in_the_queues(bug, name):
     build(bug)
     report = conform(*options, *(["--baseline", "known.json"] if name else ["--properties-only"]))
     assert report["status"] == run("replay", "divergences").exit_code == 1
-    assert name is None or [it["violates"] for it in report["divergences"]] == [name]
+    assert name is None or [divergence["violates"] for divergence in report["divergences"]] == [name]
 
 
 def test_a_crash_is_drawn_and_the_summary_says_that_it_failed():
@@ -136,7 +138,7 @@ def test_a_crash_is_drawn_and_the_summary_says_that_it_failed():
     lines = run("conform", *QUICK, "--decision", "collect", "--", "./port").stdout.splitlines()
     assert lines[1].startswith("collect crashed: killed by SIG")
     assert lines[3].startswith("    event 0  0:1 ")
-    assert any(it.startswith("collect: failed; the port crashed: killed by SIG") for it in lines)
+    assert any(line.startswith("collect: failed; the port crashed: killed by SIG") for line in lines)
 
 
 def test_a_case_that_violates_several_properties_is_drawn_once():
@@ -153,7 +155,7 @@ def test_harmless_flags_hide_neither_a_wrong_code_nor_another_field():
     own_code = (missing, f"{missing}\t\tif (pmp->pfs_nmasters > cluster->nchains)\n\t\t\treturn (0x80000);\n")
     build(DROPS_FLAGS, own_code, ("type == HAMMER2_BREF_TYPE_INODE", "type != 0"))
     report = conform(*QUICK, "--decision", "check")
-    assert [it["detail"] for it in report["divergences"]] == [
+    assert [divergence["detail"] for divergence in report["divergences"]] == [
         "differs in code",
         "differs in flags",
         "differs in flags, ddflag",

@@ -62,7 +62,14 @@ def test_a_bug_is_found_shrunk_and_replayed(bug, slots):
     build(bug)
     report = conform()
     for key in "st":
-        assert next(len(it["question"][key]) for it in report["divergences"] if key in it["question"]) == slots
+        assert (
+            next(
+                len(divergence["question"][key])
+                for divergence in report["divergences"]
+                if key in divergence["question"]
+            )
+            == slots
+        )
     assert report["status"] == run("replay", "divergences").exit_code == 1
     build()
     assert conform()["status"] == run("replay", "divergences").exit_code == 0

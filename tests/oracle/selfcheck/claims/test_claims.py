@@ -192,7 +192,7 @@ def test_a_check_is_shown_with_the_mutants_that_it_killed() -> None:
     store_step_result("mutation", noticed={name: ["resolve.py:57: `a < b` became `a <= b`"]})
     assert "  1 mutant killed (mutation): resolve.py:57: `a < b` became `a <= b`" in run("C36").stdout.splitlines()
     [claim] = json.loads(run("C36", "--json").stdout)["claims"]
-    [check] = [it for it in claim["checks"] if it["name"] == name]
+    [check] = [check for check in claim["checks"] if check["name"] == name]
     assert check["mutants"]["mutation"] == ["resolve.py:57: `a < b` became `a <= b`"]
     assert check["mutants"]["findings"] == ["without fresh_focus"]
     store_step_result("mutation", sources="others", noticed={name: ["a mutant"]})
@@ -204,7 +204,7 @@ def test_protocol_invariants_and_operation_repairs_list_their_ablations() -> Non
         check.name: ledger.mutants(check, {}).get("findings", ()) for its in all_checks().values() for check in its
     }
     assert "without epoch_in_tid" in found["a_tid_has_one_content"]
-    assert [it.partition(":")[0] for it in found["F36 zero_filled"]] == ["without zero_filled"]
+    assert [line.partition(":")[0] for line in found["F36 zero_filled"]] == ["without zero_filled"]
 
 
 @pytest.mark.parametrize(
@@ -224,11 +224,11 @@ def test_the_worst_result_decides_and_a_claim_without_checks_fails(outcomes: lis
 @pytest.mark.slow
 def test_the_status_names_the_methods_when_all_checks_passed() -> None:
     every = [check for its in all_checks().values() for check in its]
-    store_test_results({f"{it.by}::{it.name}": "passed" for it in every if it.means is Means.TEST})
-    for step in {it.by for it in every if it.means is not Means.TEST}:
+    store_test_results({f"{check.by}::{check.name}": "passed" for check in every if check.means is Means.TEST})
+    for step in {check.by for check in every if check.means is not Means.TEST}:
         store_step_result(step)
     assert run().exit_code == Status.AGREE
-    report = {it.claim: it.summary for it in claim_statuses()}
+    report = {status.claim: status.summary for status in claim_statuses()}
     assert report["C36"] == (
         "violated by the original (F01); the checks apply to the repaired code; "
         "passed: properties (proved for all inputs); 3 mutants killed"
@@ -241,7 +241,7 @@ def test_step_results_and_summaries_are_shown_before_the_tests_have_run() -> Non
     for step in {check.by for its in all_checks().values() for check in its if check.means is not Means.TEST}:
         store_step_result(step, said=f"{step}: 5 states")
     by_tests = {claim for claim, its in all_checks().items() if {check.means for check in its} == {Means.TEST}}
-    assert {it.claim for it in claim_statuses() if it.outcome is Outcome.NOT_RUN} == by_tests
+    assert {status.claim for status in claim_statuses() if status.outcome is Outcome.NOT_RUN} == by_tests
     assert len(by_tests) < 20
     shown = run("C96")
     assert shown.exit_code == Status.AGREE
@@ -273,7 +273,7 @@ def test_a_claim_is_shown_with_its_checks() -> None:
 @pytest.mark.slow
 def test_json_output_lists_claims_results_and_checks() -> None:
     report = json.loads(run("--json").stdout)
-    assert [it["claim"] for it in report["claims"]] == list(CLAIMS)
+    assert [claim["claim"] for claim in report["claims"]] == list(CLAIMS)
     [one] = json.loads(run("C96", "--json").stdout)["claims"]
     assert one["outcome"] == "not run"
     assert {check["by"] for check in one["checks"]} == {"protocol", "tests/cluster/replication/test_resync.py"}
@@ -316,7 +316,8 @@ def test_an_unused_invariant_is_not_a_check(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_the_digest_depends_on_file_contents_and_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(evidence, "ROOT", tmp_path)
-    one, other = tmp_path / "one", tmp_path / "other"
+    one = tmp_path / "one"
+    other = tmp_path / "other"
     for file in (one, other):
         file.write_text("the same")
     before = evidence.digest([one])

@@ -27,7 +27,8 @@ def edit(file, old, new):
 
 
 def test_the_text_of_a_step_covers_its_comments_and_all_data_but_not_other_modules(copy):
-    schedules, matrix = evidence.text_of(SCHEDULES), evidence.text_of(MATRIX)
+    schedules = evidence.text_of(SCHEDULES)
+    matrix = evidence.text_of(MATRIX)
     edit(copy / CONTROL, '"""', '# A comment.\n"""')
     assert evidence.text_of(SCHEDULES) != schedules
     assert evidence.text_of(MATRIX) == matrix
@@ -43,7 +44,8 @@ def test_comments_and_docstrings_invalidate_nothing(copy):
 
 
 def test_a_logic_edit_invalidates_only_the_results_that_depend_on_it(copy):
-    schedules, matrix = evidence.sources_of(SCHEDULES), evidence.sources_of(MATRIX)
+    schedules = evidence.sources_of(SCHEDULES)
+    matrix = evidence.sources_of(MATRIX)
     edit(copy / CONTROL, " == ", " != ")
     assert evidence.sources_of(SCHEDULES) != schedules
     assert evidence.sources_of(MATRIX) == matrix
@@ -85,7 +87,7 @@ def test_the_lazy_api_is_an_input_only_of_its_users(copy, statement):
 
 def test_the_headers_of_a_c_file_are_inputs():
     inputs = evidence.files_of(("hammer2-cluster", "prove", "--source", "harnesses/example_cluster.c"))
-    assert "example_hammer2.h" in {it.name for it in inputs}
+    assert "example_hammer2.h" in {path.name for path in inputs}
 
 
 def test_the_position_of_an_import_matters_only_among_other_statements(tmp_path):
@@ -96,11 +98,11 @@ def test_the_position_of_an_import_matters_only_among_other_statements(tmp_path)
     usual = digest("import a\nimport b\ndef f():\n pass\n")
     assert digest("import b\nimport a\ndef f():\n pass\n") == usual
     others = ("def f():\n pass\nimport b\n", "def f():\n import b\n pass\n", "def f():\n pass\n import b\n")
-    assert len({usual, *(digest(f"import a\n{it}") for it in others)}) == 4
+    assert len({usual, *(digest(f"import a\n{other}") for other in others)}) == 4
 
 
 def test_steps_that_end_together_store_their_own_records(tmp_path):
     records = [evidence.Record(f"{n:03}", [], "", "", "passed", "", 0, {}) for n in range(200)]
     with ThreadPoolExecutor(8) as pool:
-        [*pool.map(lambda it: evidence.write(it, tmp_path), records)]
+        [*pool.map(lambda record: evidence.write(record, tmp_path), records)]
     assert [*evidence.read(tmp_path)] == records

@@ -78,7 +78,7 @@ def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fa
 def test_ctrl_c_inside_a_step_is_recorded_and_is_no_failure(monkeypatch, fault):
     monkeypatch.setattr(Counter, "fault", fault)
     assert fuzz(1).exit_code == 3
-    assert [(it.outcome, it.failing) for it in record.read_campaigns(KEPT)] == [("stopped", [])]
+    assert [(campaign.outcome, campaign.failing) for campaign in record.read_campaigns(KEPT)] == [("stopped", [])]
 
 
 @pytest.mark.slow

@@ -173,7 +173,8 @@ def test_a_failure_is_fixed_only_if_its_saved_example_passes(suite: Path) -> Non
 def test_fixed_and_unreplayable_failures_are_not_repeated(tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
     results = [records.FAILS, records.FIXED, records.CHANGED, records.UNFINISHED]
-    earlier, later = campaign(), campaign()
+    earlier = campaign()
+    later = campaign()
     earlier.failing = [*results, "another"]
     later.repeated = dict(zip(results, results, strict=True))
     kept.write_bytes(b"".join(msgspec.json.encode(record) + b"\n" for record in (earlier, later)))
@@ -235,7 +236,8 @@ def test_each_round_shuffles_the_tests(suite: Path) -> None:
         printed = subprocess.run(command, capture_output=True, text=True, check=True).stdout
         return [line for line in printed.splitlines() if "::" in line]
 
-    first, second = order(5, "fuzz"), order(6, "fuzz")
+    first = order(5, "fuzz")
+    second = order(6, "fuzz")
     assert first != second
     assert sorted(first) == sorted(second) == order(5, "test")
 
@@ -243,7 +245,8 @@ def test_each_round_shuffles_the_tests(suite: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_stops_the_tests_and_records_the_campaign(suite: Path, tmp_path: Path, number: signal.Signals) -> None:
-    kept, running = tmp_path / "campaigns.jsonl", tmp_path / "process"
+    kept = tmp_path / "campaigns.jsonl"
+    running = tmp_path / "process"
     suite.write_text(SLOW)
     command = [sys.executable, SCRIPT, "--kept", str(kept), "--seed", "5", "-n0", str(suite)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:

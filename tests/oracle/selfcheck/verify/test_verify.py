@@ -53,7 +53,8 @@ def evidence_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def run(*steps, jobs=1, signals=(), verbose=False):
     """Return the exit status and the summary. Send the signals once all jobs have printed that they wait."""
-    waiting, handled = [], []
+    waiting = []
+    handled = []
     interrupt = Stopper.interrupt
 
     def count_interrupt(stopper, number, frame):
@@ -99,7 +100,7 @@ def test_step_results_are_stored_with_the_hash_of_their_sources(
 ) -> None:
     monkeypatch.setattr(evidence, "sources_of", lambda command: f"those of {command[0]}")
     run(HOLDS, GAVE_UP)
-    stored = {it.step: (it.sources, it.outcome, it.said) for it in evidence.read(evidence.LAST)}
+    stored = {record.step: (record.sources, record.outcome, record.said) for record in evidence.read(evidence.LAST)}
     assert stored == {
         "holds": ("those of python", "passed", "3 of 3 proved"),
         "gave up": ("those of python", "undecided", ""),
@@ -169,7 +170,8 @@ def test_a_step_that_is_killed_from_outside_is_undecided(name: str) -> None:
 
 
 def test_a_step_and_its_workers_end_with_the_process_that_started_them(tmp_path: Path) -> None:
-    lock, mark = tmp_path / "lock", tmp_path / "survived"
+    lock = tmp_path / "lock"
+    mark = tmp_path / "survived"
     step = (
         f"import fcntl, os, time; lock = open({str(lock)!r}, 'w'); fcntl.flock(lock, fcntl.LOCK_EX); "
         f"os.fork() and os.kill(os.getppid(), 9); time.sleep(60); open({str(mark)!r}, 'w')"
@@ -296,7 +298,8 @@ def test_a_step_that_ignores_an_interrupt_is_killed_after_the_grace_period(
 
 @pytest.mark.slow
 def test_child_processes_do_not_outlive_their_step(tmp_path: Path) -> None:
-    lock, mark = tmp_path / "lock", tmp_path / "survived"
+    lock = tmp_path / "lock"
+    mark = tmp_path / "survived"
     child = f"import time; time.sleep(60); open({str(mark)!r}, 'w')"
     parent = (
         f"import fcntl, subprocess, sys; lock = open({str(lock)!r}, 'w'); fcntl.flock(lock, fcntl.LOCK_EX); "
@@ -365,7 +368,7 @@ def test_the_list_shows_every_step_without_running_it() -> None:
         [sys.executable, ROOT / "tools" / "verify.py", "--list"], capture_output=True, text=True, check=True
     )
     assert [line.split()[0] for line in listed.stdout.splitlines()] == [
-        *(step.name for step in known.STEPS),
+        *(step.name for step in known.STEPS if step.name not in known.DEEP_ONLY),
         "claims",
     ]
 
@@ -431,7 +434,8 @@ def test_the_parts_of_a_step_run_in_turn_until_one_fails():
         step = HOLDS._replace(command=evidence.joined(*(part.command for part in parts)))
         return process.run(step, process.Stopper(), lambda _: None)
 
-    first, second = in_turn(HOLDS), in_turn(REFUTED)
+    first = in_turn(HOLDS)
+    second = in_turn(REFUTED)
     both = in_turn(HOLDS, HOLDS)
     assert (both.status, both.summary) == (PASSED, f"{first.summary}; {first.summary}")
     failed = in_turn(HOLDS, REFUTED, HOLDS)
@@ -553,3 +557,11 @@ def test_a_later_failure_on_the_same_inputs_is_not_hidden_by_a_kept_pass():
     assert evidence.last_pass(HOLDS.name, HOLDS.command) == kept
     evidence.write(kept._replace(outcome="failed"), evidence.LAST)
     assert evidence.last_pass(HOLDS.name, HOLDS.command) is None
+
+
+def test_keep_refuses_an_install_of_another_version(monkeypatch):
+    monkeypatch.setattr("hammer2_oracle.cli.commands.verify.version", lambda _: "0.0.1")
+    monkeypatch.delattr(runner, "run_steps")
+    refused = command("--keep", "claims")
+    assert refused.exit_code == 2
+    assert "--keep: 0.0.1 is installed, but pyproject.toml has" in refused.stderr

@@ -1,0 +1,133 @@
+"""The recipes of the page on backups, as they are printed there, beside a writer."""
+
+import itertools
+import os
+import re
+import runpy
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from random import Random
+
+import pytest
+
+import hammer2_cluster as h2
+from tests.support.network_kit import serving
+from tests.support.paths import ROOT
+from tests.support.store_command_kit import COMMAND
+
+PAGE = (ROOT / "docs" / "how-to" / "back-up-a-store.md").read_text()
+[SCRIPT] = re.findall(r"(?s)```python\n(.*?)```", PAGE)
+BACK_UP, RESTORE, COPY_IMAGES = re.findall(r"(?s)```sh\n(.*?)```", PAGE)
+SIZES = {"empty": 0, "large": 150_000, "odd/../\udcff\n": 3000}
+
+
+def version(number):
+    """Return the files that the writer commits together."""
+    random = Random(number)
+    return {name: random.randbytes(size) for name, size in SIZES.items()} | {"number": b"%d" % number}
+
+
+def version_in(path):
+    """Return the number of the one version that a store holds."""
+    with h2.open(path) as cluster:
+        number = int(cluster.get("number"))
+        assert {name: cluster.get(name) for name in cluster.names()} == version(number)
+    return number
+
+
+@pytest.fixture
+def store(tmp_path):
+    (tmp_path / "copy_store.py").write_text(SCRIPT)
+    with h2.create(tmp_path / "store", size=4 << 20) as cluster:
+        cluster.put_many(version(0))
+    return tmp_path / "store"
+
+
+@pytest.fixture
+def copy_store(store):
+    return runpy.run_path(str(store.parent / "copy_store.py"))["copy_store"]
+
+
+@contextmanager
+def shell(recipe, directory):
+    """Run a recipe during the block. It must succeed."""
+    environment = os.environ | {"PATH": f"{COMMAND.parent}{os.pathsep}{os.environ['PATH']}"}
+    with subprocess.Popen(["/bin/sh", "-c", recipe], cwd=directory, env=environment) as process:
+        yield process
+    assert process.returncode == 0
+
+
+@pytest.mark.slow
+def test_served_nodes_are_backed_up_beside_another_client_and_restored(store, tmp_path):
+    stop = threading.Event()
+
+    def write(cluster):
+        for number in itertools.count(1):
+            cluster.put_many(version(number))
+            if stop.is_set():
+                return number
+        raise AssertionError
+
+    with ExitStack() as stack:
+        for node in range(3):
+            h2.attach(store, node, stack.enter_context(serving(store / f"{node}.img")))
+        cluster = stack.enter_context(h2.open(store))
+        writer = stack.enter_context(ThreadPoolExecutor(1)).submit(write, cluster)
+        stack.callback(stop.set)
+        with shell(BACK_UP, tmp_path):
+            pass
+        stop.set()
+        last = writer.result()
+        assert cluster.snapshots() == []
+    with shell(RESTORE, tmp_path):
+        pass
+    assert version_in(tmp_path / "restored") == version_in(tmp_path / "backup") <= last
+
+
+def test_an_earlier_backup_is_not_mistaken_for_a_new_one(tmp_path):
+    (tmp_path / "backup").mkdir()
+    result = subprocess.run(["/bin/sh", "-c", BACK_UP], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (1, "backup exists; move it away first\n")
+    assert [path.name for path in tmp_path.rglob("*")] == ["backup"]
+
+
+def test_writes_between_all_steps_do_not_reach_the_backup(store, tmp_path, copy_store, monkeypatch):
+    numbers = itertools.count(1)
+    with h2.open(store) as source, h2.create(tmp_path / "backup", masters=1) as target:
+
+        def after_a_write(read):
+            def step(*arguments, **options):
+                source.put_many(version(next(numbers)))
+                source.rename("large", "renamed")
+                return read(*arguments, **options)
+
+            return step
+
+        monkeypatch.setattr(source, "listing", after_a_write(source.listing))
+        monkeypatch.setattr(source, "download", after_a_write(source.download))
+        copy_store(source, target)
+        assert source.snapshots() == []
+    assert next(numbers) > len(SIZES)
+    assert version_in(tmp_path / "backup") == 0
+
+
+def test_a_backup_that_fails_says_so_and_leaves_no_snapshot(store, copy_store):
+    with h2.open(store) as source, h2.create(masters=1, size=1 << 19) as target:
+        source.put("too large", bytes(range(256)) * 4000)
+        with pytest.raises(h2.NoSpaceError):
+            copy_store(source, target)
+        with pytest.raises(ValueError, match="not empty"):
+            copy_store(source, target)
+        assert source.snapshots() == []
+
+
+@pytest.mark.slow
+def test_the_copy_of_the_images_waits_for_the_writer(store, tmp_path):
+    cluster = h2.open(store)
+    with shell(COPY_IMAGES, tmp_path), cluster:
+        for number in range(1, 21):
+            cluster.put_many(version(number))
+        assert not (tmp_path / "images").exists()
+    assert version_in(tmp_path / "images") == 20
