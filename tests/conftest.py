@@ -18,8 +18,8 @@ from hypothesis import HealthCheck, core, settings
 from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
-from hammer2_cluster.api import connection
-from hammer2_cluster.api.quorum_wait import QuorumWait
+from hammer2_cluster.api.client import connection
+from hammer2_cluster.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.core import host
 from hammer2_oracle.selfcheck.claims import evidence, ledger
 

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
         TimedOutError,
         UnknownOutcomeError,
     )
-    from hammer2_cluster.api.health import Status
+    from hammer2_cluster.api.monitoring.health import Status
     from hammer2_cluster.api.opening import attach, create, detach, open, rescue, status  # noqa: A004 - like gzip.open
 else:
 

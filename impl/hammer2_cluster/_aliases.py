@@ -3,6 +3,26 @@
 MOVED = {
     "_compat": "hammer2_spec._compat",
     "accessors": "operations.accessors",
+    "api.addresses": "api.storage.addresses",
+    "api.changes": "api.calls.changes",
+    "api.connection": "api.client.connection",
+    "api.diagnosis": "api.client.diagnosis",
+    "api.directory": "api.storage.directory",
+    "api.download": "api.calls.download",
+    "api.dropped": "api.client.dropped",
+    "api.fair_lock": "api.client.fair_lock",
+    "api.healing": "api.maintenance.healing",
+    "api.health": "api.monitoring.health",
+    "api.line": "api._released_line",
+    "api.long_work": "api.client.long_work",
+    "api.media": "api.storage.media",
+    "api.nodes": "api.client.nodes",
+    "api.notes": "api.storage.notes",
+    "api.operation": "api.client.operation",
+    "api.pacing": "api.client.pacing",
+    "api.repair": "api.maintenance.repair",
+    "api.store_files": "api.storage.store_files",
+    "api.timed_device": "api.storage.timed_device",
     "as_of": "operations.as_of",
     "chain_layer": "core.chain_layer",
     "checked": "decision.checked",
@@ -56,17 +76,17 @@ MOVED = {
 """The present name of each released module or package."""
 
 RENAMED = {
-    "api.notes": {
+    "api.storage.notes": {
         "kept": "injected_failures",
     },
 }
 """For each module, the present name of each released function, class or constant."""
 
 SPLIT = {
-    "api.directory": ["api.store_files"],
-    "api.health": ["core.timing"],
-    "api.line": ["api.fair_lock"],
-    "api.timed_device": ["core.timing"],
+    "api.storage.directory": ["api.storage.store_files"],
+    "api.monitoring.health": ["core.timing"],
+    "api._released_line": ["api.client.fair_lock"],
+    "api.storage.timed_device": ["core.timing"],
     "device.queued": ["core.timing"],
     "network.messages": ["core.timing"],
     "network.node": ["core.timing"],

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from hammer2_proofs.stateful.programs import Program
-from hammer2_proofs.stateful.situations import Setup
+from hammer2_proofs.stateful.scenarios import Setup
 
 STORED = json.loads((Path(__file__).parent / "169133c" / "programs.json").read_bytes())
 

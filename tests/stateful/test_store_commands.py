@@ -13,7 +13,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
-from hammer2_cluster.api.notes import How
+from hammer2_cluster.api.storage.notes import How
 from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.service import Service

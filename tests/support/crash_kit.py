@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from hypothesis import settings
 
 from hammer2_cluster import Cluster
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.device.crash import (
     JournalingDevice,
     Sync,

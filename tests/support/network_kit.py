@@ -6,9 +6,9 @@ from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager
 from random import Random
 
+from hammer2_cluster.api.client.connection import Connection
 from hammer2_cluster.api.cluster import Cluster
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices, Opened
+from hammer2_cluster.api.storage.media import Devices, Opened
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.network import sockets

@@ -6,8 +6,7 @@ from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from typing import Final, TypeVar
 
-from hammer2_cluster.api import fair_lock
-from hammer2_cluster.api.changes import (
+from hammer2_cluster.api.calls.changes import (
     commit_deletion,
     commit_group,
     commit_removal,
@@ -15,20 +14,21 @@ from hammer2_cluster.api.changes import (
     commit_snapshot,
     commit_write,
 )
-from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.calls.download import Download
+from hammer2_cluster.api.client import fair_lock
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.client.dropped import close_when_dropped
+from hammer2_cluster.api.client.nodes import Mode
+from hammer2_cluster.api.client.operation import Operation, SharedConnection
+from hammer2_cluster.api.client.pacing import AutoResync
+from hammer2_cluster.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.api.content import Content, files_of
-from hammer2_cluster.api.download import Download
-from hammer2_cluster.api.dropped import close_when_dropped
 from hammer2_cluster.api.errors import ClusterError
-from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.health import Status, look_at
-from hammer2_cluster.api.nodes import Mode
-from hammer2_cluster.api.operation import Operation, SharedConnection
-from hammer2_cluster.api.pacing import AutoResync
-from hammer2_cluster.api.quorum_wait import QuorumWait
+from hammer2_cluster.api.maintenance.healing import Healer
+from hammer2_cluster.api.maintenance.repair import NodeReport, Repair
+from hammer2_cluster.api.monitoring.health import Status, look_at
 from hammer2_cluster.api.reader import Name, Reader, encoded
-from hammer2_cluster.api.repair import NodeReport, Repair
-from hammer2_cluster.api.timed_device import check_timeout
+from hammer2_cluster.api.storage.timed_device import check_timeout
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import ordinary

@@ -5,19 +5,19 @@ from contextlib import closing, contextmanager
 from os import PathLike
 from pathlib import Path
 
-from hammer2_cluster.api import addresses
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.client.long_work import frozen
+from hammer2_cluster.api.client.nodes import Mode
+from hammer2_cluster.api.client.operation import SharedConnection, Turn
 from hammer2_cluster.api.cluster import Cluster
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.directory import Directory
-from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.health import Status, look_at
-from hammer2_cluster.api.long_work import frozen
-from hammer2_cluster.api.media import Devices, Media
-from hammer2_cluster.api.nodes import Mode
-from hammer2_cluster.api.operation import SharedConnection, Turn
+from hammer2_cluster.api.maintenance.healing import Healer
+from hammer2_cluster.api.monitoring.health import Status, look_at
 from hammer2_cluster.api.reader import Rescue
-from hammer2_cluster.api.store_files import initialize
-from hammer2_cluster.api.timed_device import check_timeout
+from hammer2_cluster.api.storage import addresses
+from hammer2_cluster.api.storage.directory import Directory
+from hammer2_cluster.api.storage.media import Devices, Media
+from hammer2_cluster.api.storage.store_files import initialize
+from hammer2_cluster.api.storage.timed_device import check_timeout
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.device.device import check_size
 from hammer2_cluster.device.file import real_path

@@ -7,11 +7,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Self, TypeVar
 
-from hammer2_cluster.api.addresses import NODE_FILE, remote_node
-from hammer2_cluster.api.connection import peek
-from hammer2_cluster.api.dropped import close_when_dropped
+from hammer2_cluster.api.client.connection import peek
+from hammer2_cluster.api.client.dropped import close_when_dropped
 from hammer2_cluster.api.errors import DamagedError, StoreError
-from hammer2_cluster.api.timed_device import check_timeout
+from hammer2_cluster.api.storage.addresses import NODE_FILE, remote_node
+from hammer2_cluster.api.storage.timed_device import check_timeout
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import is_interruption, ordinary
 from hammer2_cluster.core.streams import Target, write_all

@@ -11,7 +11,7 @@ from types import CodeType, FrameType
 from typing import Final, cast
 
 from hammer2_cluster import replication
-from hammer2_cluster.api.media import Devices, Opened
+from hammer2_cluster.api.storage.media import Devices, Opened
 from hammer2_cluster.device.crash import Write, apply, random_losses
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
@@ -22,10 +22,10 @@ from hammer2_cluster.store.layout import PROMISE_OFFSET
 from hammer2_cluster.store.promises import read_promise
 from hammer2_proofs.schedules.scenarios import STANDARD
 from hammer2_proofs.schedules.search import search
-from hammer2_proofs.stateful.contents import SIZE, Seen
 from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, drawn
-from hammer2_proofs.stateful.situations import RULES as _RULES
-from hammer2_proofs.stateful.situations import SHAPES
+from hammer2_proofs.stateful.scenarios import RULES as _RULES
+from hammer2_proofs.stateful.scenarios import SHAPES
+from hammer2_proofs.stateful.simulator.contents import SIZE, Seen
 from hammer2_proofs.support.progress import progress_display
 
 __all__ = ["SHAPES", "Seen"]

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from hammer2_proofs.mutation.injection import rewritten, with_source
 from hammer2_proofs.stateful.programs import Program, drawn
-from hammer2_proofs.stateful.situations import Setup
+from hammer2_proofs.stateful.scenarios import Setup
 from hammer2_proofs.stateful.system import System
 
 DEFINED: Final = Path(__file__).with_name("injected_bugs.toml")

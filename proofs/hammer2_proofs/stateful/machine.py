@@ -9,9 +9,9 @@ from typing import Any, Final
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
-from hammer2_proofs.stateful import situations
+from hammer2_proofs.stateful import scenarios
 from hammer2_proofs.stateful.programs import SITUATIONS_PER_PROGRAM, Program
-from hammer2_proofs.stateful.situations import Choose, Setup, Situation, Step, choose_setup, opening_steps, steps_of
+from hammer2_proofs.stateful.scenarios import Choose, Setup, Situation, Step, choose_setup, opening_steps, steps_of
 from hammer2_proofs.stateful.system import System
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, restart_cpu_limit
 
@@ -42,7 +42,7 @@ def _rule(situation: Situation) -> Callable[..., Any]:
             machine.take(step)
 
     def is_possible(machine: "ClusterMachine") -> bool:
-        return machine.setup.layout == "network" or situation not in situations.ON_A_NETWORK
+        return machine.setup.layout == "network" or situation not in scenarios.ON_A_NETWORK
 
     take_steps.__name__ = situation.__name__
     return precondition(is_possible)(rule(steps=_steps(situation))(take_steps))
@@ -73,30 +73,30 @@ class ClusterMachine(RuleBasedStateMachine):
         for step in opening.steps:
             self.take(step)
 
-    fault_free_use = _rule(situations.fault_free_use)
-    random_faults = _rule(situations.random_faults)
-    fault_between_clients = _rule(situations.fault_between_clients)
-    concurrent_puts = _rule(situations.concurrent_puts)
-    lagging_node = _rule(situations.lagging_node)
-    client_without_resources = _rule(situations.client_without_resources)
-    two_failing_disks = _rule(situations.two_failing_disks)
-    rotting_blocks = _rule(situations.rotting_blocks)
-    restored_backup = _rule(situations.restored_backup)
-    deleted_image = _rule(situations.deleted_image)
-    slow_downloads = _rule(situations.slow_downloads)
-    faults_in_commits = _rule(situations.faults_in_commits)
-    power_loss_between_headers = _rule(situations.power_loss_between_headers)
-    faults_in_repairs = _rule(situations.faults_in_repairs)
-    rotating_absences = _rule(situations.rotating_absences)
-    slow_nodes = _rule(situations.slow_nodes)
-    users_of_one_engine = _rule(situations.users_of_one_engine)
-    raw_blocks = _rule(situations.raw_blocks)
-    renames_and_partial_writes = _rule(situations.renames_and_partial_writes)
-    interrupted_renames = _rule(situations.interrupted_renames)
-    rot_in_a_moved_block = _rule(situations.rot_in_a_moved_block)
-    waiting_for_a_quorum = _rule(situations.waiting_for_a_quorum)
-    race_for_one_file = _rule(situations.race_for_one_file)
-    partitioned_clients = _rule(situations.partitioned_clients)
+    fault_free_use = _rule(scenarios.fault_free_use)
+    random_faults = _rule(scenarios.random_faults)
+    fault_between_clients = _rule(scenarios.fault_between_clients)
+    concurrent_puts = _rule(scenarios.concurrent_puts)
+    lagging_node = _rule(scenarios.lagging_node)
+    client_without_resources = _rule(scenarios.client_without_resources)
+    two_failing_disks = _rule(scenarios.two_failing_disks)
+    rotting_blocks = _rule(scenarios.rotting_blocks)
+    restored_backup = _rule(scenarios.restored_backup)
+    deleted_image = _rule(scenarios.deleted_image)
+    slow_downloads = _rule(scenarios.slow_downloads)
+    faults_in_commits = _rule(scenarios.faults_in_commits)
+    power_loss_between_headers = _rule(scenarios.power_loss_between_headers)
+    faults_in_repairs = _rule(scenarios.faults_in_repairs)
+    rotating_absences = _rule(scenarios.rotating_absences)
+    slow_nodes = _rule(scenarios.slow_nodes)
+    users_of_one_engine = _rule(scenarios.users_of_one_engine)
+    raw_blocks = _rule(scenarios.raw_blocks)
+    renames_and_partial_writes = _rule(scenarios.renames_and_partial_writes)
+    interrupted_renames = _rule(scenarios.interrupted_renames)
+    rot_in_a_moved_block = _rule(scenarios.rot_in_a_moved_block)
+    waiting_for_a_quorum = _rule(scenarios.waiting_for_a_quorum)
+    race_for_one_file = _rule(scenarios.race_for_one_file)
+    partitioned_clients = _rule(scenarios.partitioned_clients)
 
     def take(self, step: Step) -> None:
         """Call a rule of the system."""

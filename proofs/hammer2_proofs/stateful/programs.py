@@ -8,7 +8,7 @@ from itertools import product
 from random import Random
 from typing import Final, NamedTuple
 
-from hammer2_proofs.stateful.situations import (
+from hammer2_proofs.stateful.scenarios import (
     ANYWHERE,
     ON_A_NETWORK,
     Setup,

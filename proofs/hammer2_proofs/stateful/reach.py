@@ -14,8 +14,8 @@ import click
 
 import hammer2_cluster
 from hammer2_proofs.stateful import workload
-from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, drawn
+from hammer2_proofs.stateful.simulator.events import Rare
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 

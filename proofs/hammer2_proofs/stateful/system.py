@@ -7,17 +7,17 @@ from functools import partial
 
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.errors import ClusterError
-from hammer2_cluster.api.repair import NodeReport
+from hammer2_cluster.api.maintenance.repair import NodeReport
 from hammer2_cluster.core import timing
-from hammer2_proofs.stateful.contents import SIZE, markers_of
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.faults import fault
-from hammer2_proofs.stateful.history import Trouble
-from hammer2_proofs.stateful.inspection import Inspection
 from hammer2_proofs.stateful.model import require
-from hammer2_proofs.stateful.outages import Outages
-from hammer2_proofs.stateful.traffic import Traffic
-from hammer2_proofs.stateful.world import Call
+from hammer2_proofs.stateful.rules.faults import fault
+from hammer2_proofs.stateful.rules.inspection import Inspection
+from hammer2_proofs.stateful.rules.outages import Outages
+from hammer2_proofs.stateful.rules.traffic import Traffic
+from hammer2_proofs.stateful.simulator.contents import SIZE, markers_of
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.history import Trouble
+from hammer2_proofs.stateful.simulator.world import Call
 
 
 class System(Inspection, Traffic, Outages):

@@ -11,8 +11,8 @@ from queue import SimpleQueue
 from typing import Final
 
 import hammer2_cluster as h2
-from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.opening import inspected, watch
+from hammer2_cluster.api.storage.directory import Directory
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.filesystem.fsck import problems_of
 from hammer2_cluster.network import sockets

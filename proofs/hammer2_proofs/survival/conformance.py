@@ -7,9 +7,9 @@ from enum import Enum
 from functools import cache
 from itertools import product
 
+from hammer2_cluster.api.client.connection import Connection
 from hammer2_cluster.api.cluster import Cluster
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice

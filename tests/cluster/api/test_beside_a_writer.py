@@ -13,10 +13,10 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api import health
-from hammer2_cluster.api.directory import Directory
-from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.timed_device import TimedDevice
+from hammer2_cluster.api.maintenance.healing import Healer
+from hammer2_cluster.api.monitoring import health
+from hammer2_cluster.api.storage.directory import Directory
+from hammer2_cluster.api.storage.timed_device import TimedDevice
 from hammer2_cluster.core import timing
 from hammer2_cluster.device import frozen
 from hammer2_cluster.device.frozen_queue import FrozenDevice

@@ -15,8 +15,8 @@ from functools import partial
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.file import sync_file
 from tests.support.sim_kit import devices_with

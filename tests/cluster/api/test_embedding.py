@@ -20,7 +20,7 @@ from types import SimpleNamespace
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api import notes
+from hammer2_cluster.api.storage import notes
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.host import Host
 from tests.support.network_kit import serving

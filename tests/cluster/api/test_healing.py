@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.opening import inspected
+from hammer2_cluster.api.storage.directory import Directory
 from hammer2_cluster.core import host
 from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.faults import Fault, Kind
@@ -18,8 +18,8 @@ from hammer2_cluster.network.remote import RemoteNode
 from hammer2_cluster.network.views import Views
 from hammer2_cluster.store.chains import at_once
 from hammer2_oracle.cli.store.fsck import check_nodes
-from hammer2_proofs.stateful.contents import first_images
-from hammer2_proofs.stateful.deployment import Deployment
+from hammer2_proofs.stateful.simulator.contents import first_images
+from hammer2_proofs.stateful.simulator.deployment import Deployment
 
 LARGE = Random(0).randbytes(600_000)
 
@@ -149,7 +149,7 @@ def test_damage_that_a_read_has_met_is_repaired(store):
 
 
 def test_a_copy_advances_while_two_clients_take_turns(store, monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.api.pacing.STEPS_PER_WRITE", 30)
+    monkeypatch.setattr("hammer2_cluster.api.client.pacing.STEPS_PER_WRITE", 30)
     store.away(2)
     store.put(0, "large", LARGE)
     store.away(2, False)

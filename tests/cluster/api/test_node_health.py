@@ -2,7 +2,7 @@
 
 import pytest
 
-from hammer2_cluster.api.node_health import Observation, Problem, judge
+from hammer2_cluster.api.monitoring.node_health import Observation, Problem, judge
 
 
 def master(tid, *problems):

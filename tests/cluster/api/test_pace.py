@@ -6,8 +6,8 @@ from contextlib import closing, contextmanager
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.core.deadline import CURRENT
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.replication.barrier import Barrier
@@ -152,7 +152,7 @@ def test_a_put_without_room_fails_no_other_of_its_group():
 
 @pytest.mark.parametrize("then", ["write", "close"])
 def test_a_long_resync_is_spread_over_many_writes(monkeypatch, then):
-    monkeypatch.setattr("hammer2_cluster.api.pacing.STEPS_PER_WRITE", 0)
+    monkeypatch.setattr("hammer2_cluster.api.client.pacing.STEPS_PER_WRITE", 0)
     devices = devices_with(3)
     with h2.Cluster(Connection(Devices([*devices[:2], None]))) as cluster:
         for n in range(30):

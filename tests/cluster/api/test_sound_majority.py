@@ -5,8 +5,8 @@ import random
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.volume import entries_in
 from hammer2_spec.vocabulary import BrefType

@@ -7,8 +7,8 @@ from itertools import count
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.file_data import is_fragmented

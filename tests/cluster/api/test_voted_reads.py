@@ -7,8 +7,8 @@ import icontract
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api import connection
-from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.client import connection
+from hammer2_cluster.api.client.connection import Connection
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.response_times import ResponseTimes, slow_nodes

@@ -6,10 +6,10 @@ import threading
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api import notes
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
-from hammer2_cluster.api.quorum_wait import QuorumWait
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_cluster.api.client.quorum_wait import QuorumWait
+from hammer2_cluster.api.storage import notes
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.core.deadline import CURRENT
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from tests.support.store_command_kit import good, refused, run

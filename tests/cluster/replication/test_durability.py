@@ -6,9 +6,9 @@ import random
 import pytest
 
 import hammer2_cluster
+from hammer2_cluster.api.client.connection import Connection
 from hammer2_cluster.api.cluster import Cluster
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.core import host
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice

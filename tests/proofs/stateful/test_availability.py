@@ -4,9 +4,9 @@ from collections import Counter
 
 import pytest
 
-from hammer2_proofs.stateful.aiming import ACTIVITIES
-from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.programs import Program
+from hammer2_proofs.stateful.rules.aiming import ACTIVITIES
+from hammer2_proofs.stateful.simulator.events import Rare
 
 PUT = ("change", ("put", "aa"))
 SLOW_DISKS = [("slow_disk", (node, 12)) for node in range(3)]
@@ -47,6 +47,6 @@ def test_a_read_waits_for_nodes_that_sync_for_another_client():
 
 
 def test_a_store_that_gives_syncs_too_little_time_is_caught(monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.api.directory._limit", lambda *_: 10)
+    monkeypatch.setattr("hammer2_cluster.api.storage.directory._limit", lambda *_: 10)
     failure = str(Program((3, 0, 0), (PUT, *SLOW_DISKS, PUT)).failure())
     assert "the put of 'aa' by client 0 failed beside the sound masters [0, 1, 2]; expected success" in failure

@@ -14,12 +14,13 @@ import find_injected_bugs
 from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.stateful import __main__ as command
-from hammer2_proofs.stateful import scheduler, situations, thresholds
+from hammer2_proofs.stateful import scenarios
 from hammer2_proofs.stateful.injected_bugs import BUGS, Edit, injected, stored
 from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.stateful.model import READ, Change, Model, Violation
 from hammer2_proofs.stateful.programs import Program, drawn
-from hammer2_proofs.stateful.situations import RULES, Setup
+from hammer2_proofs.stateful.scenarios import RULES, Setup
+from hammer2_proofs.stateful.simulator import scheduler, thresholds
 from hammer2_proofs.stateful.system import System
 from tests.support.paths import ROOT
 
@@ -37,7 +38,7 @@ def test_every_rule_is_drawn_with_all_its_arguments():
 
 def test_every_situation_is_a_rule_of_the_machine():
     rules = {rule.function.__name__ for rule in ClusterMachine.setup_state().rules}
-    assert rules == {situation.__name__ for situation in situations.ANYWHERE + situations.ON_A_NETWORK}
+    assert rules == {situation.__name__ for situation in scenarios.ANYWHERE + scenarios.ON_A_NETWORK}
 
 
 def test_failure_carries_a_program_that_reproduces_it():

@@ -4,10 +4,10 @@ from contextlib import closing
 
 import pytest
 
-from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.download import Download
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.outages import PATIENT_SECONDS
+from hammer2_cluster.api.calls.download import Download
+from hammer2_cluster.api.client.connection import Connection
+from hammer2_proofs.stateful.rules.outages import PATIENT_SECONDS
+from hammer2_proofs.stateful.simulator.events import Rare
 from hammer2_proofs.stateful.system import System
 
 

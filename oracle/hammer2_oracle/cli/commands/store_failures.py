@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.api.notes import How, change
+from hammer2_cluster.api.storage.notes import How, change
 from hammer2_oracle.cli.commands.store_options import Size, a_store_command, directory_argument, node_argument
 from hammer2_oracle.terminal.options import json_option
 from hammer2_oracle.terminal.status import ExitStatus

@@ -5,13 +5,13 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import IO, Final
 
-from hammer2_cluster.api import notes
-from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.client.connection import Connection
 from hammer2_cluster.api.content import PIECE_BYTES
-from hammer2_cluster.api.directory import Directory, members_in
 from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.repair import Repair
-from hammer2_cluster.api.store_files import in_words
+from hammer2_cluster.api.maintenance.repair import Repair
+from hammer2_cluster.api.storage import notes
+from hammer2_cluster.api.storage.directory import Directory, members_in
+from hammer2_cluster.api.storage.store_files import in_words
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.core.streams import pieces_from
 from hammer2_cluster.device.device import DeviceError

@@ -10,15 +10,15 @@ from typing import IO, Any, TypeVar
 
 import click
 
-from hammer2_cluster.api.addresses import NODE_FILE
+from hammer2_cluster.api.client.connection import Connection
 from hammer2_cluster.api.cluster import Cluster
-from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.content import as_sized_file
-from hammer2_cluster.api.directory import Directory, members_in
 from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
 from hammer2_cluster.api.reader import Rescue
-from hammer2_cluster.api.store_files import IMAGE, UNFINISHED, images, in_words
-from hammer2_cluster.api.store_files import initialize as make_store
+from hammer2_cluster.api.storage.addresses import NODE_FILE
+from hammer2_cluster.api.storage.directory import Directory, members_in
+from hammer2_cluster.api.storage.store_files import IMAGE, UNFINISHED, images, in_words
+from hammer2_cluster.api.storage.store_files import initialize as make_store
 from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import DeviceError

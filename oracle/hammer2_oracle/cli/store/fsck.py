@@ -4,8 +4,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_cluster.api import notes
 from hammer2_cluster.api.opening import inspected
+from hammer2_cluster.api.storage import notes
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.device.device import Device, ReadError
 from hammer2_cluster.device.frozen_queue import lost_views

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.health import Status, assess, look_at
-from hammer2_cluster.api.notes import How
+from hammer2_cluster.api.monitoring.health import Status, assess, look_at
+from hammer2_cluster.api.storage import notes
+from hammer2_cluster.api.storage.notes import How
 from hammer2_cluster.core import timing
 from hammer2_cluster.filesystem.directory import printable
 from hammer2_cluster.local import NodeStatus, Store

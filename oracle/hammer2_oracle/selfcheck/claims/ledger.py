@@ -196,7 +196,7 @@ def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
-    from hammer2_proofs.stateful.clients import Clients
+    from hammer2_proofs.stateful.rules.clients import Clients
     from hammer2_proofs.stateful.system import System
 
     for method in (member for owner in (*System.__mro__, Clients) for member in vars(owner).values()):

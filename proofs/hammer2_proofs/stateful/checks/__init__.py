@@ -10,13 +10,13 @@ from hammer2_proofs.stateful.checks.healing import Healing
 from hammer2_proofs.stateful.checks.last_copies import LastCopies
 from hammer2_proofs.stateful.checks.locks import NodeLocks
 from hammer2_proofs.stateful.checks.majorities import Majorities
-from hammer2_proofs.stateful.checks.page import Page
+from hammer2_proofs.stateful.checks.protocol import Page
 from hammer2_proofs.stateful.checks.queues import Queues
 from hammer2_proofs.stateful.checks.reports import Reports
 from hammer2_proofs.stateful.checks.versions import Versions
 from hammer2_proofs.stateful.checks.views import Views
-from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.world import World
 
 
 class Checks:

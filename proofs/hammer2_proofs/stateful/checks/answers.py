@@ -12,11 +12,11 @@ from hammer2_cluster.api.errors import (
     UnknownOutcomeError,
 )
 from hammer2_proofs.stateful.checks.availability import Availability, Limit
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import READ, Promise
-from hammer2_proofs.stateful.thresholds import QUEUE_BYTES
-from hammer2_proofs.stateful.world import Call, World
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.thresholds import QUEUE_BYTES
+from hammer2_proofs.stateful.simulator.world import Call, World
 
 PROMISE: Final = Promise("beside a sound majority a call succeeds, and it ends within its timeout")
 LONGEST_CALL_SECONDS: Final = 40

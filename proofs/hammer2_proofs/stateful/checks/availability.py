@@ -19,12 +19,12 @@ from hammer2_cluster.api.errors import (
     UnknownOutcomeError,
 )
 from hammer2_cluster.core import timing
-from hammer2_proofs.stateful.audit import newest_on
-from hammer2_proofs.stateful.contents import TWINS
-from hammer2_proofs.stateful.history import FaultHistory, Trouble
-from hammer2_proofs.stateful.images import CHUNK_BYTES
 from hammer2_proofs.stateful.model import READ, Change
-from hammer2_proofs.stateful.world import Call, Interrupted, SourceFailed, World
+from hammer2_proofs.stateful.simulator.audit import newest_on
+from hammer2_proofs.stateful.simulator.contents import TWINS
+from hammer2_proofs.stateful.simulator.history import FaultHistory, Trouble
+from hammer2_proofs.stateful.simulator.images import CHUNK_BYTES
+from hammer2_proofs.stateful.simulator.world import Call, Interrupted, SourceFailed, World
 from hammer2_spec.vocabulary import INODE_BYTES
 
 _ROUNDING_SECONDS: Final = 1e-6

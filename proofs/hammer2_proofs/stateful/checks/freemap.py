@@ -4,12 +4,12 @@ from typing import Final
 
 from hammer2_cluster.device.crash import Write
 from hammer2_cluster.store.layout import NODE_OFFSET, ZONE_BYTES
-from hammer2_proofs.stateful.audit import Version
-from hammer2_proofs.stateful.drives import Drive
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.audit import Version
+from hammer2_proofs.stateful.simulator.drives import Drive
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("the freemap counts exactly the references, and no block in use is overwritten")
 

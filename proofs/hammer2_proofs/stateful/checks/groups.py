@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from hammer2_cluster.store.inode_data import InodeData
-from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.model import Change, Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("small puts that wait together share a commit")
 

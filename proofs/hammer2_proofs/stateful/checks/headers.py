@@ -6,12 +6,12 @@ from hammer2_cluster.device.crash import Write
 from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, NODE_OFFSET, PROMISE_OFFSET, header_offset
 from hammer2_cluster.store.promises import promised_in
 from hammer2_cluster.store.volume_header import VolumeHeader
-from hammer2_proofs.stateful.audit import Disk, Version
-from hammer2_proofs.stateful.drives import Drive
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.audit import Disk, Version
+from hammer2_proofs.stateful.simulator.drives import Drive
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("a header follows its whole tree and the header before it, and a promise never goes back")
 

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import Final
 
-from hammer2_proofs.stateful.contents import markers_of
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.contents import markers_of
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("once the faults have ended, every node catches up, and known damage is repaired")
 HEALING_SECONDS: Final = 120

@@ -3,12 +3,12 @@
 from collections.abc import Iterable
 from typing import Final
 
-from hammer2_proofs.stateful.audit import Disk
-from hammer2_proofs.stateful.contents import markers_of
-from hammer2_proofs.stateful.drives import Drive
-from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import Promise, shown_file
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.audit import Disk
+from hammer2_proofs.stateful.simulator.contents import markers_of
+from hammer2_proofs.stateful.simulator.drives import Drive
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("with a sound majority, nothing readable becomes unreadable unless it is deleted")
 

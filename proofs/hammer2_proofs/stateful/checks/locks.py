@@ -6,10 +6,10 @@ from typing import Final
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.network import messages as m
-from hammer2_proofs.stateful.events import Exchange, Rare
-from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.events import Exchange, Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("a node serves only the holder of its lock, and its stamp changes with its disk")
 

@@ -8,17 +8,17 @@ from itertools import combinations
 from operator import attrgetter
 from typing import Final
 
-from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.client.connection import Connection
 from hammer2_cluster.api.errors import ClusterError
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.store.promises import EPOCH_BITS
-from hammer2_proofs.stateful.audit import Disk, Version
-from hammer2_proofs.stateful.contents import Seen, read_all
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.images import Image
 from hammer2_proofs.stateful.model import READ, Change, Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.audit import Disk, Version
+from hammer2_proofs.stateful.simulator.contents import Seen, read_all
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.images import Image
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("every majority of the masters holds all that was acknowledged or read")
 

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.device.crash import Write
 from hammer2_cluster.store.layout import PROMISE_OFFSET, UNIT_BYTES
-from hammer2_proofs.stateful.drives import Drive
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.drives import Drive
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("writes arrive in order and without gaps, and no cache hides another client's write")
 SPARE_OFFSET: Final = PROMISE_OFFSET + 2 * UNIT_BYTES

@@ -3,13 +3,13 @@
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from hammer2_cluster.api.health import Status
-from hammer2_cluster.api.repair import NodeReport
-from hammer2_proofs.stateful.audit import Disk, newest_on
-from hammer2_proofs.stateful.history import FaultHistory
+from hammer2_cluster.api.maintenance.repair import NodeReport
+from hammer2_cluster.api.monitoring.health import Status
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.thresholds import QUEUE_BYTES
-from hammer2_proofs.stateful.world import Call, World
+from hammer2_proofs.stateful.simulator.audit import Disk, newest_on
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.thresholds import QUEUE_BYTES
+from hammer2_proofs.stateful.simulator.world import Call, World
 
 PROMISE: Final = Promise("status, warnings, fsck and resync report every fault of the disks, and no other")
 _ROOMY_BYTES: Final = 5 << 16

@@ -6,11 +6,11 @@ from typing import Final
 from hammer2_cluster.filesystem import file_data
 from hammer2_cluster.replication.tree_diff import UNDER_WAY
 from hammer2_cluster.store.inode_data import InodeData
-from hammer2_proofs.stateful.audit import Block, Version
-from hammer2_proofs.stateful.events import Rare
-from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.audit import Block, Version
+from hammer2_proofs.stateful.simulator.events import Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.world import World
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 PROMISE: Final = Promise("a tid means the same content on every disk")

@@ -3,11 +3,11 @@
 from typing import Final
 
 from hammer2_cluster.network import messages as m
-from hammer2_proofs.stateful.events import Exchange, Rare
-from hammer2_proofs.stateful.history import FaultHistory
-from hammer2_proofs.stateful.images import Image
 from hammer2_proofs.stateful.model import Promise
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.simulator.events import Exchange, Rare
+from hammer2_proofs.stateful.simulator.history import FaultHistory
+from hammer2_proofs.stateful.simulator.images import Image
+from hammer2_proofs.stateful.simulator.world import World
 
 PROMISE: Final = Promise("a node's reads show its disk, and a frozen view shows the disk as it was")
 

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 import hammer2_cluster
-from hammer2_cluster.api.repair import Repair
+from hammer2_cluster.api.maintenance.repair import Repair
 from hammer2_cluster.filesystem.replicas import leading
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume import entries_in

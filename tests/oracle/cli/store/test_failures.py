@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from hammer2_cluster.api import notes as failures
-from hammer2_cluster.api.notes import CAUSES, FILE, UNREADABLE
+from hammer2_cluster.api.storage import notes as failures
+from hammer2_cluster.api.storage.notes import CAUSES, FILE, UNREADABLE
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.local import Store
 from tests.support.store_command_kit import COMMAND, good, refused, run

@@ -8,8 +8,8 @@ from threading import Event
 import pytest
 from click.testing import Result
 
-from hammer2_cluster.api import timed_device
-from hammer2_cluster.api.timed_device import TimedDevice
+from hammer2_cluster.api.storage import timed_device
+from hammer2_cluster.api.storage.timed_device import TimedDevice
 from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.device.device import DeviceError, ReadError, WriteError
 from hammer2_cluster.device.file import FileDevice

@@ -1,0 +1,1 @@
+"""The work behind the calls of ``Cluster`` that change or download files."""

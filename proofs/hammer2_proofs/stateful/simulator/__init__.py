@@ -1,0 +1,1 @@
+"""The simulated machines on which the store runs, and the records of them that the checkers read."""
