@@ -3,6 +3,7 @@
 import os
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from functools import cache
@@ -26,6 +27,8 @@ _SPARE_DESCRIPTORS: Final = 12
 """Enough for ZeroMQ's threads and for one connection."""
 _ZEROMQ_THREADS: Final = 2
 _MAX_MILLISECONDS: Final = 2**31 - 1
+_RECONNECT_MILLISECONDS: Final = _MAX_MILLISECONDS // 2
+"""Twelve days. With reconnection switched off altogether, ZeroMQ would not report a refused connection."""
 _HANDSHAKE_FAILED: Final = (
     zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_AUTH
 )
@@ -35,11 +38,14 @@ def _socket(
     context: "zmq.Context[zmq.Socket[bytes]]", kind: int, address: Address, keys: Keys | None
 ) -> "zmq.Socket[bytes]":
     socket = context.socket(kind)
-    socket.linger, socket.maxmsgsize, socket.ipv6 = 0, MAX_FRAME_BYTES, ":" in address.host
+    socket.linger = 0
+    socket.maxmsgsize = MAX_FRAME_BYTES
+    socket.ipv6 = ":" in address.host
     socket.sndhwm = socket.rcvhwm = _QUEUED_MESSAGES
     socket.tcp_keepalive = 1
     if keys is not None:
-        socket.curve_publickey, socket.curve_secretkey = keys.public, keys.secret
+        socket.curve_publickey = keys.public
+        socket.curve_secretkey = keys.secret
     return socket
 
 
@@ -56,14 +62,28 @@ def _start_zeromq(_process: int) -> None:
     release = threading.Event()
     with ExitStack() as stack:
         for _ in range(_ZEROMQ_THREADS):
-            (trial := threading.Thread(target=release.wait, daemon=True)).start()
+            trial = threading.Thread(target=release.wait, daemon=True)
+            trial.start()
             stack.callback(trial.join)
             stack.callback(release.set)
     zmq.Context.instance().socket(zmq.PAIR).close()
 
 
+def _close_connection(socket: "zmq.Socket[bytes]", monitor: "zmq.Socket[bytes]", owner: int) -> None:
+    """Stop the events before their reader is closed. A forked child leaves its parent's sockets alone."""
+    if os.getpid() == owner:
+        socket.disable_monitor()
+        monitor.close(0)
+        socket.close(0)
+
+
 class SocketLink:
-    """A client's link. It connects when it first sends, and again after a failure."""
+    """A client's link. It connects when it first sends, and again after a failure.
+
+    The link learns of failures from a monitor socket, which it reads only during a request. An event that cannot be
+    queued there blocks ZeroMQ's I/O thread, and with it every link of the process. So the monitor outlives the events,
+    even if the link is dropped, and ZeroMQ does not reconnect by itself, because each attempt would queue more events.
+    """
 
     def __init__(self, address: Address, keys: Keys | None = None, silent_seconds: float = 10) -> None:
         """Prepare a link to the node at an address. It fails if the node's process is silent for so many seconds.
@@ -77,6 +97,7 @@ class SocketLink:
         self._keys: Final = keys
         self._sockets: tuple[zmq.Socket[bytes], zmq.Socket[bytes]] | None = None
         """The connection, and its monitor."""
+        self._close_sockets: Callable[[], object] = lambda: None
         self._poller = zmq.Poller()
         self._has_connected = self._has_shaken_hands = False
 
@@ -99,7 +120,6 @@ class SocketLink:
         context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
         events = f"inproc://monitor-{id(self)}-{time.monotonic_ns()}"
         with ExitStack() as undo:
-            # The monitor's reader comes first. An event without a reader blocks ZeroMQ's threads for ever.
             monitor = context.socket(zmq.PAIR)
             undo.callback(monitor.close, 0)
             monitor.connect(events)
@@ -107,6 +127,7 @@ class SocketLink:
             undo.callback(socket.close, 0)
             socket.monitor(events)
             undo.callback(socket.disable_monitor)
+            socket.reconnect_ivl = _RECONNECT_MILLISECONDS
             socket.heartbeat_ivl = self._silent_ms // 4 + 1
             socket.heartbeat_timeout = self._silent_ms + 1
             if self._keys is not None:
@@ -117,6 +138,9 @@ class SocketLink:
             self._poller.register(monitor, zmq.POLLIN)
             socket.connect(f"tcp://{address}")
             undo.pop_all()
+        finalizer = weakref.finalize(self, _close_connection, socket, monitor, os.getpid())
+        finalizer.atexit = False  # a daemon thread may still be using the sockets
+        self._close_sockets = finalizer
         return socket, monitor
 
     def send(self, frame: bytes) -> None:
@@ -134,11 +158,13 @@ class SocketLink:
     def _forget_if_inherited(self) -> None:
         """After a fork, the connection is the parent's."""
         if self._process != os.getpid():
-            self._process, self._sockets = os.getpid(), None
+            self._process = os.getpid()
+            self._sockets = None
 
     def receive(self, seconds: float) -> bytes | None:
         """See ``Link``."""
-        (socket, monitor), end = self._connected(), time.monotonic() + seconds
+        socket, monitor = self._connected()
+        end = time.monotonic() + seconds
         try:
             while ready := dict(self._poller.poll(max(0, round(1000 * (end - time.monotonic()))))):
                 if socket in ready:
@@ -163,22 +189,19 @@ class SocketLink:
         return "the handshake failed; check that a node listens there, with the same keys as the store"
 
     def _failure(self, cause: str) -> DisconnectedError:
-        self._disconnect(0)
+        self._disconnect()
         return DisconnectedError(f"{self.name}: {cause}")
 
-    def _disconnect(self, linger_ms: int) -> None:
-        if self._sockets is not None:
-            (socket, monitor), self._sockets = self._sockets, None
-            socket.disable_monitor()
-            monitor.close(0)
-            socket.close(linger_ms)
+    def _disconnect(self) -> None:
+        self._sockets = None
+        self._close_sockets()
 
     def close(self) -> None:
         """See ``Link``. The last message, usually an unlock, gets a moment to leave."""
         self._forget_if_inherited()
         if self._has_shaken_hands and self._sockets is not None:
             self._sockets[0].poll(20)
-        self._disconnect(0)
+        self._disconnect()
 
 
 def serve(
@@ -197,20 +220,22 @@ def serve(
     with ExitStack() as stack:
         context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         stack.callback(context.destroy, 0)
-        socket, gate = _socket(context, zmq.ROUTER, numeric, keys), context.socket(zmq.REP)
+        socket = _socket(context, zmq.ROUTER, numeric, keys)
+        gate = context.socket(zmq.REP)
         monitor = socket.get_monitor_socket(_HANDSHAKE_FAILED)
         stack.callback(socket.disable_monitor)
         try:
             if keys is not None:
                 gate.bind("inproc://zeromq.zap.01")
-                socket.curve_server, socket.zap_domain = True, b"hammer2"
+                socket.curve_server = True
+                socket.zap_domain = b"hammer2"
             socket.bind(f"tcp://{numeric}")
         except zmq.ZMQError as error:
             raise DisconnectedError(f"cannot listen on {address}: {zmq.strerror(error.errno or 0)}") from None
         listening(address._replace(port=int(socket.getsockopt_string(zmq.LAST_ENDPOINT).rpartition(":")[2])))
         poller = zmq.Poller()
-        for one in (socket, gate, monitor):
-            poller.register(one, zmq.POLLIN)
+        for source in (socket, gate, monitor):
+            poller.register(source, zmq.POLLIN)
         while not is_stopped():
             ready = dict(poller.poll(200))
             if gate in ready and keys is not None:
@@ -220,8 +245,8 @@ def serve(
                 log("refused a connection: the handshake failed; the peer left, or has other keys or protocols")
             if socket in ready:
                 peer, *frames = socket.recv_multipart()
-                is_one = len(frames) == 1
-                socket.send_multipart((peer, node.handle(frames[0]) if is_one else node.refusal("expected one frame")))
+                reply = node.handle(frames[0]) if len(frames) == 1 else node.refusal("expected one frame")
+                socket.send_multipart((peer, reply))
 
 
 def _authenticate(gate: "zmq.Socket[bytes]", keys: Keys) -> None:
