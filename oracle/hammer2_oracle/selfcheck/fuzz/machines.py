@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pkgutil import resolve_name
+from types import SimpleNamespace
 from typing import Any, Final, NamedTuple, cast
 from unittest.mock import patch
 
@@ -28,6 +29,7 @@ from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart
 LEAST_RUNS: Final = 2
 """Runs in every turn, however short. The first one that Hypothesis draws is trivial."""
 SHRINK_SECONDS: Final = 30
+"""Of CPU time, so that a busy machine prints the same program as a quiet one."""
 RUN_CPU_SECONDS: Final = 60
 """A run that takes longer has an endless loop."""
 BLOB: Final = re.compile(r"\s*You can reproduce .*@reproduce_failure\('[^']*', b'([^']*)'\).*", re.DOTALL)
@@ -76,7 +78,7 @@ class Turn:
 
     @property
     def steps(self) -> int:
-        """Of all runs so far."""
+        """The number of steps in all runs so far."""
         return self.counts["steps"]
 
     def run(self, seconds: float) -> None:
@@ -98,7 +100,10 @@ class Turn:
     def shrink(self) -> None:
         """Repeat the runs up to the failure, and shrink it."""
         # Hypothesis has no setting for this limit, and would warn of "five minutes" when it is reached.
-        limit = patch("hypothesis.internal.conjecture.engine.MAX_SHRINKING_SECONDS", SHRINK_SECONDS)
+        cpu_clock = SimpleNamespace(**vars(time) | {"perf_counter": time.process_time})
+        limit = patch.multiple(
+            "hypothesis.internal.conjecture.engine", MAX_SHRINKING_SECONDS=SHRINK_SECONDS, time=cpu_clock
+        )
         with limit, with_reporter(lambda _: None):
             self._search(lambda passed: passed > self.passed, Counter(), Phase.generate, Phase.shrink)
 

@@ -1,5 +1,6 @@
 """`hammer2-cluster fuzz` gives every machine a turn, and keeps, replays and clears failures."""
 
+import itertools
 import json
 import shlex
 import signal
@@ -59,7 +60,8 @@ def fuzz(minutes=0.001):
 @pytest.mark.parametrize("fault", ["step", "teardown"])
 def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fault):
     monkeypatch.setattr(Counter, "fault", fault)
-    found = fuzz(1)
+    monkeypatch.setattr("time.perf_counter", itertools.count(step=60.0).__next__)  # a very busy machine
+    found = fuzz(60)
     assert (found.exit_code, found.stdout.count("state.add(")) == (1, 3)
     program = found.stdout[found.stdout.index(f"from {__name__} import") : found.stdout.index("fuzz: failed")]
     with pytest.raises(AssertionError):
