@@ -39,6 +39,8 @@ CLUSTER: Final = Path(hammer2_cluster.__file__).parent
 OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "modifying", "snapshot", "topology")
 """The modules of the 33 operations."""
 TESTED: Final = Path("build/tests.json")
+TESTS_STEP: Final = "tests"
+"""The verification step that runs every test of a claim."""
 
 
 class Means(Enum):
@@ -282,18 +284,24 @@ class Evidence:
 
     def of(self, check: Check) -> Outcome:
         """Return the result of a check."""
-        if check.means is Means.TEST:
-            name = f"{check.by}::{check.name}"
-            is_current = self._tests_are_current
-            its = {outcome for ran, outcome in self._tests["outcomes"].items() if ran.partition("[")[0] == name}
-        else:
-            record, is_current = self._steps.get(check.by, (None, False))
-            its = {record.outcome} if record else set()
-        if not its:
+        if check.means is not Means.TEST:
+            return self._of_step(check.by)
+        name = f"{check.by}::{check.name}"
+        results = {result for case, result in self._tests["outcomes"].items() if case.partition("[")[0] == name}
+        if results and self._tests_are_current:
+            return Outcome.PASSED if results == {"passed"} else Outcome.FAILED
+        # A failure of the step does not say which test has failed, so only a pass counts.
+        if self._of_step(TESTS_STEP) is Outcome.PASSED:
+            return Outcome.PASSED
+        return Outcome.STALE if results else Outcome.NOT_RUN
+
+    def _of_step(self, step: str) -> Outcome:
+        if step not in self._steps:
             return Outcome.NOT_RUN
+        record, is_current = self._steps[step]
         if not is_current:
             return Outcome.STALE
-        return Outcome.PASSED if its == {"passed"} else Outcome.FAILED
+        return Outcome.PASSED if record.outcome == "passed" else Outcome.FAILED
 
     def said(self, check: Check) -> str:
         """Return the summary of the step that runs a check, if it is current."""

@@ -125,6 +125,17 @@ def test_a_step_that_did_not_pass_counts_as_failed(word: str) -> None:
     assert Evidence().of(PROVED) is Outcome.PASSED
 
 
+@pytest.mark.parametrize(
+    ("word", "sources", "expected"),
+    [("passed", "these", Outcome.PASSED), ("passed", "others", Outcome.NOT_RUN), ("failed", "these", Outcome.NOT_RUN)],
+)
+def test_a_current_pass_of_the_step_stands_for_a_test_that_has_not_run_here(word, sources, expected):
+    store_step_result(ledger.TESTS_STEP, word, sources)
+    assert Evidence().of(TESTED) is expected
+    store_test_results({f"{TESTED.by}::{TESTED.name}": "failed"})
+    assert Evidence().of(TESTED) is Outcome.FAILED
+
+
 def test_test_results_for_old_sources_are_discarded() -> None:
     store_test_results({"a": "passed"}, "others")
     store_test_results({"b": "passed"})
