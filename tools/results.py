@@ -1,6 +1,7 @@
 """Write the page of the results that the last release stored, and the counts in the README."""
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -8,39 +9,45 @@ from hammer2_oracle.findings import observed, sync
 from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.claims.evidence import Record
-from hammer2_oracle.selfcheck.verify.step import Kind
-from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS, level
+from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS
 from hammer2_spec.findings import FINDINGS
 from properties import ROOT, replaced
 
 PAGE: Final = ROOT / "docs" / "reference" / "results.md"
-HEAD: Final = """# Stored results
-
-This page has the exact bounds and scores that the steps of [`verify --deep`](verify.md) printed in their stored runs.
-[What is verified](../explanation/trusted-base.md) explains what they show. `make pages` writes it from `data/evidence`.
-
-Results are [stored only for a release](verify.md#stored-results). A step may have changed since the version in its row,
-and a newer step has no row. Results about repairs hold in the model;
-[the real code has its own](real-code.md).
-The times are from [two cores](performance.md), with two steps running at once.
-"""
+TEMPLATE: Final = ROOT / "tools" / "templates" / "results.md"
+ROW: Final = re.compile(r"\| `([a-z-]+)` \|")
+FIGURE: Final = re.compile(r"\{([^{}]*#[^{}]*)\}")
+"""A quote from a step's summary, in which ``#`` stands for the wanted number and ``*`` for any text."""
 
 
-def _row(record: Record) -> str:
-    said = record.said.removeprefix(f"{record.step}: ").replace("|", "\\|")
-    said = said.replace("today's", "upstream's")  # the wording of results that were stored by 0.4.0
-    result = said if record.outcome == "passed" else f"**{record.outcome}**"
-    version = f"{record.version} {record.commit}".strip() or "before 0.4.0"
-    return f"| `{record.step}` | {result} | {record.cpu_seconds:.0f} | {version} |"
+def _figure(record: Record, quote: str) -> str:
+    pattern = re.escape(quote).replace(r"\#", r"(?<![\d,.])(\d+(?:[,.]\d+)*)").replace(r"\*", ".*?")
+    match = re.search(pattern, record.said)
+    if match is None:
+        raise LookupError(f"{TEMPLATE}: the stored result of {record.step} does not say {quote!r}: {record.said}")
+    return match[1]
 
 
-def _lines(records: Sequence[Record]) -> Iterator[str]:
-    yield HEAD
-    kinds = {step.name: step.kind for step in level()}
-    for kind in Kind:
-        yield f"## {kind.value}\n\n| step | result | CPU-s | version |\n|---|---|---|---|"
-        yield from (_row(record) for record in records if kinds.get(record.step) is kind)
-        yield ""
+def _row(template: str, step: str, record: Record | None) -> str:
+    if record is None:
+        return f"| `{step}` | | no stored result | |"
+    if record.outcome != "passed":
+        return f"| `{step}` | | **{record.outcome}** | |"
+    filled = FIGURE.sub(lambda match: _figure(record, match[1]), template)
+    return f"{filled} {record.cpu_seconds:.0f} |"
+
+
+def page(records: Sequence[Record]) -> str:
+    """Fill the template with the figures of these records. Raises LookupError if a record lacks a figure."""
+    by_step = {record.step: record for record in records}
+    versions = ", ".join(sorted({record.version for record in records}))
+    lines = []
+    for line in TEMPLATE.read_text(encoding="utf-8").replace("{version}", versions).splitlines():
+        if row := ROW.match(line):
+            lines.append(_row(line, row[1], by_step.get(row[1])))
+        else:
+            lines.append(line)
+    return "\n".join(lines) + "\n"
 
 
 def pages() -> dict[Path, str]:
@@ -51,7 +58,7 @@ def pages() -> dict[Path, str]:
         r"\d+(?= defects\]\(docs/reference/sync-findings)": len(entries(sync.KIND, observed.KIND)),
     }
     readme = ROOT / "README.md"
-    return {PAGE: "\n".join(_lines([*evidence.read(evidence.KEPT)])), readme: replaced(readme, counts)}
+    return {PAGE: page([*evidence.read(evidence.KEPT)]), readme: replaced(readme, counts)}
 
 
 if __name__ == "__main__":
