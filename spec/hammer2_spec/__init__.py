@@ -1,6 +1,10 @@
 """The specification: constants, decisions, properties and the protocol model. Uses only the standard library.
 
-This module exports the types of the 2015 decision. ``hammer2_spec.vote`` has those of current HAMMER2.
+This module exports the types of the 2015 decision. ``hammer2_spec.vote`` has those of upstream HAMMER2.
+
+Start with ``decision.properties`` for the quorum and the focus, and with ``survival`` for the replication protocol. A
+citation such as L408 is a line of the original, hammer2_cluster.c of 2015, and C36 is an entry of ``claims``. A ghost
+field exists only to state a property; no real machine stores it.
 """
 
 from hammer2_spec._aliases import MOVED, RENAMED

@@ -155,7 +155,9 @@ def the_focus_can_be_written(cluster: ClusterView) -> bool:
 
 def members_agree_on_what_they_found(cluster: ClusterView) -> bool:
     """All members have the same type, key, keybits and size (C63)."""
-    return len({(c.bref.type, c.bref.key, c.bref.keybits, c.bytes) for c in chains_of(cluster)}) <= 1
+    return (
+        len({(chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes) for chain in chains_of(cluster)}) <= 1
+    )
 
 
 def has_members(cluster: ClusterView) -> bool:

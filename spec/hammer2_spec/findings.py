@@ -17,7 +17,9 @@ class Finding(NamedTuple):
     claims: tuple[str, ...]
     """The claims that it violates."""
     story: str
+    """The description of the defect."""
     mended: str
+    """The description of the fix."""
 
 
 FINDINGS: dict[str, Finding] = {

@@ -15,6 +15,7 @@ class LiteralFinding(NamedTuple):
     claims: tuple[str, ...]
     """The claims that it violates."""
     story: str
+    """The description of the defect."""
 
 
 NUMBERED: dict[tuple[str, str], LiteralFinding] = {
@@ -119,7 +120,6 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
         ),
     ),
 }
-"""Keyed by the ``stable_name`` of the violated invariant."""
-"""By id and violated invariant."""
+"""Keyed by the finding's id and the ``stable_name`` of the violated invariant."""
 
 LITERAL_FINDINGS = {invariant: finding for (_, invariant), finding in NUMBERED.items()}

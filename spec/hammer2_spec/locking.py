@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 
 class NodeLock(NamedTuple):
-    """A node's part. It is in memory only."""
+    """The state of one node's lock. It is in memory only."""
 
     token: int
-    """Of the present grant."""
+    """Identifies the present grant."""
     stamp: int
     """Names the node's present content."""
 

@@ -5,6 +5,9 @@ mount on a majority finds every acknowledged write, and adopts any write that it
 
 Only the equality of tokens and of stamps matters, which makes the state finite without a bound on the steps. A client's
 token is its number plus one. After each step a node's stamp is renamed PRESENT, and all its earlier ones EARLIER.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. A set of clients has one bit
+for each. An action returns the next state, or None if it is not enabled.
 """
 
 from enum import IntEnum
@@ -65,13 +68,13 @@ class Node(NamedTuple):
 
     token: int = 0
     holders: int = 0
-    """They believe that they hold a grant."""
+    """The clients that believe that they hold a grant."""
     saw_earlier: int = BOTH
-    """The stamp that they saw last is not the present one."""
+    """The clients whose last seen stamp is not the present one."""
     outdated: int = BOTH
-    """The node has changed, behind their back, since they began to cache its blocks."""
+    """The clients that have missed a change of the node since they began to cache its blocks."""
     written: int = 0
-    """It has their write in progress."""
+    """The clients whose write in progress has reached this master."""
 
 
 class Client(NamedTuple):
@@ -84,7 +87,7 @@ class Client(NamedTuple):
     missed: bool = False
     """Its caches lack an acknowledged write."""
     is_stale: bool = False
-    """They lacked one already when its operation began."""
+    """Its caches already lacked such a write when its operation began."""
 
 
 class State(NamedTuple):
@@ -122,6 +125,7 @@ def _seen_stamp(node: Node, c: int) -> int:
 
 
 def _is_usable(m: Setup, node: Node, c: int) -> bool:
+    """Return whether a client believes that it holds the lock, and the node would admit its requests."""
     return _has(node.holders, c) and (admits(_lock_of(node), c + 1) or not m.tokens)
 
 
@@ -154,7 +158,9 @@ def lock(m: Setup, s: State, c: int, i: int) -> State | None:
 def keep(m: Setup, s: State, c: int) -> State | None:
     """Serve from the caches."""
     client = s.clients[c]
-    count = sum(1 for i, n in enumerate(s.nodes) if (i < m.masters or not m.only_masters_count) and _has(n.holders, c))
+    count = sum(
+        1 for i, node in enumerate(s.nodes) if (i < m.masters or not m.only_masters_count) and _has(node.holders, c)
+    )
     needed = _majority(m)
     if not m.majority_is_unchanged:
         needed = 1
@@ -164,6 +170,7 @@ def keep(m: Setup, s: State, c: int) -> State | None:
 
 
 def _forgotten(node: Node, c: int) -> Node:
+    """Return the node after a client has dropped its stamp and its cached blocks."""
     return node._replace(saw_earlier=node.saw_earlier | 1 << c, outdated=node.outdated | 1 << c)
 
 
@@ -280,20 +287,21 @@ def a_client_with_stale_caches_holds_a_lock(_m: Setup, s: State) -> bool:
 
 def locking_model(setup: Setup, slaves: int) -> Model[Setup, State]:
     """Build the model."""
-    nodes, at_node = setup.masters + slaves, ("clients", "nodes")
+    nodes = setup.masters + slaves
+    client_and_node = ("clients", "nodes")
     return Model(
         name="locking",
         setup=setup,
         initial=(State((Node(),) * nodes, (Client(),) * 2),),
         sizes={"nodes": nodes, "clients": 2},
-        ranges={"nodes.token": 2} | {f"nodes.{it}": BOTH for it in Node._fields[1:]},
+        ranges={"nodes.token": 2} | {f"nodes.{field}": BOTH for field in Node._fields[1:]},
         actions=(
             Action("Begin", begin, ("clients",)),
-            Action("Lock", lock, at_node),
+            Action("Lock", lock, client_and_node),
             Action("Keep", keep, ("clients",)),
             Action("Mount", mount, ("clients",)),
-            Action("Write", write, at_node),
-            Action("WriteWithoutReply", write_without_reply, at_node, fault=True),
+            Action("Write", write, client_and_node),
+            Action("WriteWithoutReply", write_without_reply, client_and_node, fault=True),
             Action("Acknowledge", acknowledge, ("clients",)),
             Action("End", end, ("clients",)),
             Action("DropCaches", drop_caches, ("clients",)),

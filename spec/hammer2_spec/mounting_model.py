@@ -2,6 +2,8 @@
 
 An action returns the next state, or None if it is not enabled. Any enabled action may happen next, with any arguments.
 The other nodes enter only through ``adopt``, so the theorem holds whichever of them are present.
+
+``d`` is the state of the disk and its client. With ``torn``, the client crashes in the middle of writing a header.
 """
 
 from enum import IntEnum
@@ -43,6 +45,7 @@ class Disk(NamedTuple):
 
 
 def _written(d: Disk, slot: int, content: int, torn: bool) -> Disk:
+    """Write a header slot. A torn write leaves the slot invalid and the disk unmounted."""
     if torn:
         return Disk(replaced(d.slots, slot, INVALID), d.voted)
     return d._replace(slots=replaced(d.slots, slot, content))

@@ -4,6 +4,8 @@ The protocol is safe whichever nodes take part, but it makes progress only with 
 to leave out a node that has not failed: one that is slow, or is to be repaired or replaced. It then asks
 ``may_go_on_without``. `hammer2-cluster verify survival` proves the theorem at the end for every state of up to eight
 nodes, and therefore for any sequence of such choices.
+
+``node`` is the index of the node to leave out, and ``n`` that of any member.
 """
 
 from typing import NamedTuple
@@ -20,6 +22,7 @@ class Member(NamedTuple):
 
 
 def _can_carry(member: Member, tid: int) -> bool:
+    """Return whether a member can take the next write on top of this version without delay."""
     return member.takes_writes and member.keeps_up and member.tid == tid
 
 

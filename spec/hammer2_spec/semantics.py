@@ -206,5 +206,5 @@ def describe(semantics: Semantics) -> str:
             return name
     added = [f"+{name}" for name, on in zip(Semantics._fields, semantics, strict=True) if on]
     base = "repaired-2" if any(getattr(semantics, name) for name in VERSION_2_REPAIRS) else "repaired"
-    taken = [f"-{name}" for name, on in BASES[base]._asdict().items() if on and not getattr(semantics, name)]
-    return min(",".join(added), ",".join([base, *taken]).removeprefix("repaired,"), key=len)
+    removed = [f"-{name}" for name, on in BASES[base]._asdict().items() if on and not getattr(semantics, name)]
+    return min(",".join(added), ",".join([base, *removed]).removeprefix("repaired,"), key=len)

@@ -4,6 +4,8 @@ The live tree lists the snapshots, so the list survives like any write. Their co
 may do without them (L1436-1438). The store calls the two rules below. The actions follow one snapshot, and
 `hammer2-cluster verify survival` proves the theorem at the end for up to eight nodes. A copy that decays after it was
 written is outside the model.
+
+``s`` is the state, and ``n`` the index of a node. An action returns the next state, or None if it is not enabled.
 """
 
 from typing import NamedTuple

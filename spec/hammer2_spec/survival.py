@@ -1,9 +1,10 @@
-"""The replication protocol on one page: Multi-Paxos over whole versions of a filesystem, with disks that can be lost.
+"""The abstract replication protocol: Multi-Paxos over whole versions of a filesystem, with disks that can be lost.
 
 An action returns the next state, or None if it is not enabled. Any enabled action may happen next, with any arguments,
-and a client or master may stop at any time. ``c`` is a client and ``n`` a master. `hammer2-cluster verify survival`
-proves the theorem at the end for any number of each, and that ``hammer2_spec.protocol`` takes only these steps.
-Ghost fields are in no machine's memory. Only ``voters`` uses two of them, and says how a client does without.
+and a client or master may stop at any time. ``s`` is the state, ``c`` a client and ``n`` a master.
+`hammer2-cluster verify survival` proves the theorem at the end for any number of clients and masters, and proves within
+bounds that ``hammer2_spec.protocol`` takes only these steps. No machine stores the ghost fields. ``voters`` reads two
+of them, and says how a real client gets the same information.
 """
 
 from enum import IntEnum

@@ -4,6 +4,13 @@ from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 
 
+def _spelling_hint(word: str, names: Collection[str]) -> str:
+    """Return the switches that resemble a misspelt word, in parentheses, or an empty string."""
+    sign = "-" if word.startswith("-") else "+"
+    suggestions = [sign + name for name in get_close_matches(word[-50:], names)]
+    return f" ({' or '.join(suggestions)}?)" if suggestions else ""
+
+
 def chosen(text: str, names: Collection[str], bases: Mapping[str, frozenset[str]]) -> frozenset[str]:
     """Return the switches that are on in a comma-separated selection such as ``seed,+majority_tid``.
 
@@ -12,19 +19,21 @@ def chosen(text: str, names: Collection[str], bases: Mapping[str, frozenset[str]
     """
     words = [word.strip() for word in text.split(",")]
     base = bases.get(words[0])
+    switch_words = words if base is None else words[1:]
     changes: list[tuple[str, bool]] = []
-    for word in words[base is not None :]:
-        sign, name = word[:1], word[1:].replace("-", "_")
+    for word in switch_words:
+        sign = word[:1]
+        name = word[1:].replace("-", "_")
         if sign not in ("+", "-") or name not in names:
-            like = [f"{sign if sign in ('+', '-') else '+'}{near}" for near in get_close_matches(word[-50:], names)]
-            perhaps = f" ({' or '.join(like)}?)" if like else ""
+            hint = _spelling_hint(word, names)
             raise ValueError(
-                f"semantics {word!r}: expected {', '.join(bases)}, or + or - and the name of a repair{perhaps}"
+                f"semantics {word!r}: expected {', '.join(bases)}, or + or - and the name of a repair{hint}"
             )
         changes.append((name, sign == "+"))
     if base is None:
         if len({on for _, on in changes}) > 1:
             raise ValueError(f"semantics {text!r}: begin with seed or repaired to mix + and -")
-        base = bases["seed" if changes[0][1] else "repaired"]
-    last = dict(changes)
-    return frozenset(name for name in names if last.get(name, name in base))
+        _, is_addition = changes[0]
+        base = bases["seed" if is_addition else "repaired"]
+    last_setting = dict(changes)
+    return frozenset(name for name in names if last_setting.get(name, name in base))

@@ -80,7 +80,7 @@ class Model(Generic[Setup, State]):
         actions: the transitions.
         invariants: must hold in every reachable state.
         step_invariants: must hold for every transition.
-        witnesses: situations that must be reachable, to show that the exploration is not vacuous.
+        witnesses: scenarios that must be reachable, to show that the exploration is not vacuous.
         normalize: maps equivalent states to one, or to None beyond the bounds. Those are counted and left out.
         alike: groups of interchangeable nodes, as indices into ``symmetric``.
         symmetric: the tuple of the state that symmetry reduction permutes.

@@ -15,7 +15,7 @@ RESOLVE_GROUPS: Final = (
     ("ranked_soft",),
     ("no_pfs_root",),
 )
-THE_REST: Final = tuple(it for it in Semantics._fields if it not in RESOLVE_REPAIRS)
+THE_REST: Final = tuple(repair for repair in Semantics._fields if repair not in RESOLVE_REPAIRS)
 """A run of the operations stops at its first violation, which hides the later ones. Only a set of repairs under which
 every rule holds is therefore known to make nothing worse, and this group is not split."""
 

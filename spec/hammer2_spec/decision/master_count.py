@@ -36,7 +36,7 @@ def two_views_with_any_count(first: Configuration, verdict: Verdict, second: Con
 
 
 INTERSECTION = [
-    replace(it, name=f"with_any_count_{it.name}", given=two_views_with_any_count)
-    for it in PROPERTIES
-    if isinstance(it, PairProperty) and it.given is two_views_of_one_pfs
+    replace(prop, name=f"with_any_count_{prop.name}", given=two_views_with_any_count)
+    for prop in PROPERTIES
+    if isinstance(prop, PairProperty) and prop.given is two_views_of_one_pfs
 ]

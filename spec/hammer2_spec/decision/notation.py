@@ -94,23 +94,25 @@ def arguments(configuration: Configuration) -> list[str]:
     options = ["--no-pfs"] if pfs_nmasters is None else ["--nmasters", str(pfs_nmasters)]
     if prior == FOREIGN:
         options += ["--prior", "foreign"]
-    words = ["*" * (i == prior) + format_slot(slot) for i, slot in enumerate(slots)]
+    words = [("*" if i == prior else "") + format_slot(slot) for i, slot in enumerate(slots)]
     return [*options, "--flags", f"{flags:#x}", *words]
 
 
 def draw(slots: Sequence[Slot], marks: Mapping[str, int | None]) -> list[str]:
     """Draw the slots in a row, with a labelled arrow for each focus. A focus outside the row is described in words."""
     members = [format_slot(slot) for slot in slots]
-    columns = [max(len(member), 2) for member in members]
-    label = max(len(name) for name in ["member", *marks])
+    widths = [max(len(member), 2) for member in members]
+    label_width = max(len(name) for name in ["member", *marks])
 
     def line(name: str, cells: Sequence[str]) -> str:
-        return "  ".join([name.ljust(label), *(cell.ljust(n) for cell, n in zip(cells, columns, strict=True))]).rstrip()
+        return "  ".join(
+            [name.ljust(label_width), *(cell.ljust(width) for cell, width in zip(cells, widths, strict=True))]
+        ).rstrip()
 
     lines = [line("slot", [str(i) for i in range(len(slots))]), line("member", members)]
     for name, focus in marks.items():
         if focus is not None and 0 <= focus < len(slots):
             lines.append(line(name, ["^" if i == focus else "" for i in range(len(slots))]))
         else:
-            lines.append(f"{name.ljust(label)}  {format_focus(focus)}")
+            lines.append(f"{name.ljust(label_width)}  {format_focus(focus)}")
     return lines

@@ -3,6 +3,8 @@
 A ``Property`` relates one configuration to its verdict. A ``PairProperty`` relates two configurations and their
 verdicts. Both are plain functions in the dialect that is lifted to z3, and neither calls the decision. The docstring of
 a property or hypothesis is its statement in English, and reports print it.
+
+In a pair, ``verdict`` belongs to the configuration ``first``, and ``then`` to ``second``. ``i`` and ``j`` are slots.
 """
 
 from collections.abc import Callable, Sequence

@@ -84,7 +84,12 @@ def choose(
     agreed: Quorum,
     semantics: Semantics,
 ) -> Verdict:
-    """Select the focus, error and flags, given the result of the vote (L430-553)."""
+    """Select the focus, error and flags, given the result of the vote (L430-553).
+
+    The order of preference is a soft master, a soft slave, a super-root, the previous focus (unless ``fresh_focus`` is
+    on), a trusted master and a trusted slave. Without ``ranked_soft``, an assertion fails at a second soft master, or
+    at a second soft slave that no soft master precedes.
+    """
     roots = members(slots, pfs_nmasters, PfsType.SUPROOT)
     soft_masters = members(slots, pfs_nmasters, PfsType.SOFT_MASTER)
     soft_slaves = members(slots, pfs_nmasters, PfsType.SOFT_SLAVE)

@@ -1,4 +1,8 @@
-"""Failures (L1374-1407): nodes disconnect, reconnect, crash, lose their media or fill up, and links are cut."""
+"""Failures (L1374-1407): nodes disconnect, reconnect, crash, lose their disks or fill up, and links are cut.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. An action returns the next
+state, or None if it is not enabled.
+"""
 
 from hammer2_spec.protocol.state import (
     Client,
@@ -27,7 +31,7 @@ def no_quorum_is_connected(m: Setup, s: State) -> bool:
     return sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.connected) < majority(m)
 
 
-def _remembered(m: Setup, s: State) -> State:
+def _with_outage_noted(m: Setup, s: State) -> State:
     if m.history and no_quorum_is_connected(m, s):
         return s._replace(outage=True)
     return s
@@ -43,7 +47,7 @@ def disconnect(m: Setup, s: State, i: int) -> State | None:
         node = write_disabled(node)
     s = after_fault(m, s)
     s = s._replace(nodes=replaced(s.nodes, i, node))
-    return _remembered(m, s)
+    return _with_outage_noted(m, s)
 
 
 def crash(m: Setup, s: State, i: int) -> State | None:
@@ -84,19 +88,19 @@ def heal(_m: Setup, s: State, c: int, i: int) -> State | None:
     return s._replace(nodes=replaced(s.nodes, i, node._replace(cut=node.cut & ~(1 << c))))
 
 
-def _doubtful(client: Client, node: Node, c: int) -> Client:
+def _with_stale_promise(client: Client, node: Node, c: int) -> Client:
     if client.phase == Phase.ELECT and holds_reply(node, c):
         return client._replace(stale_promise=True)
     return client
 
 
-def _voided(s: State, node: Node) -> int:
+def _replies_without_promises(s: State, node: Node) -> int:
     waiting = sum(1 << c for c, client in enumerate(s.clients) if client.phase == Phase.ELECT)
     return node.replies & ~waiting
 
 
 def lose_media(m: Setup, s: State, i: int) -> State | None:
-    """Replace a master's media with blank media. Promises that it has already sent still arrive."""
+    """Replace a master's disk with a blank one. Promises that it has already sent still arrive."""
     node = s.nodes[i]
     lost = losses_so_far(s)
     if lost >= m.losses or not few_epochs(m, s):
@@ -112,9 +116,9 @@ def lose_media(m: Setup, s: State, i: int) -> State | None:
         cut=node.cut,
     )
     if m.void_lost_promises:
-        return s._replace(nodes=replaced(s.nodes, i, blank._replace(replies=_voided(s, node))))
+        return s._replace(nodes=replaced(s.nodes, i, blank._replace(replies=_replies_without_promises(s, node))))
     s = s._replace(nodes=replaced(s.nodes, i, blank))
-    return s._replace(clients=tuple(_doubtful(client, node, c) for c, client in enumerate(s.clients)))
+    return s._replace(clients=tuple(_with_stale_promise(client, node, c) for c, client in enumerate(s.clients)))
 
 
 def no_space_for_copy(m: Setup, s: State, i: int) -> State | None:

@@ -1,4 +1,7 @@
-"""Liveness goals: states that must be reached once faults stop."""
+"""Liveness goals: states that must be reached once faults stop.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node.
+"""
 
 from collections.abc import Callable
 
@@ -45,8 +48,8 @@ def all_nodes_are_synchronized(m: Setup, s: State) -> bool:
 
 def all_connected_nodes_are_synchronized(m: Setup, s: State) -> bool:
     """If a majority of masters is connected, all connected nodes are synchronized."""
-    there = sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.connected and not node.blank)
-    if there < majority(m):
+    connected_masters = sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.connected and not node.blank)
+    if connected_masters < majority(m):
         return True
     return any(
         client.phase == Phase.READY

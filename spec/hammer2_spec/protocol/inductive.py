@@ -1,7 +1,12 @@
 """Inductive invariants: if all hold before an action, all hold after it, for unbounded tids.
 
-They strengthen ``equal_tids_have_equal_content`` until it is inductive, provided that no media is lost.
+They strengthen ``equal_tids_have_equal_content`` until it is inductive, provided that no disk is lost.
 ``hammer2-cluster prove protocol`` proves them.
+
+The argument is that each tid is assigned once. A master promises an epoch to one client only, and majorities intersect,
+so an epoch has at most one session. That session holds the highest tid of its epoch, so its next tid is new.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. ``d`` is a second client.
 """
 
 from collections.abc import Callable
@@ -162,21 +167,23 @@ def promised_at_least(m: Setup, s: State, epoch: int) -> int:
     return sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.promised >= epoch)
 
 
-def _backed(m: Setup, s: State, epoch: int) -> bool:
+def _promised_by_a_majority(m: Setup, s: State, epoch: int) -> bool:
     return promised_at_least(m, s, epoch) >= majority(m)
 
 
 def every_epoch_was_promised_by_a_majority(m: Setup, s: State) -> bool:
     """If a version or session of an epoch exists, a majority of masters has promised that epoch or a later one."""
     for node in s.nodes:
-        if not _backed(m, s, epoch_of(node.durable_tid)) or not _backed(m, s, epoch_of(node.volatile_tid)):
+        if not _promised_by_a_majority(m, s, epoch_of(node.durable_tid)) or not _promised_by_a_majority(
+            m, s, epoch_of(node.volatile_tid)
+        ):
             return False
-        if syncing(node) and not _backed(m, s, epoch_of(node.snapshot_tid)):
+        if syncing(node) and not _promised_by_a_majority(m, s, epoch_of(node.snapshot_tid)):
             return False
     for client in s.clients:
-        if client.phase != Phase.IDLE and not _backed(m, s, epoch_of(client.prior_tid)):
+        if client.phase != Phase.IDLE and not _promised_by_a_majority(m, s, epoch_of(client.prior_tid)):
             return False
-        if in_session(client) and not _backed(m, s, client.epoch):
+        if in_session(client) and not _promised_by_a_majority(m, s, client.epoch):
             return False
     return True
 
@@ -233,22 +240,26 @@ def recovered_content_matches_every_copy(_m: Setup, s: State) -> bool:
     return True
 
 
-def _empty(tid: int, content: int) -> bool:
+def _empty_if_first(tid: int, content: int) -> bool:
     return tid != 0 or content == 0
 
 
 def the_first_version_is_empty(_m: Setup, s: State) -> bool:
     """Tid 0 is that of the version without any write."""
     for node in s.nodes:
-        if not _empty(node.durable_tid, node.durable_content) or not _empty(node.volatile_tid, node.volatile_content):
+        if not _empty_if_first(node.durable_tid, node.durable_content) or not _empty_if_first(
+            node.volatile_tid, node.volatile_content
+        ):
             return False
-        if syncing(node) and not _empty(node.snapshot_tid, node.snapshot_content):
+        if syncing(node) and not _empty_if_first(node.snapshot_tid, node.snapshot_content):
             return False
     for client in s.clients:
-        if client.phase == Phase.ELECT and not _empty(client.prior_tid, client.content):
+        if client.phase == Phase.ELECT and not _empty_if_first(client.prior_tid, client.content):
             return False
         if in_session(client):
-            if not _empty(client.tid, client.content) or not _empty(client.prior_tid, client.prior_content):
+            if not _empty_if_first(client.tid, client.content) or not _empty_if_first(
+                client.prior_tid, client.prior_content
+            ):
                 return False
     return True
 
@@ -310,7 +321,7 @@ INDUCTIVE = (
     passes_never_copy_an_older_version,
     equal_tids_have_equal_content,
 )
-"""The conjunction is inductive if no media is lost."""
+"""The conjunction is inductive if no disk is lost."""
 
 CONSEQUENCES = (
     nodes_reported_in_sync_are_up_to_date,
@@ -329,18 +340,18 @@ WHERE_NO_MEDIA_IS_LOST = frozenset(
         no_epoch_can_be_won_twice,
     }
 )
-"""Promises are lost with their media, so these hold only if no media is lost."""
+"""Promises are lost with their disks, so these hold only if no disk is lost."""
 WHERE_A_PASS_ENDS_WITH_ITS_SESSION = frozenset({a_pass_copies_a_version_of_its_session})
 
 
 def strengthening(setup: Setup) -> tuple[Callable[[Setup, State], bool], ...]:
     """Return the inductive invariants that apply to these bounds and are not already checked."""
-    absent: set[Callable[[Setup, State], bool]] = {equal_tids_have_equal_content}
+    excluded: set[Callable[[Setup, State], bool]] = {equal_tids_have_equal_content}
     if setup.losses:
-        absent |= WHERE_NO_MEDIA_IS_LOST
+        excluded |= WHERE_NO_MEDIA_IS_LOST
     if setup.late_finish:
-        absent |= WHERE_A_PASS_ENDS_WITH_ITS_SESSION
-    return tuple(kept for kept in INDUCTIVE if kept not in absent)
+        excluded |= WHERE_A_PASS_ENDS_WITH_ITS_SESSION
+    return tuple(invariant for invariant in INDUCTIVE if invariant not in excluded)
 
 
 def durable_tids_never_decrease(_m: Setup, before: State, after: State) -> bool:

@@ -1,4 +1,9 @@
-"""Safety invariants of the protocol. A write is "known" once it has been acknowledged or read."""
+"""Safety invariants of the protocol. A write is "known" once it has been acknowledged or read.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. ``d`` is a second client.
+Contents are bit sets of writes, so ``a & ~b == 0`` says that b contains a. A predicate of ``before`` and ``after``
+applies to a step; ``model`` says to which actions.
+"""
 
 from hammer2_spec._released_names import released_predicates
 from hammer2_spec.protocol.reading import answer_content, has_new_write, quorum_answers
@@ -28,7 +33,10 @@ def in_set(masters: int, i: int) -> bool:
 
 
 def has_all_known_writes(m: Setup, s: State, masters: int) -> bool:
-    """Return whether the highest version on these masters' media is complete and has every known write."""
+    """Return whether the highest version on these masters' disks is complete and has every known write.
+
+    ``masters`` is a bit set. Nothing is promised for a set with a blank disk, so such a set passes.
+    """
     if any(node.blank and in_set(masters, i) for i, node in enumerate(s.nodes)):
         return True
     highest = max((node.durable_tid for i, node in enumerate(s.nodes) if in_set(masters, i)), default=0)
@@ -69,7 +77,7 @@ def nonatomic_reads_return_all_earlier_writes(m: Setup, s: State) -> bool:
     return contains(m, s.read_content, s.read_since)
 
 
-def _at(node: Node, tid: int, content: int) -> bool:
+def _node_copies_match(node: Node, tid: int, content: int) -> bool:
     """Return whether no copy on a node has this tid with different content."""
     if node.blank:
         return True
@@ -84,7 +92,7 @@ def _at(node: Node, tid: int, content: int) -> bool:
 def all_copies_match(s: State, tid: int, content: int) -> bool:
     """Return whether every copy with this tid, on nodes and in sessions, has this content."""
     for node in s.nodes:
-        if not _at(node, tid, content):
+        if not _node_copies_match(node, tid, content):
             return False
     for client in s.clients:
         if client.phase in (Phase.RECOVER, Phase.READY, Phase.WRITE):

@@ -39,10 +39,10 @@ CLIENTS, NODES, MASTERS, SOFT, ALL_EPOCHS = "clients", "nodes", "masters", "soft
 
 def groups(masters: int, nodes: int, views: tuple[int, ...]) -> tuple[tuple[int, ...], ...]:
     """Return the groups of interchangeable nodes: those of the same type and in the same views."""
-    like: dict[tuple[bool, ...], list[int]] = {}
+    by_role: dict[tuple[bool, ...], list[int]] = {}
     for i in range(nodes):
-        like.setdefault((i < masters, *(view >> i & 1 == 1 for view in views)), []).append(i)
-    return tuple(tuple(group) for group in like.values())
+        by_role.setdefault((i < masters, *(view >> i & 1 == 1 for view in views)), []).append(i)
+    return tuple(tuple(group) for group in by_role.values())
 
 
 ACTIONS: tuple[Action[Setup, State], ...] = (

@@ -1,4 +1,7 @@
-"""Format the numbers in a state for traces."""
+"""Format the numbers in a state for traces.
+
+``m`` is the setup of the model.
+"""
 
 from collections.abc import Callable, Mapping
 
@@ -15,13 +18,17 @@ def writes(m: Setup, content: int) -> str:
     """Format a set of writes: a letter each, + per recorded replacement, ! for a mixture of versions, - if empty."""
     letters = "".join(chr(ord("a") + write) for write in range(m.writes) if content >> write & 1)
     recorded = sum(1 for loss in range(1, m.losses + 1) if content & replacement(m, loss))
-    return letters + "+" * recorded + ("!" if content & mixture(m) else "") or "-"
+    mixture_mark = "!" if content & mixture(m) else ""
+    return (letters + "+" * recorded + mixture_mark) or "-"
 
 
 def clients(m: Setup, mask: int) -> str:
     """Format a set of clients."""
-    members = [str(c) for c in range(len(m.views)) if mask >> c & 1]
-    return f"client{'s' * (len(members) > 1)} {' and '.join(members)}" if members else "no client"
+    members = [str(client) for client in range(len(m.views)) if mask >> client & 1]
+    if not members:
+        return "no client"
+    noun = "clients" if len(members) > 1 else "client"
+    return f"{noun} {' and '.join(members)}"
 
 
 def to_clients(m: Setup, mask: int) -> str:

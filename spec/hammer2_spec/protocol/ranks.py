@@ -1,4 +1,11 @@
-"""State normalization: only the order of epochs, and of tids within an epoch, matters."""
+"""State normalization: only the order of epochs, and of tids within an epoch, matters.
+
+Every election and write makes a higher number, so unlimited runs would have infinitely many states. ``ranked`` closes
+the gaps between the numbers in use: epochs 0, 3 and 7 become 0, 1 and 2. It must rename every field that holds an epoch
+or a tid, or later comparisons would change their results.
+
+``m`` is the setup, and ``s`` the state.
+"""
 
 from hammer2_spec.protocol.sessions import EPOCHS
 from hammer2_spec.protocol.state import (

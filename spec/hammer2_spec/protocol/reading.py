@@ -1,4 +1,10 @@
-"""Hard reads: a majority of masters answers with one durable version (L69-77, L404-430)."""
+"""Hard reads: a majority of masters answers with one durable version (L69-77, L404-430).
+
+A read counts flushed versions only. A version in memory could be lost in a crash after the read has returned it.
+
+``m`` is the setup, ``s`` the state, and ``i`` the index of a node. An action returns the next state, or None if it is
+not enabled.
+"""
 
 from hammer2_spec.protocol.state import Node, Setup, State, majority, mixture, usable
 from hammer2_spec.transition_system import replaced
@@ -75,7 +81,7 @@ def read_start(m: Setup, s: State) -> State | None:
     """Start a read that collects answers one by one."""
     if not m.reader or s.reading:
         return None
-    return s._replace(reading=True, read_since=s.known, nodes=tuple(n._replace(read=False) for n in s.nodes))
+    return s._replace(reading=True, read_since=s.known, nodes=tuple(node._replace(read=False) for node in s.nodes))
 
 
 def read_answer(m: Setup, s: State, i: int) -> State | None:

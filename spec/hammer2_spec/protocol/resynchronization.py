@@ -1,4 +1,12 @@
-"""Resynchronization (L1421-1447): a pass copies a virtual snapshot of the session's last version to one node."""
+"""Resynchronization (L1421-1447): a pass copies a virtual snapshot of the session's last version to one node.
+
+The target is write-disabled during the pass, and keeps its old version until it adopts the new one atomically. An
+interrupted pass therefore destroys no copy that a majority relies on. If writes overtake a pass, the next pass blocks
+new writes; otherwise a busy client could keep the node behind forever.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. An action returns the next
+state, or None if it is not enabled.
+"""
 
 from hammer2_spec.protocol.sessions import is_source
 from hammer2_spec.protocol.state import (
@@ -49,7 +57,7 @@ def target_content(client: Client) -> int:
 
 
 def may_admit(m: Setup, client: Client, node: Node) -> bool:
-    """Return whether a blank node may be filled. The copied version must record that its media was replaced."""
+    """Return whether a blank node may be filled. The copied version must record that its disk was replaced."""
     if m.admit_between_writes:
         return client.phase == Phase.READY
     if not m.record_replacement:
@@ -85,19 +93,19 @@ def sync_begin(m: Setup, s: State, c: int, i: int) -> State | None:
         return None
     if m.one_torn_at_a_time and i < m.masters and another_master_is_torn(m, s, i):
         return None
-    torn = not m.keep_old_version and not node.blank and (node.durable_tid != tid or node.incomplete)
+    copies_in_place = not m.keep_old_version and not node.blank and (node.durable_tid != tid or node.incomplete)
     exclusive = node.sync == Sync.OVERTAKEN and m.exclusive_pass
-    early = not m.stamp_last and not node.blank and node.durable_tid != tid
+    stamps_early = not m.stamp_last and not node.blank and node.durable_tid != tid
     node = write_disabled(node)
     node = node._replace(sync=Sync.PASS, owner=c, snapshot_tid=tid, snapshot_content=target_content(client))
     if m.late_finish:
         node = node._replace(pass_epoch=client.epoch)
-    if early:
+    if stamps_early:
         content = node.durable_content | mixture(m)
         node = node._replace(durable_tid=tid, volatile_tid=tid, durable_content=content, volatile_content=content)
     if exclusive:
         node = node._replace(sync=Sync.EXCLUSIVE)
-    if torn:
+    if copies_in_place:
         node = node._replace(
             durable_content=node.durable_content | mixture(m),
             volatile_content=node.durable_content | mixture(m),
@@ -121,7 +129,7 @@ def orphaned(m: Setup, client: Client, node: Node) -> bool:
 
 
 def refused(m: Setup, client: Client, node: Node) -> bool:
-    """Return whether a node refuses to finish a pass because it has promised a later epoch or its media is ahead."""
+    """Return whether a node refuses to finish a pass because it has promised a later epoch or its disk is ahead."""
     if m.promise and m.refuse_lower_epochs and node.promised > epoch_of_pass(m, client, node):
         return True
     if m.admit_between_writes and node.blank:

@@ -1,4 +1,13 @@
-"""Sessions: a client is promised an epoch by a majority, recovers the last version, and serves it until it ends."""
+"""Sessions: a client is promised an epoch by a majority, recovers the last version, and serves it until it ends.
+
+A client goes from IDLE through ELECT and RECOVER to READY. With its promise, each master reports its version, which is
+called evidence. Majorities intersect, so the newest evidence has every acknowledged write. The client restamps that
+version with its own epoch before serving it. Otherwise a later recovery could prefer an abandoned write with a higher
+tid.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. An action returns the next
+state, or None if it is not enabled.
+"""
 
 from hammer2_spec.protocol.state import (
     UNLIMITED,
@@ -35,7 +44,7 @@ EPOCHS = 15
 
 def another_client_is_active(s: State, c: int) -> bool:
     """Return whether another client has a session."""
-    return any(d != c and other.phase != Phase.IDLE for d, other in enumerate(s.clients))
+    return any(index != c and other.phase != Phase.IDLE for index, other in enumerate(s.clients))
 
 
 def highest_promise_reached(m: Setup, s: State, c: int) -> int:
@@ -148,7 +157,7 @@ def promise(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def valid_promises(m: Setup, s: State, c: int) -> int:
-    """Count the promises, except those from lost media whose replacement the evidence records.
+    """Count the promises, except those from lost disks whose replacement the evidence records.
 
     Any replacement of the master counts, because it may have lost another disk since the one that promised.
     """
@@ -179,7 +188,7 @@ def win(m: Setup, s: State, c: int) -> State | None:
     )
     s = without_replies(s, c)
     if not stamped:
-        # A node with this version on its media has nothing left to flush.
+        # A node with this version on its disk has nothing left to flush.
         s = s._replace(nodes=tuple(_counted_if_flushed(node, c, tid) for node in s.nodes))
     return s._replace(clients=replaced(s.clients, c, client))
 
@@ -246,7 +255,7 @@ def stuck(m: Setup, s: State, c: int) -> bool:
     return not source_reached(m, s, c)
 
 
-def _released(m: Setup, node: Node, c: int) -> Node:
+def _without_pass_of(m: Setup, node: Node, c: int) -> Node:
     if node.sync != Sync.NONE and node.owner == c and not (m.late_finish and syncing(node)):
         return without_sync(node)
     return node
@@ -254,7 +263,7 @@ def _released(m: Setup, node: Node, c: int) -> Node:
 
 def _end(m: Setup, s: State, c: int) -> State:
     s = without_replies(s, c)
-    s = s._replace(nodes=tuple(_released(m, node, c) for node in s.nodes))
+    s = s._replace(nodes=tuple(_without_pass_of(m, node, c) for node in s.nodes))
     return s._replace(clients=replaced(s.clients, c, Client()))
 
 
@@ -283,7 +292,7 @@ def answer(m: Setup, s: State, c: int, i: int) -> State | None:
     return s._replace(nodes=replaced(s.nodes, i, with_reply(node, c)))
 
 
-def _taken_back(m: Setup, node: Node, c: int, i: int, tid: int) -> Node:
+def _rolled_back(m: Setup, node: Node, c: int, i: int, tid: int) -> Node:
     if node.volatile_tid == tid and in_reach(m, node, c, i):
         return write_disabled(node)
     return node
@@ -295,7 +304,7 @@ def abort(m: Setup, s: State, c: int) -> State | None:
     if m.unique_tids or client.phase != Phase.WRITE:
         return None
     s = without_replies(s, c)
-    s = s._replace(nodes=tuple(_taken_back(m, node, c, i, client.tid) for i, node in enumerate(s.nodes)))
+    s = s._replace(nodes=tuple(_rolled_back(m, node, c, i, client.tid) for i, node in enumerate(s.nodes)))
     client = client._replace(phase=Phase.READY, tid=client.prior_tid, content=client.prior_content)
     return s._replace(clients=replaced(s.clients, c, client))
 

@@ -1,6 +1,8 @@
 """A soft master follows a session until it has writes of its own, and is written without a quorum.
 
 No other action reads its state, so it is not part of a quorum, not a resync target, and exempt from convergence.
+
+``s`` is the state, ``c`` the index of a client and ``k`` that of a soft master.
 """
 
 from hammer2_spec.protocol.resynchronization import target_tid

@@ -1,7 +1,9 @@
-"""The protocol state: each node's media and memory, each client's session, and ghost variables.
+"""The protocol state: each node's disk and memory, each client's session, and ghost variables.
 
 A tid is (epoch, sequence), packed into one int. A version's content is the bit set of the writes in it, so a lost write
 shows as a missing bit.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node.
 """
 
 from enum import IntEnum
@@ -34,19 +36,19 @@ class Sync(IntEnum):
 
 
 class Node(NamedTuple):
-    """A node. On its media: ``promised``, ``durable_*``, ``blank``, ``incomplete``; the rest is lost with its memory.
+    """A node. On its disk: ``promised``, ``durable_*``, ``blank``, ``incomplete``; the rest is lost with its memory.
 
     Attributes:
         promised: the highest epoch it has promised to; it refuses lower ones.
-        durable_tid: the version on its media.
+        durable_tid: the version on its disk.
         durable_content: the writes in it.
-        volatile_tid: the version in memory, which differs from the media's while data is dirty.
+        volatile_tid: the version in memory, which differs from the disk's while data is dirty.
         volatile_content: the writes in it.
         connected: whether it can be reached at all.
         eligible: whether it takes new writes; a write-disabled node does not (L1397-1401).
-        blank: its media is new and empty.
+        blank: its disk is new and empty.
         incomplete: a copy was begun over its only version and not finished (only where the old one is not kept).
-        media_lost: ghost: the number of the loss that took this master's media, from 1; 0: it has its first.
+        media_lost: ghost: the number of the loss that took this master's disk, from 1; 0: it has its first.
         sync: its resynchronization.
         owner: the client that runs it.
         snapshot_tid: the version that is being copied to it (L1440-1443).
@@ -103,7 +105,7 @@ class Client(NamedTuple):
         content: the writes in it; while electing: those of the best evidence.
         prior_tid: the version before that; while electing and recovering: the best evidence.
         prior_content: the writes in it.
-        stale_promise: a promise that it holds came from media that has since been lost.
+        stale_promise: a promise that it holds came from a disk that has since been lost.
         torn_evidence: the best evidence is an incomplete copy.
     """
 
@@ -159,7 +161,7 @@ class Setup(NamedTuple):
         elections: how many elections, or UNLIMITED.
         faults: how many faults, or UNLIMITED.
         fault_epochs: how many different epochs faults may bring about.
-        losses: how many times a master's media may be lost.
+        losses: how many times a master's disk may be lost.
         endless: clients go on writing forever, without new content.
         reader: a reader collects its answers one by one.
         rank_tids: states whose tids are in the same order count as one.
@@ -253,7 +255,11 @@ def first_of(epoch: int) -> int:
 
 
 def replacement(m: Setup, loss: int) -> int:
-    """Return the bit of the write that records the replacement after this media loss, or 0 for no loss."""
+    """Return the bit of the write that records the replacement after this disk loss, or 0 for no loss.
+
+    The lowest ``m.writes`` bits of a content are the ordinary writes. One bit for each loss follows, and then the bit
+    of ``mixture``. Losses count from 1, so the right shift turns loss 0 into no bit.
+    """
     return 1 << loss >> 1 << m.writes
 
 
@@ -290,7 +296,7 @@ def needed(m: Setup, s: State, c: int) -> int:
 
 
 def usable(node: Node) -> bool:
-    """Return whether a node's media holds a complete version."""
+    """Return whether a node's disk holds a complete version."""
     return not node.blank and not node.incomplete
 
 
@@ -360,7 +366,7 @@ def after_fault(m: Setup, s: State) -> State:
 
 
 def losses_so_far(s: State) -> int:
-    """Count the media losses so far."""
+    """Count the disk losses so far."""
     return max((node.media_lost for node in s.nodes), default=0)
 
 

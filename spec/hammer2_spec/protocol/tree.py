@@ -8,6 +8,9 @@ certifies nothing.
 
 The front end keeps writing during a pass, and one write may change several leaves. A leaf's content is the number of
 the write that produced it. The history records the leaves of each write, which determines every version.
+
+``m`` is the setup, ``s`` the state, and ``e`` the index of an element; the root is 0. An action returns the next state,
+or None if it is not enabled.
 """
 
 from typing import NamedTuple
@@ -17,15 +20,15 @@ from hammer2_spec.transition_system import replaced
 
 
 class Element(NamedTuple):
-    """An element of the target's tree, in memory and on its media.
+    """An element of the target's tree, in memory and on its disk.
 
     Attributes:
         tid: the tid of the last write in its subtree.
         content: for a leaf, the write that produced its data, or MIXED.
         mark: whether it is being copied.
-        durable_tid: the same on the media.
-        durable_content: the same on the media.
-        durable_mark: the same on the media.
+        durable_tid: the same on the disk.
+        durable_content: the same on the disk.
+        durable_mark: the same on the disk.
     """
 
     tid: int = 0
@@ -136,7 +139,7 @@ def tid_of(m: TreeSetup, s: Tree, e: int, version: int) -> int:
 # The front end, and the target while it is in sync.
 
 
-def _moved(m: TreeSetup, s: Tree, leaf: int, tid: int) -> Tree:
+def _with_ancestors_raised(m: TreeSetup, s: Tree, leaf: int, tid: int) -> Tree:
     """Raise the tids of a leaf's ancestors to this tid, as the chain layer does."""
     parent = m.parents[leaf]
     directory = s.elements[parent]
@@ -162,7 +165,7 @@ def apply(m: TreeSetup, s: Tree, e: int) -> Tree | None:
         return None
     s = s._replace(pending=s.pending & ~(1 << (e - m.first_leaf)))
     s = s._replace(elements=replaced(s.elements, e, s.elements[e]._replace(tid=s.tids, content=s.tids)))
-    return _moved(m, s, e, s.tids)
+    return _with_ancestors_raised(m, s, e, s.tids)
 
 
 def go_astray(m: TreeSetup, s: Tree, e: int) -> Tree | None:
@@ -173,7 +176,7 @@ def go_astray(m: TreeSetup, s: Tree, e: int) -> Tree | None:
     tid = s.tids + 1
     s = s._replace(tids=s.tids + 2, history=s.history | 1 << s.tids * leaves + e - m.first_leaf, astray=tid)
     s = s._replace(elements=replaced(s.elements, e, s.elements[e]._replace(tid=tid, content=tid)))
-    s = _moved(m, s, e, tid)
+    s = _with_ancestors_raised(m, s, e, tid)
     s = s._replace(elements=tuple(_flushed(m, element) for element in s.elements))
     return s._replace(eligible=False)
 
@@ -192,7 +195,7 @@ def _flushed(m: TreeSetup, element: Element) -> Element:
 
 
 def clean(m: TreeSetup, element: Element) -> bool:
-    """Return whether an element is the same in memory and on the media."""
+    """Return whether an element is the same in memory and on the disk."""
     return (
         element.tid == element.durable_tid
         and element.content == element.durable_content
@@ -220,7 +223,7 @@ def flush_element(m: TreeSetup, s: Tree, e: int) -> Tree | None:
     return s._replace(elements=replaced(s.elements, e, _flushed(m, s.elements[e])))
 
 
-def _remembered(element: Element) -> Element:
+def _reloaded(element: Element) -> Element:
     return element._replace(tid=element.durable_tid, content=element.durable_content, mark=element.durable_mark)
 
 
@@ -228,7 +231,7 @@ def crash(_m: TreeSetup, s: Tree) -> Tree | None:
     """Crash the target, which loses its memory and any running pass."""
     if not s.eligible and not s.syncing:
         return None
-    s = s._replace(elements=tuple(_remembered(element) for element in s.elements))
+    s = s._replace(elements=tuple(_reloaded(element) for element in s.elements))
     return s._replace(eligible=False, pending=0, syncing=False, snapshot=0, copying=0)
 
 
@@ -283,7 +286,7 @@ def end_copy(m: TreeSetup, s: Tree, e: int) -> Tree | None:
     tid = last_write(m, s, e, s.snapshot)
     s = s._replace(copying=0)
     s = s._replace(elements=replaced(s.elements, e, s.elements[e]._replace(tid=tid, content=tid, mark=False)))
-    return _moved(m, s, e, tid)
+    return _with_ancestors_raised(m, s, e, tid)
 
 
 def certify(m: TreeSetup, s: Tree, e: int) -> Tree | None:
@@ -405,7 +408,9 @@ def a_pass_was_overtaken_by_a_write(m: TreeSetup, s: Tree) -> bool:
 
 def a_leaf_copy_was_interrupted(m: TreeSetup, s: Tree) -> bool:
     """A leaf is neither old nor new, on the media, and no pass is running."""
-    return not s.syncing and any(is_leaf(m, e) and x.durable_content == MIXED for e, x in enumerate(s.elements))
+    return not s.syncing and any(
+        is_leaf(m, e) and element.durable_content == MIXED for e, element in enumerate(s.elements)
+    )
 
 
 def an_abandoned_write_was_rolled_back(m: TreeSetup, s: Tree) -> bool:

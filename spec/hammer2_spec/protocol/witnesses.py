@@ -1,4 +1,7 @@
-"""Situations that an exploration must reach, to show that the invariants do not hold vacuously."""
+"""Scenarios that an exploration must reach, to show that the invariants do not hold vacuously.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node.
+"""
 
 from hammer2_spec._released_names import released_predicates
 from hammer2_spec.protocol.invariants import may_write

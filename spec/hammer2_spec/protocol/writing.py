@@ -1,4 +1,12 @@
-"""Writing: begin, deliver to each node, flush, acknowledge (L79-91, L1395-1414)."""
+"""Writing: begin, deliver to each node, flush, acknowledge (L79-91, L1395-1414).
+
+A write is sent as a difference, so a node accepts it only on top of exactly the previous version. Otherwise equal tids
+could name different contents. It is acknowledged only after a majority of the masters has flushed it, so that every
+later election finds it.
+
+``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. An action returns the next
+state, or None if it is not enabled.
+"""
 
 from hammer2_spec.protocol.state import (
     SEQUENCES,
@@ -51,9 +59,10 @@ def exclusive_pass_wanted(m: Setup, s: State, c: int) -> bool:
 
 
 def replacements_unrecorded(m: Setup, s: State, c: int) -> int:
-    """Return the bit set of media replacements that the session's version does not record."""
+    """Return the bit set of disk replacements that the session's version does not record."""
     if not m.record_replacement:
         return 0
+    # One bit for each loss so far, above the bits of the ordinary writes.
     happened = ~(~0 << losses_so_far(s)) << m.writes
     return happened & ~s.clients[c].content
 
@@ -126,7 +135,7 @@ def begin_again(m: Setup, s: State, c: int) -> State | None:
 
 
 def begin_replacement(m: Setup, s: State, c: int) -> State | None:
-    """Begin the write that records a master's new media. It commits without that master."""
+    """Begin the write that records a master's new disk. It commits without that master."""
     unrecorded = replacements_unrecorded(m, s, c)
     if not can_begin(m, s, c) or unrecorded == 0:
         return None
@@ -204,7 +213,7 @@ def flush(m: Setup, s: State, i: int) -> State | None:
 
 
 def flush_fail(m: Setup, s: State, i: int) -> State | None:
-    """Fail a flush: nothing reaches the media, and the node is write-disabled (L1409-1414)."""
+    """Fail a flush: nothing reaches the disk, and the node is write-disabled (L1409-1414)."""
     node = s.nodes[i]
     if not dirty(node) or not fault_possible(m, s):
         return None

@@ -1,4 +1,8 @@
-"""The terms in which the assumptions and the properties of the thread are stated."""
+"""The terms in which the assumptions and the properties of the thread are stated.
+
+The *own* node is the one that the thread resynchronizes. The *goal* is the tree that a quorum of the other masters
+holds. A parameter ``it`` is one pass of the thread.
+"""
 
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
@@ -29,7 +33,7 @@ def readable(tree: Tree | None) -> Mapping[Path, Tree]:
     """Map each path that a node can read to its chain, without the children."""
     if tree is None or tree.error:
         return {}
-    below = {(child.key, *path): it for child in tree.children for path, it in readable(child).items()}
+    below = {(child.key, *path): chain for child in tree.children for path, chain in readable(child).items()}
     return {(): tree._replace(children=()), **below}
 
 
@@ -45,7 +49,9 @@ def quorum(case: Case) -> int:
 
 def masters(case: Case, moment: Moment, *without: int) -> list[Tree]:
     """List the roots of the masters that are present, except some slots."""
-    return [it for i, it in enumerate(moment.nodes) if it and case.types[i] == MASTER and i not in without]
+    return [
+        root for slot, root in enumerate(moment.nodes) if root and case.types[slot] == MASTER and slot not in without
+    ]
 
 
 def own(case: Case, moment: Moment) -> Tree:
@@ -56,7 +62,10 @@ def own(case: Case, moment: Moment) -> Tree:
 def goal(case: Case, moment: Moment) -> Tree | None:
     """Return the tree on which a quorum of the other masters agrees, if there is one."""
     roots = masters(case, moment, case.own)
-    return next((intact(it) for it in roots if sum(root.tid == it.tid for root in roots) >= quorum(case)), None)
+    return next(
+        (intact(candidate) for candidate in roots if sum(root.tid == candidate.tid for root in roots) >= quorum(case)),
+        None,
+    )
 
 
 def copies(case: Case, moment: Moment, *without: int) -> list[Mapping[Path, Tree]]:
@@ -71,8 +80,10 @@ def votes(voters: list[Mapping[Path, Tree]], path: Path, chain: Tree) -> int:
 
 def inode_count(case: Case) -> int:
     """Count the inodes that a node has at the start, or that a write brings."""
-    roots = (*case.nodes, *(it.chain for it in case.events))
-    return len({(bool(path), it.key) for root in roots for path, it in chains(root).items() if it.type == INODE})
+    roots = (*case.nodes, *(event.chain for event in case.events))
+    return len(
+        {(bool(path), chain.key) for root in roots for path, chain in chains(root).items() if chain.type == INODE}
+    )
 
 
 def is_from_the_front_end(event: Event) -> bool:
@@ -97,17 +108,18 @@ class Change(NamedTuple):
 
     def removed(self) -> list[tuple[Path, Tree]]:
         """List the chains that it deletes or alters, as they were."""
-        return [(path, it) for path, it in self.before.items() if self.after.get(path) != it]
+        return [(path, chain) for path, chain in self.before.items() if self.after.get(path) != chain]
 
 
 def changes(history: History) -> Iterator[Change]:
     """Yield the thread's changes. Of the other moments, only those at which the other nodes change are kept."""
-    case, moments = history.case, history.moments
-    events = [(i, it) for i, it in enumerate(moments) if it.cause in ("start", "event")]
+    case = history.case
+    moments = history.moments
+    events = [(index, moment) for index, moment in enumerate(moments) if moment.cause in ("start", "event")]
     for now, (before, after) in enumerate(pairwise(moments), 1):
         if after.cause == "change":
-            past = (*(it for i, it in events if i < now - 1), before)
-            future = tuple(it for i, it in events if i > now)
+            past = (*(moment for index, moment in events if index < now - 1), before)
+            future = tuple(moment for index, moment in events if index > now)
             yield Change(readable(own(case, before)), readable(own(case, after)), past, future)
 
 
@@ -119,6 +131,7 @@ class Pass(NamedTuple):
     last: Moment
     events: list[Event]
     refused: bool
+    """Whether the own node refused a change for lack of space."""
 
     @property
     def is_quiet(self) -> bool:
@@ -128,16 +141,25 @@ class Pass(NamedTuple):
 
 def passes(history: History) -> Iterator[Pass]:
     """Yield the passes that began."""
-    case, moments, (log, end, _) = history.case, history.moments, history.outcome
-    ends = iter([*(it for it in moments if it.cause == "pass"), moments[-1]])
-    first, requests, refused = 0, 0, False
-    for entry in (*log, *[("end",)] * (end != "done")):
-        requests += entry[0] in ("ask", "scan")
-        refused |= entry[0] in ("create", "modify", "delete") and entry[-1] == ENOSPC
-        if entry[0] in ("pass", "end"):
-            events = [it for it in case.events if first <= it.request < requests]
-            yield Pass(entry[1] if len(entry) > 1 else None, next(ends), events, refused)
-            first, refused = requests, False
+    log, end, _ = history.outcome
+    if end != "done":
+        log = (*log, ("end",))  # closes the unfinished pass, which has no return code
+    last_moments = iter([*(moment for moment in history.moments if moment.cause == "pass"), history.moments[-1]])
+    first_request = 0
+    requests = 0
+    refused = False
+    for entry in log:
+        kind = entry[0]
+        if kind in ("ask", "scan"):
+            requests += 1
+        elif kind in ("create", "modify", "delete") and entry[-1] == ENOSPC:
+            refused = True
+        elif kind in ("pass", "end"):
+            code = entry[1] if len(entry) > 1 else None
+            events = [event for event in history.case.events if first_request <= event.request < requests]
+            yield Pass(code, next(last_moments), events, refused)
+            first_request = requests
+            refused = False
 
 
 def can_converge(case: Case, it: Pass) -> bool:
@@ -153,14 +175,20 @@ def can_converge(case: Case, it: Pass) -> bool:
 
 def has_faults(case: Case, it: Pass) -> bool:
     """Test whether another node is missing, damaged or out of date, or fails during a pass."""
-    tree, others = goal(case, it.last), [root for i, root in enumerate(it.last.nodes) if i != case.own]
+    tree = goal(case, it.last)
+    others = [root for i, root in enumerate(it.last.nodes) if i != case.own]
     healthy = all(root and tree and root == intact(root) and root.tid == tree.tid for root in others)
     return not healthy or any(event.kind == "fail" for event in it.events)
 
 
 def falsely_certified(case: Case, moment: Moment) -> Iterator[Path]:
     """Yield each readable chain of the own node that has the goal's tid, but not the goal's contents."""
-    mine, theirs = chains(own(case, moment)), chains(goal(case, moment))
+    own_chains = chains(own(case, moment))
+    goal_chains = chains(goal(case, moment))
     for path in readable(own(case, moment)):
-        if path in theirs and mine[path].tid == theirs[path].tid and not same(path, mine[path], theirs[path]):
+        if (
+            path in goal_chains
+            and own_chains[path].tid == goal_chains[path].tid
+            and not same(path, own_chains[path], goal_chains[path])
+        ):
             yield path

@@ -26,7 +26,7 @@ GUARANTEED: Final = ("the_thread_never_panics", "no_worker_is_stranded")
 """The properties that hold in the model after the last step, except that a create which fails halfway crashes."""
 DESIGN: Final = ("hold_writes", "skip_stale", "quiet_flush", "complete_handles")
 """These switches do what the upstream kernel cannot. They only show that the properties can be met together."""
-PATCHES: Final = (VOTE, *(it for it in OF_THE_THREAD if it not in DESIGN))
+PATCHES: Final = (VOTE, *(repair for repair in OF_THE_THREAD if repair not in DESIGN))
 """The repairs that need only what a kernel thread can know and do."""
 
 
@@ -419,10 +419,10 @@ def property_table() -> list[Row]:
     return [
         Row(
             name,
-            verdict[bool(its)],
-            verdict[any(not FINDINGS[it].of_the_vote for it in its)],
+            verdict[bool(numbers)],
+            verdict[any(not FINDINGS[number].of_the_vote for number in numbers)],
             "explored",
-            " ".join(its),
+            " ".join(numbers),
         )
-        for name, its in ((name, findings_of(name)) for name in BY_NAME)
+        for name, numbers in ((name, findings_of(name)) for name in BY_NAME)
     ]

@@ -1,4 +1,7 @@
-"""Draw trees, events and logs as text."""
+"""Draw trees, events and logs as text.
+
+A parameter ``it`` is the chain or event to describe.
+"""
 
 from collections.abc import Iterator
 
@@ -20,12 +23,16 @@ def inode_name(number: int) -> str:
 def chain_text(it: Tree, is_root: bool = False) -> str:
     """Describe a chain without its children. An inode's mtime stands for all its attributes."""
     if it.type == INODE:
-        text = f"{'root' if is_root else f'inode {it.key}'}, tid {it.tid}, mtime {it.attr}"
-        text += "" if it.embedded is None else ", a small file"
+        name = "root" if is_root else f"inode {it.key}"
+        text = f"{name}, tid {it.tid}, mtime {it.attr}"
+        if it.embedded is not None:
+            text += ", a small file"
     elif it.type == DATA:
-        text = f"block {it.key}, tid {it.tid}, {it.bytes} bytes of {f'version {it.value}' if it.value else 'nothing'}"
+        content = f"version {it.value}" if it.value else "nothing"
+        text = f"block {it.key}, tid {it.tid}, {it.bytes} bytes of {content}"
     else:
-        text = f"entry {it.key}, tid {it.tid}, {'long ' * (it.bytes != 0)}name {it.name} -> inode {it.target}"
+        label = "long name" if it.bytes else "name"
+        text = f"entry {it.key}, tid {it.tid}, {label} {it.name} -> inode {it.target}"
     return f"{text}, DAMAGED" if it.error else text
 
 
@@ -34,17 +41,21 @@ def tree_lines(tree: Tree | None) -> Iterator[str]:
     if tree is None:
         yield "not there"
     else:
-        yield from ("  " * len(path) + chain_text(it, not path) for path, it in tree.walk())
+        yield from ("  " * len(path) + chain_text(chain, not path) for path, chain in tree.walk())
 
 
 def event_text(it: Event) -> str:
     """Describe an event."""
-    nodes = f"node{'s' * (len(it.slots) != 1)} {', '.join(map(str, it.slots))}"
+    noun = "node" if len(it.slots) == 1 else "nodes"
+    nodes = f"{noun} {', '.join(map(str, it.slots))}"
     if it.kind == "fail":
-        return f"the scan of {nodes} fails with {code_name(it.code)} after {it.after} chain" + "s" * (it.after != 1)
+        chains = "1 chain" if it.after == 1 else f"{it.after} chains"
+        return f"the scan of {nodes} fails with {code_name(it.code)} after {chains}"
     if it.is_write:
         change = f"{'stores' if it.chain else 'removes'} key {it.key} in {inode_name((ROOT_NUMBER, *it.path)[-1])}"
-        return f"a write with tid {it.tid} reaches {nodes} and {change}" + ", without a flush" * (it.kind == "deliver")
+        if it.kind == "deliver":
+            change += ", without a flush"
+        return f"a write with tid {it.tid} reaches {nodes} and {change}"
     if it.kind == "flush":
         return f"a flush of {nodes if it.slots else 'the own node'}"
     return f"the thread is told to {it.kind}"
@@ -56,7 +67,9 @@ def entry_text(entry: LogEntry) -> str:
     if kind in ("ask", "scan"):
         return f"{kind} {numbers[0]}"
     if kind == "got" and len(numbers) == 3:
-        return f"got key {numbers[1]} from slot {numbers[2]}" + f" with {code_name(numbers[0])}" * (numbers[0] != 0)
+        code, key, slot = numbers
+        text = f"got key {key} from slot {slot}"
+        return f"{text} with {code_name(code)}" if code else text
     if kind in ("got", "pass"):
         return f"{'got' if kind == 'got' else 'pass returns'} {code_name(numbers[0])}"
     text = f"{kind} {numbers[0]}" + ("" if kind == "delete" else f" at tid {numbers[1]}")

@@ -28,7 +28,7 @@ from hammer2_spec.sync.definitions import (
     same,
     votes,
 )
-from hammer2_spec.sync.runs import History, Path
+from hammer2_spec.sync.runs import ROOT_NUMBER, History, Path
 from hammer2_spec.vote.constants import INODE, MASTER, OK
 
 # ---- deleting and overwriting
@@ -39,7 +39,7 @@ def lost_chains(history: History) -> Iterator[Path]:
     case = history.case
     for change in changes(history):
         voters = copies(case, change.past[-1])
-        yield from (path for path, it in change.removed() if votes(voters, path, it) >= quorum(case))
+        yield from (path for path, chain in change.removed() if votes(voters, path, chain) >= quorum(case))
 
 
 def no_agreed_chain_is_lost(history: History) -> bool:
@@ -50,7 +50,7 @@ def no_agreed_chain_is_lost(history: History) -> bool:
 def no_write_in_flight_is_undone(history: History) -> bool:
     """The thread never deletes or alters a chain that a write has brought, and is about to bring to a quorum (C97)."""
     case = history.case
-    tids = {it.tid for it in case.events if it.is_write}
+    tids = {event.tid for event in case.events if event.is_write}
     needed = quorum(case) - (case.types[case.own] == MASTER)
     return not any(
         votes(copies(case, change.past[-1], case.own), path, chain) < needed
@@ -83,7 +83,9 @@ def wrongly_written_chains(history: History) -> Iterator[Path]:
     """Yield the chains that violate ``only_agreed_contents_are_written``."""
     case = history.case
     for before, after, past, _ in changes(history):
-        if written := [path for path, it in after.items() if it.type != INODE and it.tid and before.get(path) != it]:
+        if written := [
+            path for path, chain in after.items() if chain.type != INODE and chain.tid and before.get(path) != chain
+        ]:
             states = [copies(case, moment) for moment in past]
             for path in written:
                 if all(sum(voter.get(path) == after[path] for voter in voters) < quorum(case) for voters in states):
@@ -97,8 +99,8 @@ def only_agreed_contents_are_written(history: History) -> bool:
 
 def the_root_keeps_its_identity(history: History) -> bool:
     """The own root keeps the identity of its PFS, and its last snapshot never moves back."""
-    roots = [own(history.case, it) for it in history.moments]
-    return all(a.rest == b.rest and a.snap <= b.snap for a, b in pairwise(roots))
+    roots = [own(history.case, moment) for moment in history.moments]
+    return all(before.rest == after.rest and before.snap <= after.snap for before, after in pairwise(roots))
 
 
 # ---- tids
@@ -106,15 +108,23 @@ def the_root_keeps_its_identity(history: History) -> bool:
 
 def an_equal_tid_means_equal_contents(history: History) -> bool:
     """Between writes, a chain with the quorum's tid has the quorum's contents, and so has all below it (C92)."""
-    return not any([*falsely_certified(history.case, it)] for it in history.moments if it.settled)
+    return not any([*falsely_certified(history.case, moment)] for moment in history.moments if moment.settled)
 
 
 def current_inodes_are_not_scanned(history: History) -> bool:
     """Without writes, the thread scans no inode that was up to date at the start (C91, C92)."""
-    case, start = history.case, history.moments[0]
-    theirs, mine = chains(goal(case, start)), readable(own(case, start))
-    current = {path[-1] if path else 1 for path, it in mine.items() if path in theirs and theirs[path].tid == it.tid}
-    return any(it.is_write for it in case.events) or all(("scan", n) not in history.outcome.log for n in current)
+    case = history.case
+    start = history.moments[0]
+    goal_chains = chains(goal(case, start))
+    own_chains = readable(own(case, start))
+    current = {
+        path[-1] if path else ROOT_NUMBER
+        for path, chain in own_chains.items()
+        if path in goal_chains and goal_chains[path].tid == chain.tid
+    }
+    return any(event.is_write for event in case.events) or all(
+        ("scan", inode) not in history.outcome.log for inode in current
+    )
 
 
 # ---- termination
@@ -142,7 +152,12 @@ def every_pass_ends(history: History) -> bool:
 
 def a_signal_ends_the_pass(history: History) -> bool:
     """After a signal, the pass ends within two visits, which are six requests."""
-    return all(it.last.requests - e.request <= 6 for it in passes(history) for e in it.events if e.kind in SIGNALS)
+    return all(
+        sync_pass.last.requests - event.request <= 6
+        for sync_pass in passes(history)
+        for event in sync_pass.events
+        if event.kind in SIGNALS
+    )
 
 
 # ---- results
@@ -150,37 +165,47 @@ def a_signal_ends_the_pass(history: History) -> bool:
 
 def success_means_synchronized(history: History) -> bool:
     """A pass without a concurrent write returns 0 only if the own node equals the quorum's tree (C97)."""
-    return all(is_synchronized(history.case, it.last) for it in passes(history) if it.is_quiet and it.code == OK)
+    return all(
+        is_synchronized(history.case, sync_pass.last)
+        for sync_pass in passes(history)
+        if sync_pass.is_quiet and sync_pass.code == OK
+    )
 
 
 def an_undisturbed_pass_converges(history: History) -> bool:
     """Whatever happened before, one undisturbed pass among healthy nodes synchronizes the own node (C93, C97)."""
     case = history.case
-    due = (it for it in passes(history) if can_converge(case, it) and not has_faults(case, it))
-    return all(it.code == OK and is_synchronized(case, it.last) for it in due)
+    must_converge = (
+        sync_pass for sync_pass in passes(history) if can_converge(case, sync_pass) and not has_faults(case, sync_pass)
+    )
+    return all(sync_pass.code == OK and is_synchronized(case, sync_pass.last) for sync_pass in must_converge)
 
 
 def a_minority_cannot_stop_a_pass(history: History) -> bool:
     """The same holds if other nodes are missing, stale, damaged or failing, while a quorum is not (C81, C85)."""
     case = history.case
-    due = (it for it in passes(history) if can_converge(case, it) and has_faults(case, it))
-    return all(it.code == OK and is_synchronized(case, it.last) for it in due)
+    must_converge = (
+        sync_pass for sync_pass in passes(history) if can_converge(case, sync_pass) and has_faults(case, sync_pass)
+    )
+    return all(sync_pass.code == OK and is_synchronized(case, sync_pass.last) for sync_pass in must_converge)
 
 
 def a_node_catches_up_under_writes(history: History) -> bool:
     """However many writes a healthy cluster takes, the node catches up within two passes of bounded length (C97)."""
-    case, start = history.case, history.moments[0]
-    writes = [it for it in case.events if it.is_write]
+    case = history.case
+    start = history.moments[0]
+    writes = [event for event in case.events if event.is_write]
     if case.passes < 2 or not writes or case.refuse or not all(map(is_from_the_front_end, case.events)):
         return True
-    reached = {(it.tid, slot) for it in writes for slot in it.slots}
-    if len(reached) < len({it.tid for it in writes}) * len(case.types):
+    reached = {(event.tid, slot) for event in writes for slot in event.slots}
+    if len(reached) < len({event.tid for event in writes}) * len(case.types):
         return True  # a node that misses a write is not healthy
     before = Pass(None, start, [], refused=False)
     if not can_converge(case, before) or has_faults(case, before):
         return True
-    deadline = min(12 * inode_count(case), max(it.last.requests for it in islice(passes(history), 2)))
-    return any(is_synchronized(case, it) for it in history.moments if it.requests <= deadline)
+    # Two passes, each with two visits of three requests for every inode.
+    deadline = min(12 * inode_count(case), max(sync_pass.last.requests for sync_pass in islice(passes(history), 2)))
+    return any(is_synchronized(case, moment) for moment in history.moments if moment.requests <= deadline)
 
 
 def copies_reach_the_disk(history: History) -> bool:
@@ -222,4 +247,4 @@ PROPERTIES: Final = (
     copies_reach_the_disk,
 )
 """The properties of one history. ``arrival_order_is_irrelevant`` compares two."""
-BY_NAME: Final = {it.__name__: it for it in (*PROPERTIES, arrival_order_is_irrelevant)}
+BY_NAME: Final = {prop.__name__: prop for prop in (*PROPERTIES, arrival_order_is_irrelevant)}

@@ -33,7 +33,9 @@ NAMES: Final = (*OF_THE_VOTE, *OF_THE_THREAD)
 
 def applying(names: Collection[str]) -> Repairs:
     """Switch on the named repairs of the vote and of the thread."""
-    return Repairs(of_vote.Repairs._make(it in names for it in OF_THE_VOTE), *(it in names for it in OF_THE_THREAD))
+    return Repairs(
+        of_vote.Repairs._make(repair in names for repair in OF_THE_VOTE), *(repair in names for repair in OF_THE_THREAD)
+    )
 
 
 UPSTREAM: Final = Repairs()

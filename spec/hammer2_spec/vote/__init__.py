@@ -1,1 +1,1 @@
-"""Specification of the vote in current HAMMER2: hammer2_cluster_check and hammer2_xop_collect."""
+"""Specification of the vote in upstream HAMMER2: hammer2_cluster_check and hammer2_xop_collect."""

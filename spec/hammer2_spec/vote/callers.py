@@ -36,17 +36,21 @@ NEVER_STARTED: Final = Backend(())
 KEY: Final = 1
 _CURRENT: Final = Entry(Chain(KEY, tid=2))
 _WRONG: Final = (Entry(Chain(KEY, tid=1)), Entry(Chain(KEY, tid=2, error=ECHECK)))
-_END, _FAILED = Entry(error=ENOENT), Entry(error=EIO)
+_END: Final = Entry(error=ENOENT)
+_FAILED: Final = Entry(error=EIO)
 
 BACKENDS: Final = {
     # Chains, then an end mark.
     "scan": (
         Backend((_CURRENT, _END)),
-        *(Backend(it, True) for it in ((_END,), (_FAILED,), (_CURRENT, _FAILED), *((copy, _END) for copy in _WRONG))),
+        *(
+            Backend(entries, True)
+            for entries in ((_END,), (_FAILED,), (_CURRENT, _FAILED), *((copy, _END) for copy in _WRONG))
+        ),
         NEVER_STARTED,
     ),
     # One chain and no end mark, or only an end mark. Reads and creates answer in the same way.
-    "lookup": (Backend((_CURRENT,)), *(Backend((it,), True) for it in (_END, _FAILED, *_WRONG)), NEVER_STARTED),
+    "lookup": (Backend((_CURRENT,)), *(Backend((entry,), True) for entry in (_END, _FAILED, *_WRONG)), NEVER_STARTED),
     # The end mark carries the result, and the caller takes ENOENT as success.
     "write": (Backend((Entry(),)), Backend((_FAILED,), True), NEVER_STARTED),
 }
@@ -58,7 +62,7 @@ def has_returned(caller: str, history: collect.History) -> bool:
 
 
 def effect(caller: str, history: collect.History) -> Effect | None:
-    """Judge a finished operation: every node has left, and the caller has returned or is waiting."""
+    """Return the wrong result, if any, of a finished operation, which every node has left."""
     if not has_returned(caller, history):
         return Effect.HANG
     if not collect.no_agreed_entry_is_lost(history):

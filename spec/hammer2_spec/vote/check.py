@@ -2,6 +2,9 @@
 
 They follow from the purpose of a quorum and from the claims, not from the code. Each applies to the calls that
 ``assumed`` accepts. A return code that is not named here is a failure, so a port may add its own codes.
+
+A set of slots is a tuple with one bool for each slot. Most properties are implications: ``result.code != OK or X`` says
+that X holds after success.
 """
 
 from typing import Final
@@ -34,8 +37,10 @@ def assumed(call: Call) -> bool:
     """Accept a call if it has a PFS, CHECK_NULL is truthful, and no node imitates the vote's codes."""
     return (
         call.nmasters is not None
-        and call.end == all(s.chain.key is None for s in call.slots)
-        and all(s.error not in NO_AGREEMENT and (s.chain.key is None or s.error != ENOENT) for s in call.slots)
+        and call.end == all(slot.chain.key is None for slot in call.slots)
+        and all(
+            slot.error not in NO_AGREEMENT and (slot.chain.key is None or slot.error != ENOENT) for slot in call.slots
+        )
     )
 
 
@@ -46,12 +51,12 @@ def count(members: tuple[bool, ...]) -> int:
 
 def votes_of(call: Call, members: tuple[bool, ...]) -> int:
     """Count the voters in a set of slots."""
-    return count(tuple(s.type in VOTERS and members[i] for i, s in enumerate(call.slots)))
+    return count(tuple(slot.type in VOTERS and members[i] for i, slot in enumerate(call.slots)))
 
 
 def voters(call: Call) -> int:
     """Count all voters."""
-    return count(tuple(s.type in VOTERS for s in call.slots))
+    return count(tuple(slot.type in VOTERS for slot in call.slots))
 
 
 def masters(call: Call) -> int:
@@ -98,7 +103,7 @@ def same_version(a: Chain, b: Chain) -> bool:
 
 def at_tid(call: Call, tid: int) -> tuple[bool, ...]:
     """Select the slots that hold the key at a tid."""
-    return tuple(holds(call, s) and s.chain.tid == tid for s in call.slots)
+    return tuple(holds(call, slot) and slot.chain.tid == tid for slot in call.slots)
 
 
 def has_quorum(call: Call, tid: int) -> bool:
@@ -116,24 +121,24 @@ def outcome(code: int | None) -> int | None:
 
 def success_needs_a_quorum(call: Call, result: Result) -> bool:
     """Success means that a quorum holds the key at one tid (C28)."""
-    return result.code != OK or any(has_quorum(call, s.chain.tid) for s in call.slots)
+    return result.code != OK or any(has_quorum(call, slot.chain.tid) for slot in call.slots)
 
 
 def quorums_overlap(call: Call, result: Result) -> bool:
     """Success needs a majority of the voters, even if nmasters is lower than their number (C28)."""
-    return result.code != OK or any(is_quorum(call, at_tid(call, s.chain.tid)) for s in call.slots)
+    return result.code != OK or any(is_quorum(call, at_tid(call, slot.chain.tid)) for slot in call.slots)
 
 
 def a_failed_node_is_no_vote(call: Call, result: Result) -> bool:
     """Success means that a quorum holds the key without node errors (C05)."""
-    return result.code != OK or is_quorum(call, tuple(holds(call, s) and s.error == 0 for s in call.slots))
+    return result.code != OK or is_quorum(call, tuple(holds(call, slot) and slot.error == 0 for slot in call.slots))
 
 
 def valid_slots_are_current(call: Call, result: Result) -> bool:
     """After success, every slot without INVALID holds the key at the quorum's tid (C25)."""
     return result.code != OK or all(
-        flags & INVALID or (holds(call, s) and has_quorum(call, s.chain.tid))
-        for s, flags in zip(call.slots, result.slot_flags, strict=True)
+        flags & INVALID or (holds(call, slot) and has_quorum(call, slot.chain.tid))
+        for slot, flags in zip(call.slots, result.slot_flags, strict=True)
     )
 
 
@@ -153,14 +158,14 @@ def only_valid_slots_are_writable(_call: Call, result: Result) -> bool:
 def the_focus_is_the_agreed_copy(call: Call, result: Result) -> bool:
     """After success, the focus is a sound copy at the quorum's tid (C29)."""
     return result.code != OK or any(
-        result.focus == i and holds(call, s) and sound(s) and has_quorum(call, s.chain.tid)
-        for i, s in enumerate(call.slots)
+        result.focus == i and holds(call, slot) and sound(slot) and has_quorum(call, slot.chain.tid)
+        for i, slot in enumerate(call.slots)
     )
 
 
 def the_focus_is_a_voter(call: Call, result: Result) -> bool:
     """After success, the focus is a master or super-root (C30)."""
-    return result.code != OK or any(result.focus == i and s.type in VOTERS for i, s in enumerate(call.slots))
+    return result.code != OK or any(result.focus == i and slot.type in VOTERS for i, slot in enumerate(call.slots))
 
 
 # ---- tolerance of a faulty minority
@@ -169,14 +174,19 @@ def the_focus_is_a_voter(call: Call, result: Result) -> bool:
 def a_sound_quorum_succeeds(call: Call, result: Result) -> bool:
     """A quorum of sound, equal copies succeeds, whatever the other nodes report (C02)."""
     return result.code == OK or not any(
-        is_quorum(call, tuple(holds(call, s) and sound(s) and same_version(s.chain, t.chain) for s in call.slots))
-        for t in call.slots
+        is_quorum(
+            call,
+            tuple(
+                holds(call, slot) and sound(slot) and same_version(slot.chain, candidate.chain) for slot in call.slots
+            ),
+        )
+        for candidate in call.slots
     )
 
 
 def a_finished_quorum_ends_the_scan(call: Call, result: Result) -> bool:
     """The end of a scan is ENOENT if a quorum has finished, whatever the other nodes report (C02)."""
-    return result.code == ENOENT or not (call.end and is_quorum(call, tuple(finished(s) for s in call.slots)))
+    return result.code == ENOENT or not (call.end and is_quorum(call, tuple(finished(slot) for slot in call.slots)))
 
 
 # ---- truthful codes and flags
@@ -184,29 +194,30 @@ def a_finished_quorum_ends_the_scan(call: Call, result: Result) -> bool:
 
 def a_skipped_key_has_no_quorum(call: Call, result: Result) -> bool:
     """ESRCH means that the key has no quorum even if all pending, failed and missing masters hold it (C04)."""
-    possible = votes_of(call, tuple(holds(call, s) or pending(s) or failed(s) for s in call.slots))
+    possible = votes_of(call, tuple(holds(call, slot) or pending(slot) or failed(slot) for slot in call.slots))
     return result.code != ESRCH or possible + masters(call) - voters(call) <= masters(call) // 2
 
 
 def a_conflict_is_final(call: Call, result: Result) -> bool:
     """EDEADLK means that a quorum holds the key, and that pending answers cannot produce agreement."""
     return result.code != EDEADLK or (
-        is_quorum(call, tuple(holds(call, s) for s in call.slots))
+        is_quorum(call, tuple(holds(call, slot) for slot in call.slots))
         and not any(
             is_quorum(
                 call,
                 tuple(
-                    pending(s) or (holds(call, s) and sound(s) and same_version(s.chain, t.chain)) for s in call.slots
+                    pending(slot) or (holds(call, slot) and sound(slot) and same_version(slot.chain, candidate.chain))
+                    for slot in call.slots
                 ),
             )
-            for t in call.slots
+            for candidate in call.slots
         )
     )
 
 
 def the_end_needs_a_quorum(call: Call, result: Result) -> bool:
     """ENOENT means that a quorum has finished (C04)."""
-    return result.code != ENOENT or is_quorum(call, tuple(finished(s) for s in call.slots))
+    return result.code != ENOENT or is_quorum(call, tuple(finished(slot) for slot in call.slots))
 
 
 def a_failure_is_recorded(_call: Call, result: Result) -> bool:
@@ -222,8 +233,8 @@ def access_needs_agreement(_call: Call, result: Result) -> bool:
 def synced_means_valid(call: Call, result: Result) -> bool:
     """After success, MSYNCED means that all voters are valid, and SSYNCED that all slaves are (C34)."""
     return result.code != OK or not any(
-        (s.type in VOTERS and result.flags & MSYNCED) or (s.type == SLAVE and result.flags & SSYNCED)
-        for s, flags in zip(call.slots, result.slot_flags, strict=True)
+        (slot.type in VOTERS and result.flags & MSYNCED) or (slot.type == SLAVE and result.flags & SSYNCED)
+        for slot, flags in zip(call.slots, result.slot_flags, strict=True)
         if flags & INVALID
     )
 
@@ -233,7 +244,7 @@ def synced_means_valid(call: Call, result: Result) -> bool:
 
 def waiting_needs_a_pending_voter(call: Call, result: Result) -> bool:
     """EINPROGRESS means that a voter has yet to answer."""
-    return result.code != EINPROGRESS or any(s.type in VOTERS and pending(s) for s in call.slots)
+    return result.code != EINPROGRESS or any(slot.type in VOTERS and pending(slot) for slot in call.slots)
 
 
 def reorderings(call: Call) -> tuple[Call, ...]:

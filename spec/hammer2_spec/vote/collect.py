@@ -42,7 +42,7 @@ class History(NamedTuple):
                 waiting = not event.mode & WAITALL or len(done) == len(types)
             elif answer.code == OK:
                 source = () if answer.focus is None else feeds[answer.focus]
-                returned += (next((it.chain for it in source if it.chain.key == answer.key), NO_CHAIN),)
+                returned += (next((entry.chain for entry in source if entry.chain.key == answer.key), NO_CHAIN),)
             else:
                 ending = answer.code
         return History(types, nmasters, feeds, done, returned, ending, waiting)
@@ -53,7 +53,7 @@ class History(NamedTuple):
 
     def copies(self, key: int | None) -> list[Entry]:
         """List the voters' entries for a key, or their end marks for None."""
-        return [it for feed in self.votes() for it in feed if it.chain.key == key]
+        return [entry for feed in self.votes() for entry in feed if entry.chain.key == key]
 
     def is_quorum(self, votes: Iterable[bool]) -> bool:
         """Test whether the votes in favour are more than half of the configured masters."""
@@ -63,13 +63,13 @@ class History(NamedTuple):
         """Find the keys that the scan has passed without returning them."""
         seen = {chain.key for chain in self.returned}
         position = TOP + 1 if self.ending == ENOENT else max((key or 0 for key in seen), default=0)
-        keys = {it.chain.key for feed in self.feeds for it in feed} - seen
+        keys = {entry.chain.key for feed in self.feeds for entry in feed} - seen
         return {key for key in keys if key is not None and key < position}
 
     def agreed(self, key: int) -> bool:
         """Test whether a quorum has delivered sound, equal copies of a key."""
-        chains = [it.chain for it in self.copies(key) if sound(it)]
-        return any(self.is_quorum(same_version(a, b) for b in chains) for a in chains)
+        chains = [entry.chain for entry in self.copies(key) if sound(entry)]
+        return any(self.is_quorum(same_version(candidate, other) for other in chains) for candidate in chains)
 
 
 def empty_history(run: Run) -> History:
@@ -87,7 +87,13 @@ def assumed(run: Run) -> bool:
     reached = [-1] * len(run.types)
     for kind, slot, (chain, error), _ in run.events:
         if kind != "collect":
-            position = TOP + 2 if kind == "done" else TOP + 1 if chain.key is None else chain.key
+            # The end mark sorts after every key, and leaving after the end mark.
+            if kind == "done":
+                position = TOP + 2
+            elif chain.key is None:
+                position = TOP + 1
+            else:
+                position = chain.key
             reserved = NO_AGREEMENT if chain.key is None else (*NO_AGREEMENT, ENOENT)
             if position <= reached[slot] or (error or chain.error) in reserved:
                 return False
@@ -102,14 +108,14 @@ def returned_entries_have_a_quorum(history: History) -> bool:
     """A quorum has delivered each returned entry at its tid, without errors (C04, C28)."""
     return all(
         chain.key is not None
-        and history.is_quorum(sound(it) and it.chain.tid == chain.tid for it in history.copies(chain.key))
+        and history.is_quorum(sound(entry) and entry.chain.tid == chain.tid for entry in history.copies(chain.key))
         for chain in history.returned
     )
 
 
 def keys_ascend(history: History) -> bool:
     """Keys are returned in ascending order, once each."""
-    return all((a.key or 0) < (b.key or 0) for a, b in pairwise(history.returned))
+    return all((earlier.key or 0) < (later.key or 0) for earlier, later in pairwise(history.returned))
 
 
 # ---- completeness
@@ -138,7 +144,7 @@ def a_minority_cannot_stop_a_scan(history: History) -> bool:
     if history.ending in (None, ENOENT) and not history.waiting:
         return True
     complete = [feed[:-1] for feed in history.votes() if feed and feed[-1].chain.key is None and all(map(sound, feed))]
-    return not any(history.is_quorum(a == b for b in complete) for a in complete)
+    return not any(history.is_quorum(candidate == other for other in complete) for candidate in complete)
 
 
 def the_scan_terminates(history: History) -> bool:
@@ -149,15 +155,21 @@ def the_scan_terminates(history: History) -> bool:
 def in_one_batch(run: Run) -> Run:
     """Reorder a run so that the caller starts after the nodes' last event, and collects to the end."""
     arrivals = tuple(event for event in run.events if event.kind != "collect")
-    return run._replace(events=arrivals + (COLLECT,) * (len({it.entry.chain.key for it in arrivals} - {None}) + 1))
+    return run._replace(
+        events=arrivals + (COLLECT,) * (len({event.entry.chain.key for event in arrivals} - {None}) + 1)
+    )
+
+
+def _visible_result(history: History) -> tuple[list[tuple[int | None, int]], bool]:
+    """Return the key and tid of each returned entry, and whether the scan ended normally."""
+    return [(chain.key, chain.tid) for chain in history.returned], history.ending == ENOENT
 
 
 def arrival_order_is_irrelevant(history: History, batch: History) -> bool:
     """A scan returns the same entries, and succeeds or fails alike, if all answers arrive before it starts."""
     if history.ending is None or batch.ending is None:
         return True
-    one, other = (([(c.key, c.tid) for c in it.returned], it.ending == ENOENT) for it in (history, batch))
-    return one == other
+    return _visible_result(history) == _visible_result(batch)
 
 
 PROPERTIES: Final = (

@@ -133,8 +133,8 @@ def findings_of(name: str) -> list[str]:
 
 def property_table() -> list[Row]:
     """Return the verdicts that verification must reproduce. "explored" means that a property holds within bounds."""
-    proved = {it.__name__: "proved" for it in (*check.PROPERTIES, check.slot_order_is_irrelevant)}
-    explored = {it.__name__: "explored" for it in (*collect.PROPERTIES, collect.arrival_order_is_irrelevant)}
+    proved = {prop.__name__: "proved" for prop in (*check.PROPERTIES, check.slot_order_is_irrelevant)}
+    explored = {prop.__name__: "explored" for prop in (*collect.PROPERTIES, collect.arrival_order_is_irrelevant)}
     return [
         Row(name, "refuted" if findings_of(name) else holds, holds, " ".join(findings_of(name)))
         for name, holds in (proved | explored).items()

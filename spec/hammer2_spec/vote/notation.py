@@ -38,26 +38,35 @@ def _number(field: str, text: str) -> int:
     except ValueError:
         value = high + 1
     if not low <= value <= high:
-        raise ValueError(f"{field} is {text!r}, expected {'a name or ' * ('max' not in names)}{low}..{high}")
+        expected = f"{low}..{high}" if "max" in names else f"a name or {low}..{high}"
+        raise ValueError(f"{field} is {text!r}, expected {expected}")
     return value
 
 
 def _text(field: str, value: int) -> str:
     if field == "error":
         return CODE_NAMES.get(value, str(value))
-    return "max" if value == TOP else hex(value) if "flags" in field else str(int(value))
+    if value == TOP:
+        return "max"
+    return hex(value) if "flags" in field else str(int(value))
 
 
 def _settings(words: Sequence[str], fields: Sequence[str]) -> dict[str, Any]:
+    """Read FIELD=VALUE words. Raise ValueError for an unknown field or a value out of range."""
     pairs = [word.partition("=") for word in words]
     for name, _, _ in pairs:
         if name not in fields:
-            raise ValueError(f"unknown field {name!r}, expected {' or '.join(f'{it}=N' for it in fields)}")
+            raise ValueError(f"unknown field {name!r}, expected {' or '.join(f'{field}=N' for field in fields)}")
     return {name: _number(name, value) for name, _, value in pairs}
 
 
 def _changes(record: Call | Chain, default: Call | Chain) -> list[str]:
-    return [f"{k}={_text(k, v)}" for k, v in record._asdict().items() if v != getattr(default, k)]
+    """Write each field that differs from its default as FIELD=VALUE."""
+    return [
+        f"{field}={_text(field, value)}"
+        for field, value in record._asdict().items()
+        if value != getattr(default, field)
+    ]
 
 
 def _parse_state(text: str, kind: int, key: int) -> Slot:
@@ -72,9 +81,11 @@ def _parse_state(text: str, kind: int, key: int) -> Slot:
 
 def _format_state(slot: Slot, key: int) -> str:
     if slot.chain.key is None:
-        state, fields = "ended" if slot.flags & NULL else "pending", []
+        state = "ended" if slot.flags & NULL else "pending"
+        fields = []
     else:
-        state, fields = _text("tid", slot.chain.tid), _changes(slot.chain, Chain(key, tid=slot.chain.tid))
+        state = _text("tid", slot.chain.tid)
+        fields = _changes(slot.chain, Chain(key, tid=slot.chain.tid))
     if slot.flags != (NULL if state == "ended" else 0):
         fields.append(f"slot_flags={slot.flags:#x}")
     return ",".join([f"{state}/{_text('error', slot.error)}" if slot.error else state, *fields])

@@ -18,6 +18,7 @@ class Reach(NamedTuple):
     run: Run
 
 
+# The columns are the finding, the caller, the effect, whether all nodes are healthy, pfs_nmasters and the run.
 _ROWS: Final = (
     (
         "Q01",

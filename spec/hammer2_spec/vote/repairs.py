@@ -29,13 +29,30 @@ REPAIRED: Final = Repairs._make(True for _ in Repairs._fields)
 
 
 def parse(text: str) -> Repairs:
-    """Read ``upstream`` (or ``seed``), ``repaired``, ``+name,...`` or ``-name,...``. Raise ValueError."""
+    """Read ``upstream`` (or ``seed``), ``repaired``, ``+name,...`` or ``-name,...``. Raise ValueError.
+
+    Args:
+        text: a named set, a comma-separated list of switches, or both.
+
+    Returns:
+        The repairs that are on.
+
+    Raises:
+        ValueError: a word is unknown, or + and - are mixed without a named set.
+    """
     bases = {"upstream": frozenset[str](), "seed": frozenset[str](), "repaired": frozenset(Repairs._fields)}
     return Repairs(**dict.fromkeys(chosen(text, Repairs._fields, bases), True))
 
 
 def describe(repairs: Repairs) -> str:
-    """Write repairs as ``parse`` reads them."""
+    """Write repairs as ``parse`` reads them.
+
+    Args:
+        repairs: the switches to describe.
+
+    Returns:
+        ``upstream``, ``repaired``, or the repairs that are on, as ``+name,...``.
+    """
     if repairs == REPAIRED:
         return "repaired"
     return ",".join(f"+{name}" for name, on in repairs._asdict().items() if on) or "upstream"
