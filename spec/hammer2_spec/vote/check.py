@@ -120,12 +120,12 @@ def outcome(code: int | None) -> int | None:
 
 
 def success_needs_a_quorum(call: Call, result: Result) -> bool:
-    """Success means that a quorum holds the key at one tid (C28)."""
+    """Success means that a quorum holds the key at one tid (C34)."""
     return result.code != OK or any(has_quorum(call, slot.chain.tid) for slot in call.slots)
 
 
 def quorums_overlap(call: Call, result: Result) -> bool:
-    """Success needs a majority of the voters, even if nmasters is lower than their number (C28)."""
+    """Success needs a majority of the voters, even if nmasters is lower than their number (C34)."""
     return result.code != OK or any(is_quorum(call, at_tid(call, slot.chain.tid)) for slot in call.slots)
 
 
@@ -135,7 +135,7 @@ def a_failed_node_is_no_vote(call: Call, result: Result) -> bool:
 
 
 def valid_slots_are_current(call: Call, result: Result) -> bool:
-    """After success, every slot without INVALID holds the key at the quorum's tid (C25)."""
+    """After success, every slot without INVALID holds the key at the quorum's tid (C31)."""
     return result.code != OK or all(
         flags & INVALID or (holds(call, slot) and has_quorum(call, slot.chain.tid))
         for slot, flags in zip(call.slots, result.slot_flags, strict=True)
@@ -143,7 +143,7 @@ def valid_slots_are_current(call: Call, result: Result) -> bool:
 
 
 def a_quorum_stays_valid(call: Call, result: Result) -> bool:
-    """After success, the valid slots are a quorum (C28)."""
+    """After success, the valid slots are a quorum (C34)."""
     return result.code != OK or is_quorum(call, tuple(not flags & INVALID for flags in result.slot_flags))
 
 
@@ -156,7 +156,7 @@ def only_valid_slots_are_writable(_call: Call, result: Result) -> bool:
 
 
 def the_focus_is_the_agreed_copy(call: Call, result: Result) -> bool:
-    """After success, the focus is a sound copy at the quorum's tid (C29)."""
+    """After success, the focus is a sound copy at the quorum's tid (C35)."""
     return result.code != OK or any(
         result.focus == i and holds(call, slot) and sound(slot) and has_quorum(call, slot.chain.tid)
         for i, slot in enumerate(call.slots)
@@ -164,7 +164,7 @@ def the_focus_is_the_agreed_copy(call: Call, result: Result) -> bool:
 
 
 def the_focus_is_a_voter(call: Call, result: Result) -> bool:
-    """After success, the focus is a master or super-root (C30)."""
+    """After success, the focus is a master or super-root (C36)."""
     return result.code != OK or any(result.focus == i and slot.type in VOTERS for i, slot in enumerate(call.slots))
 
 
@@ -221,17 +221,17 @@ def the_end_needs_a_quorum(call: Call, result: Result) -> bool:
 
 
 def a_failure_is_recorded(_call: Call, result: Result) -> bool:
-    """The cluster's error equals the return code, unless that is EINPROGRESS, ESRCH or EDEADLK (C27)."""
+    """The cluster's error equals the return code, unless that is EINPROGRESS, ESRCH or EDEADLK (C33)."""
     return result.code in NO_AGREEMENT or result.code == result.error
 
 
 def access_needs_agreement(_call: Call, result: Result) -> bool:
-    """Without agreement, the cluster has neither RDHARD nor WRHARD (C35)."""
+    """Without agreement, the cluster has neither RDHARD nor WRHARD (C41)."""
     return result.code not in NO_AGREEMENT or not result.flags & HARD
 
 
 def synced_means_valid(call: Call, result: Result) -> bool:
-    """After success, MSYNCED means that all voters are valid, and SSYNCED that all slaves are (C34)."""
+    """After success, MSYNCED means that all voters are valid, and SSYNCED that all slaves are (C40)."""
     return result.code != OK or not any(
         (slot.type in VOTERS and result.flags & MSYNCED) or (slot.type == SLAVE and result.flags & SSYNCED)
         for slot, flags in zip(call.slots, result.slot_flags, strict=True)
@@ -254,7 +254,7 @@ def reorderings(call: Call) -> tuple[Call, ...]:
 
 
 def slot_order_is_irrelevant(result: Result, reordered: Result) -> bool:
-    """The outcome does not depend on the order of the slots (C37)."""
+    """The outcome does not depend on the order of the slots (C42)."""
     return outcome(result.code) == outcome(reordered.code)
 
 

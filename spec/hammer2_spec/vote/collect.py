@@ -105,7 +105,7 @@ def assumed(run: Run) -> bool:
 
 
 def returned_entries_have_a_quorum(history: History) -> bool:
-    """A quorum has delivered each returned entry at its tid, without errors (C04, C28)."""
+    """A quorum has delivered each returned entry at its tid, without errors (C04, C34)."""
     return all(
         chain.key is not None
         and history.is_quorum(sound(entry) and entry.chain.tid == chain.tid for entry in history.copies(chain.key))
@@ -127,7 +127,7 @@ def no_agreed_entry_is_lost(history: History) -> bool:
 
 
 def no_conflict_is_hidden(history: History) -> bool:
-    """The scan does not silently omit a key that a quorum holds in different versions (C27)."""
+    """The scan does not silently omit a key that a quorum holds in different versions (C33)."""
     return all(history.agreed(key) or len(history.copies(key)) <= history.nmasters // 2 for key in history.omitted())
 
 
