@@ -15,7 +15,7 @@ NOT_RUN: list[str] = []
 
 
 class Figure(NamedTuple):
-    """One measured value, with its bounds if it has any. docs/reference/performance.md gives their reasons."""
+    """One measured value, with its bounds if it has any. bench/README.md gives their reasons."""
 
     name: str
     value: float

@@ -53,7 +53,7 @@ MAX_STATES: Final = 3
 """A mutant's search stops at this multiple of the original's states."""
 NO_PART: Final = (
     *("fault_possible", "few_epochs", "epochs_in_use", "after_fault"),
-    *("no_quorum_is_connected", "_remembered"),
+    *("no_quorum_is_connected", "_with_outage_noted"),
 )
 """Functions that only count toward a bound, or record history for a witness."""
 STRONG: Final = ("invariant", "progress", "never")

@@ -68,7 +68,7 @@ def test_lose_source_mutant_is_killed_only_with_three_tids() -> None:
 
 def test_code_for_disabled_mechanisms_is_folded_away() -> None:
     whole = ast.unparse(folding.folded(inspect.getsource(resynchronization.sync_begin)))
-    for absent in ("torn", "m.promise", "m.never_lower", "m.keep_old_version"):
+    for absent in ("torn", "copies_in_place", "m.promise", "m.never_lower", "m.keep_old_version"):
         assert absent not in whole
     assert "tid < node.durable_tid" in whole
 

@@ -32,7 +32,7 @@ BUGS = [
     ("SyncBegin", resynchronization.may_admit, "client.phase != Phase.RECOVER and ", ""),
     ("Read", reading.quorum_needed, "return majority(m)", "return majority(m) - 1"),
     ("LoseMedia", failures.lose_media, "earlier_records=records_of(m, node), ", ""),
-    ("LoseMedia", failures._doubtful, "stale_promise=True", "stale_promise=False"),  # noqa: SLF001 - the same
+    ("LoseMedia", failures._with_stale_promise, "stale_promise=True", "stale_promise=False"),  # noqa: SLF001 - the same
     ("Deliver", page.accept, "epoch < master.promised", "epoch <= master.promised"),
 ]
 
