@@ -49,6 +49,26 @@ class Cluster(Reader):
 
     A change is durable on a majority of the masters when its method returns. Every ``timeout`` is in seconds, includes
     the wait for other threads, and defaults to the cluster's. All failures of the store are ClusterErrors.
+
+    Every method that reads or changes files can raise these errors, in addition to those that it lists:
+
+    - NoQuorumError: too few masters are usable.
+    - TimedOutError: the timeout has passed.
+    - DamagedError: too few masters can read the directory.
+    - DivergedError: an image was restored from a backup.
+    - StoreError: the cluster is closed, or it is read-only and the call is a change.
+    - UnknownOutcomeError: a commit was not acknowledged. Only after this error can a change still take effect.
+    - TypeError, ValueError: a name has the wrong type, or a timeout is invalid.
+
+    Examples:
+        >>> import hammer2_cluster
+        >>> with hammer2_cluster.create() as cluster:
+        ...     cluster.put("greeting", b"hello")
+        ...     cluster.snapshot("monday")
+        ...     cluster.write("greeting", 0, b"j")
+        ...     cluster.rename("greeting", "dessert")
+        ...     cluster.get("dessert"), cluster.get("greeting", snapshot="monday")
+        (b'jello', b'hello')
     """
 
     def __init__(
@@ -81,6 +101,9 @@ class Cluster(Reader):
         """Wait for running operations and for nodes that make progress, and release the images.
 
         A node that is left behind appears in ``warnings``. In a forked child, this does not affect the parent.
+
+        Raises:
+            StoreError: the caller is a callback of one of this cluster's operations.
         """
         _close(self._shared, self._closing, self._finish_copies)
         if self._cancel_finalizer is not None:
@@ -128,7 +151,11 @@ class Cluster(Reader):
         self._deadline(timeout).run(copy)
 
     def status(self) -> Status:
-        """Return the health of the store, without waiting for other operations."""
+        """Return the health of the store, without waiting for other operations.
+
+        Raises:
+            StoreError: the directory no longer holds this store, or the cluster was opened before a fork.
+        """
         self._shared.require_own()
         is_busy = self._shared.lock.holder is not None
         if not is_busy:
@@ -143,7 +170,16 @@ class Cluster(Reader):
     ) -> None:
         """Store bytes, a binary file or an iterable of bytes under a name, atomically replacing any file there.
 
-        progress: called with the length of each piece written.
+        Args:
+            name: 1 to 255 bytes without a zero byte. Text is stored as UTF-8.
+            data: the content. A file is read from its present position.
+            timeout: the limit in seconds, or None for the default.
+            progress: called with the length of each piece written.
+
+        Raises:
+            ClusterError: the name is invalid.
+            NoSpaceError: too few masters have space for the content.
+            TypeError: the content is text.
         """
         self._deadline(timeout).run(lambda: self._put({encoded(name): data}, progress))
 
@@ -156,9 +192,17 @@ class Cluster(Reader):
     ) -> None:
         """Store up to 1,000 files in one commit: all of them, or none. Each is given as for ``put``.
 
-        An object that is given for several names is read once, and all of them get its content.
+        Args:
+            files: the contents by name. An object that is given for several names is read once, and all of them get its
+                content.
+            timeout: the limit in seconds, or None for the default.
+            progress: called with the length of each piece written.
 
-        Raises ValueError if there are more, if two keys are the same name, or if two files read one pipe.
+        Raises:
+            ClusterError: a name is invalid.
+            NoSpaceError: too few masters have space for all files.
+            TypeError: ``files`` is not a mapping, or a content is text.
+            ValueError: there are too many files, two keys are the same name, or two files read one pipe.
         """
         if not isinstance(files, Mapping):
             raise TypeError(f"the files are a mapping from names to contents, not {type(files).__name__}")
@@ -214,11 +258,18 @@ class Cluster(Reader):
     ) -> None:
         """Overwrite a part of a file atomically, and extend the file if the data ends behind it.
 
-        offset: in bytes. A gap behind the old end reads as zeros.
-        data: if it is empty, the file stays as it is.
+        Args:
+            name: the name of an existing file.
+            offset: in bytes. A gap behind the old end reads as zeros.
+            data: the new bytes. If there are none, the file stays as it is.
+            timeout: the limit in seconds, or None for the default.
 
-        Raises NotFoundError, ValueError for a negative offset, NoSpaceError also for an end beyond 8 GiB, and
-        DamagedError if the file's inode, its table or a block that is only partly overwritten has no good copy.
+        Raises:
+            NotFoundError: there is no such file.
+            NoSpaceError: too few masters have space, or the data would end beyond 8 GiB.
+            DamagedError: the file's inode, its table or a block that is only partly overwritten has no good copy.
+            TypeError: the offset is not an int, or the data is not bytes-like.
+            ValueError: the offset is negative.
         """
         if not isinstance(offset, int):
             raise TypeError(f"an offset is an int, not {type(offset).__name__}")
@@ -234,37 +285,91 @@ class Cluster(Reader):
     def rename(self, old: Name, new: Name, *, timeout: float | None = None) -> None:
         """Give the file ``old`` the name ``new``, atomically replacing any file there, even a damaged one.
 
-        If the names are the same, the file stays as it is.
+        Args:
+            old: the present name.
+            new: a name as for ``put``. If it equals ``old``, the file stays as it is.
+            timeout: the limit in seconds, or None for the default.
 
-        Raises NotFoundError, NoSpaceError, and DamagedError if the inode of ``old`` has no good copy.
+        Raises:
+            NotFoundError: there is no file ``old``.
+            NoSpaceError: too few masters have space for the change.
+            DamagedError: the inode of ``old`` has no good copy.
         """
         check_name(encoded(new))
         self._change(timeout, partial(commit_rename, encoded(old), encoded(new)))
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
-        """Remove a file, even a damaged one."""
+        """Remove a file, even a damaged one.
+
+        Args:
+            name: the file's name.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such file.
+            NoSpaceError: the store is full, and a snapshot keeps the file.
+        """
         self._change(timeout, partial(commit_removal, encoded(name)))
 
     def snapshot(self, label: Name, *, timeout: float | None = None) -> None:
-        """Freeze the present files under a label. Raises ExistsError if the label is taken."""
+        """Freeze the present files under a label.
+
+        Args:
+            label: the snapshot's name, under the same rules as a file's.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            ExistsError: the label is taken.
+            NoSpaceError: too few masters have space for the snapshot.
+        """
         check_name(name := encoded(label))
         self._change(timeout, partial(commit_snapshot, name))
 
     def delete_snapshot(self, label: Name, *, timeout: float | None = None) -> None:
-        """Delete a snapshot."""
+        """Delete a snapshot.
+
+        Args:
+            label: the snapshot's name.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such snapshot.
+        """
         name = encoded(label)
         self._change(timeout, partial(commit_deletion, name))
 
     # ---- repairing
 
     def resync(self, *, timeout: float | None = None, progress: Progress | None = None) -> list[NodeReport]:
-        """Bring every node present up to date, check every block, and repair damage."""
+        """Bring every node present up to date, check every block, and repair damage.
+
+        Args:
+            timeout: the limit in seconds, or None for the default.
+            progress: called now and then with the reports so far.
+
+        Returns:
+            A report for each node. A node that could not be repaired is reported there, and raises no error.
+        """
         return self._run(timeout, lambda turn: Repair(self._connection, progress, turn=turn).resync(), Mode.PATIENT)
 
     def replace(
         self, node: int, *, size: int | None = None, timeout: float | None = None, progress: Progress | None = None
     ) -> list[NodeReport]:
-        """Give a node a new image and fill it. The old image is kept until the new one is complete."""
+        """Give a node a new image and fill it. The old image is kept until the new one is complete.
+
+        Args:
+            node: the node's number, from 0.
+            size: the size of the new image in bytes; by default that of another node in sync.
+            timeout: the limit in seconds, or None for the default.
+            progress: called now and then with the reports so far.
+
+        Returns:
+            A report for each node, as from ``resync``.
+
+        Raises:
+            StoreError: there is no such node, the size is invalid or too small, the new image cannot be made, or the
+                other nodes need this one for a quorum or for the only good copy of a file.
+        """
         has_new_image = False
 
         def work(turn: Operation) -> list[NodeReport]:

@@ -33,15 +33,15 @@ class File(NamedTuple):
 
 def has_size(file: Source) -> bool:
     """Return whether seeking tells a file's size. Pipes have none, and files in /proc and /sys claim a wrong one."""
-    whole = cast("IO[bytes]", file)
+    stream = cast("IO[bytes]", file)
     with tolerate(OSError, ValueError, AttributeError):  # it has no descriptor
-        status = os.fstat(whole.fileno())
+        status = os.fstat(stream.fileno())
         if not stat.S_ISREG(status.st_mode) or (status.st_size <= _PAGE_BYTES and not status.st_blocks):
             return False
     try:
-        if not whole.seekable():
+        if not stream.seekable():
             return False
-        _size_of(whole)
+        _size_of(stream)
     except ordinary(OSError, ValueError, AttributeError, TypeError, NotImplementedError):
         return False
     return True
@@ -90,8 +90,11 @@ def _new_spool() -> Iterator[IO[bytes]]:
 def _append(stream: Content, spool: IO[bytes]) -> _Extent:
     """Copy a stream to the end of a spool. Raises OSError, NoSpaceError."""
     start = spool.tell()
-    is_file = hasattr(stream, "read")
-    for piece in pieces_from(cast("Source", stream), PIECE_BYTES) if is_file else cast("Iterable[bytes]", stream):
+    if hasattr(stream, "read"):
+        pieces: Iterable[bytes] = pieces_from(cast("Source", stream), PIECE_BYTES)
+    else:
+        pieces = cast("Iterable[bytes]", stream)
+    for piece in pieces:
         check_deadline()
         spool.write(piece)
         if spool.tell() > MAX_VOLUME_BYTES:

@@ -39,9 +39,27 @@ def create(
     size: int = 64 << 20,
     timeout: float | None = None,
 ) -> Cluster:
-    """Create a store in a directory, or in memory without one. Raises ValueError, StoreError.
+    """Create a store in a directory, or in memory without one.
 
-    size: of each image, a multiple of 64 KiB from 512 KiB to 8 GiB.
+    Args:
+        path: the directory, which is created if necessary.
+        masters: the number of nodes that vote, at least 1.
+        slaves: the number of nodes that only keep a copy. A cluster has at most 8 nodes.
+        size: the size of each image in bytes, a multiple of 64 KiB from 512 KiB to 8 GiB.
+        timeout: the default for each operation in seconds, or None for no limit.
+
+    Returns:
+        The open cluster, which must be closed.
+
+    Raises:
+        ValueError: a number is out of range.
+        StoreError: the directory already holds a store, or the images cannot be written.
+
+    Examples:
+        >>> with create(masters=3, size=1 << 20) as cluster:
+        ...     cluster.put("greeting", b"hello")
+        ...     cluster.names()
+        ['greeting']
     """
     if masters < 1 or slaves < 0 or masters + slaves > MAXCLUSTER:
         raise ValueError(f"a cluster has at least 1 master and at most {MAXCLUSTER} nodes, not {masters} + {slaves}")
@@ -67,16 +85,26 @@ def open(  # noqa: A001 - like gzip.open
     sync_timeout: float | None = None,
     wait_for_quorum: bool = False,
 ) -> Cluster:
-    """Open the store in a directory, and lock its local images against other processes. Raises StoreError.
+    """Open the store in a directory, and lock its local images against other processes.
 
     The cluster keeps this store, even if the path later leads to another.
 
-    timeout: the default for each operation in seconds, or None for no limit.
-    read_only: refuse changes, and accept images that cannot be written.
-    auto_resync: bring lagging and damaged nodes up to date, after each write and in the background.
-    answer_timeout: a node that makes no progress for so many seconds counts as failed; by default 10.
-    sync_timeout: the same while a node syncs; by default 300.
-    wait_for_quorum: instead of raising NoQuorumError, a call waits for a quorum until its timeout. Opening needs none.
+    Args:
+        path: the store's directory.
+        timeout: the default for each operation in seconds, or None for no limit.
+        read_only: refuse changes, and accept images that cannot be written.
+        auto_resync: bring lagging and damaged nodes up to date, after each write and in the background.
+        answer_timeout: a node that makes no progress for so many seconds counts as failed; by default 10.
+        sync_timeout: the same while a node syncs; by default 300.
+        wait_for_quorum: instead of raising NoQuorumError, a call waits for a quorum until its timeout. Opening needs
+            none.
+
+    Returns:
+        The open cluster, which must be closed.
+
+    Raises:
+        ValueError: a timeout is invalid.
+        StoreError: the directory holds no store, or an image is in use.
     """
     check_timeout(timeout)
     media = Directory(
@@ -113,23 +141,56 @@ def inspected(media: Media) -> Iterator[Members]:
 
 
 def status(path: str | PathLike[str]) -> Status:
-    """Return the health of a store, even while another process has it open. Raises StoreError."""
+    """Return the health of a store, even while another process has it open.
+
+    Args:
+        path: the store's directory.
+
+    Raises:
+        StoreError: the directory cannot be read, or holds no store.
+    """
     return look_at(Directory(Path(path)), pause=timing.COMMIT_SECONDS).status
 
 
 def attach(path: str | PathLike[str], node: int, address: str, *, keys: str | PathLike[str] | None = None) -> None:
-    """Let a store reach a node at HOST:PORT, where ``node serve`` must be running. Raises StoreError.
+    """Let a store reach a node at HOST:PORT, where ``node serve`` must be running.
 
-    keys: the directory from ``node keys``; required unless the address is on loopback.
+    Args:
+        path: the store's directory, which is created if necessary.
+        node: the node's number, from 0.
+        address: HOST:PORT, [IPV6]:PORT, or a port on loopback.
+        keys: the directory from ``node keys``; required unless the address is on loopback.
+
+    Raises:
+        StoreError: the address or the keys are invalid, the server does not answer or serves another node, or the
+            directory cannot be written.
     """
     addresses.attach(Path(path), node, address, None if keys is None else Path(keys))
 
 
 def detach(path: str | PathLike[str], node: int) -> None:
-    """Let a store use a node's image in its directory again. Raises StoreError."""
+    """Let a store use a node's image in its directory again.
+
+    Args:
+        path: the store's directory.
+        node: the node's number, from 0.
+
+    Raises:
+        StoreError: the node is not attached, or the directory cannot be written.
+    """
     addresses.detach(Path(path), node)
 
 
 def rescue(image: str | PathLike[str]) -> Rescue:
-    """Open one image file read-only, without a quorum. Its files may be stale. Raises StoreError."""
+    """Open one image file read-only, without a quorum. Its files may be stale.
+
+    Args:
+        image: an image file, or the N.node file of a served node.
+
+    Returns:
+        An object with the read methods of ``Cluster``, which must be closed.
+
+    Raises:
+        StoreError: the image cannot be opened, or holds no readable version.
+    """
     return Rescue(Path(image))

@@ -59,8 +59,19 @@ class Reader(ABC):
         self.close()
 
     def get(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> bytes:
-        """Return the content of a file. Use ``download`` for a large one."""
-        self.download(name, content := io.BytesIO(), snapshot=snapshot, timeout=timeout)
+        """Return the content of a file. Use ``download`` for a large one.
+
+        Args:
+            name: the file's name.
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such file or snapshot.
+            DamagedError: a block of the file has no good copy.
+        """
+        content = io.BytesIO()
+        self.download(name, content, snapshot=snapshot, timeout=timeout)
         return content.getvalue()
 
     def download(
@@ -74,7 +85,16 @@ class Reader(ABC):
     ) -> None:
         """Stream a file to any object with a binary ``write``, which may be unbuffered or non-blocking.
 
-        progress: called with the length of each piece.
+        Args:
+            name: the file's name.
+            target: receives the content. After an error, it may have received only the beginning.
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+            progress: called with the length of each piece.
+
+        Raises:
+            NotFoundError: there is no such file or snapshot.
+            DamagedError: a block of the file has no good copy.
         """
 
         def write(piece: bytes) -> None:
@@ -88,20 +108,50 @@ class Reader(ABC):
         self._read(timeout, lambda view: view.copy(name, write, label))
 
     def size(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> int:
-        """Return the size of a file in bytes."""
+        """Return the size of a file in bytes.
+
+        Args:
+            name: the file's name.
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such file or snapshot.
+            DamagedError: the file's inode has no good copy.
+        """
         return self._read(timeout, lambda view: view.size(encoded(name), _label(snapshot)))
 
     def listing(self, *, snapshot: Name | None = None, timeout: float | None = None) -> Listing:
-        """Return the sizes of the files, and the names of those whose inode is lost. Names are bytes here."""
+        """Return the sizes of the files, and the names of those whose inode is lost. Names are bytes here.
+
+        Args:
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such snapshot.
+        """
         return self._read(timeout, lambda view: view.listing(_label(snapshot)))
 
     def names(self, *, snapshot: Name | None = None, timeout: float | None = None) -> list[str]:
-        """Return the sorted names of all files, including the damaged entries of ``listing``."""
+        """Return the sorted names of all files, including the damaged entries of ``listing``.
+
+        Args:
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such snapshot.
+        """
         sizes, damaged, _ = self.listing(snapshot=snapshot, timeout=timeout)
         return sorted(map(_decoded, (*sizes, *damaged)))
 
     def snapshots(self, *, timeout: float | None = None) -> list[str]:
-        """Return the sorted labels of the snapshots."""
+        """Return the sorted labels of the snapshots.
+
+        Args:
+            timeout: the limit in seconds, or None for the default.
+        """
         return [_decoded(label) for label in self._read(timeout, View.labels)]
 
 

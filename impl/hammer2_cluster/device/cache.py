@@ -9,14 +9,21 @@ _MISSES_BEFORE_READ_AHEAD: Final = 6
 
 
 class BlockCache:
-    """Keeps the most recently used blocks. Not thread-safe."""
+    """Keeps the most recently used blocks. Not thread-safe.
+
+    No two cached blocks overlap. Freed space is reused for blocks of other sizes, so an overlapping entry would return
+    the bytes from before a write.
+    """
 
     def __init__(self, limit: int) -> None:
         """Keep at most ``limit`` bytes."""
         self._limit: Final = limit
         self._blocks: Final[dict[int, bytes]] = {}
-        self._bytes = self._misses = 0
+        """The blocks by offset, the least recently used first."""
+        self._bytes = 0
+        self._misses = 0
         self._region = 0, 0
+        """The number of the 64 KiB region of the last miss, and the length that was asked for."""
 
     def get(self, offset: int, length: int) -> bytes | None:
         """Return a block, or None if it is not cached with this length."""

@@ -60,7 +60,7 @@ class JournalingDevice:
 
 
 class Torn(NamedTuple):
-    """The sectors of one write that reach the medium."""
+    """The sectors of one write that reach the disk."""
 
     kept: int
     """Bit i stands for sector i of the write."""
@@ -90,9 +90,11 @@ class Cut(NamedTuple):
 def cut(journal: Sequence[Write | Sync], entries: int) -> Cut:
     """Return the crash point after the first ``entries`` entries of a journal."""
     happened = journal[:entries]
-    synced = max((n + 1 for n, entry in enumerate(happened) if isinstance(entry, Sync)), default=0)
-    writes = [[entry for entry in part if isinstance(entry, Write)] for part in (happened[:synced], happened[synced:])]
-    return Cut(*writes)
+    synced = max((index + 1 for index, entry in enumerate(happened) if isinstance(entry, Sync)), default=0)
+    return Cut(
+        durable=[entry for entry in happened[:synced] if isinstance(entry, Write)],
+        exposed=[entry for entry in happened[synced:] if isinstance(entry, Write)],
+    )
 
 
 def apply(content: bytearray, writes: Sequence[Write], loss: Loss) -> None:
@@ -101,8 +103,8 @@ def apply(content: bytearray, writes: Sequence[Write], loss: Loss) -> None:
         for sector in range(len(write.data) // SECTOR_BYTES):
             if torn.kept >> sector & 1:
                 start = sector * SECTOR_BYTES
-                at = write.offset + start
-                content[at : at + SECTOR_BYTES] = write.data[start : start + SECTOR_BYTES]
+                offset = write.offset + start
+                content[offset : offset + SECTOR_BYTES] = write.data[start : start + SECTOR_BYTES]
 
 
 def all_losses(exposed: Sequence[Write]) -> Iterator[Loss]:
@@ -112,9 +114,9 @@ def all_losses(exposed: Sequence[Write]) -> Iterator[Loss]:
 
 def random_losses(exposed: Sequence[Write], seed: int, count: int) -> Iterator[Loss]:
     """Yield ``count`` random losses from a seed. Each write is lost, kept or torn."""
-    chance = random.Random(seed)  # noqa: S311 - seeded, not secret
+    rng = random.Random(seed)  # noqa: S311 - seeded, not secret
     for _ in range(count):
         yield [
-            chance.choice((LOST, whole(write), Torn(chance.getrandbits(len(write.data) // SECTOR_BYTES))))
+            rng.choice((LOST, whole(write), Torn(rng.getrandbits(len(write.data) // SECTOR_BYTES))))
             for write in exposed
         ]

@@ -26,9 +26,12 @@ class DelayedDevice:
         return self.below.size
 
     def _delay(self, operation: Operation, offset: int, length: int) -> None:
-        for fault in [
-            it for it in self._injector.faults if it.kind in DELAYS and it.strikes(operation, offset, length)
-        ]:
+        delays = [
+            fault
+            for fault in self._injector.faults
+            if fault.kind in DELAYS and fault.strikes(operation, offset, length)
+        ]
+        for fault in delays:
             time.sleep(self._tick_seconds * (fault.ticks if fault.kind is Kind.SLOW else self._hang_ticks))
             if fault.kind is Kind.HANG:
                 raise DisconnectedError(f"{operation.value} of block {offset:#x}: does not answer")

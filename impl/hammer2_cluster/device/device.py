@@ -70,7 +70,7 @@ class Device(Protocol):
 
 
 def is_write_fault(error: DeviceError | None) -> bool:
-    """Return whether the medium itself has refused a write or sync, rather than its link or this process's access."""
+    """Return whether the disk itself has refused a write or sync, rather than its link or this process's access."""
     return isinstance(error, WriteError) and not isinstance(error, DisconnectedError | ReadOnlyError)
 
 

@@ -149,10 +149,14 @@ class FaultyDevice:
             raise DisconnectedError(f"{operation.value} of block {offset:#x}: disconnected")
         if not self.faults:
             return []
-        rest = []
+        data_faults = []
         # Decided now, not after a wait.
-        struck = [it for it in self.faults if it.kind not in self.ignored and it.strikes(operation, offset, length)]
-        for fault in struck:
+        triggered = [
+            fault
+            for fault in self.faults
+            if fault.kind not in self.ignored and fault.strikes(operation, offset, length)
+        ]
+        for fault in triggered:
             match fault.kind:
                 case Kind.READ_ERROR:
                     raise ReadError(f"block {offset:#x}: read error")
@@ -165,10 +169,10 @@ class FaultyDevice:
                 case Kind.SLOW:
                     await self.waiting.ticks(fault.ticks)
                 case Kind.CORRUPTION | Kind.LOST_WRITE:
-                    rest.append(fault)
+                    data_faults.append(fault)
         if not self.connected:  # it may have disconnected during the delay
             raise DisconnectedError(f"{operation.value} of block {offset:#x}: disconnected")
-        return rest
+        return data_faults
 
     async def read(self, offset: int, length: int) -> bytes:
         """Read a block, subject to the faults."""
@@ -177,8 +181,8 @@ class FaultyDevice:
         self.count.reads += 1
         self.count.bytes_read += length
         for fault in corruptions:
-            at, bit = divmod(fault.bit % (8 * length), 8)
-            data = data[:at] + bytes([data[at] ^ 1 << bit]) + data[at + 1 :]
+            index, bit = divmod(fault.bit % (8 * length), 8)
+            data = data[:index] + bytes([data[index] ^ 1 << bit]) + data[index + 1 :]
         return data
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:

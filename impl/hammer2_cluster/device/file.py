@@ -107,8 +107,8 @@ class FileDevice:
         self.first_unsynced = math.inf
         """The lowest offset that was written, or that a write was tried at, since the last successful sync."""
         try:
-            how = os.O_RDWR if writable else os.O_RDONLY
-            self._file = self._host.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
+            access = os.O_RDWR if writable else os.O_RDONLY
+            self._file = self._host.open(path, access | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
         except ordinary(OSError) as error:
             kind = ShortageError if is_shortage(error) else DeviceError
             raise kind(f"{path}: {error.strerror}") from None

@@ -21,7 +21,11 @@ class Frozen(Protocol):
 
 
 class FrozenView:
-    """Keeps the old content of the blocks that are overwritten. Not thread-safe."""
+    """Keeps the old content of the blocks that are overwritten. Not thread-safe.
+
+    The view is copy-on-write: each 64 KiB range is either unchanged on the device, or was saved before its first write.
+    If a range cannot be saved, all further reads fail, so that no reader sees a mix of two versions.
+    """
 
     def __init__(self, device: Device) -> None:
         """Freeze a device, whose owner must call ``preserve`` before each write."""

@@ -28,7 +28,9 @@ class LostView(NamedTuple):
 
 def lost_views(devices: Sequence[Device | None]) -> dict[int, LostView]:
     """Return the nodes whose view has ended early. Whatever a reader has found wrong with them is void."""
-    return {n: device.lost for n, device in enumerate(devices) if isinstance(device, FrozenDevice) and device.lost}
+    return {
+        node: device.lost for node, device in enumerate(devices) if isinstance(device, FrozenDevice) and device.lost
+    }
 
 
 class FrozenDevice:

@@ -6,7 +6,15 @@ __all__ = ["MemoryDevice"]
 
 
 class MemoryDevice:
-    """A device that never fails or waits. It starts with zeros or with the given content."""
+    """A device that never fails or waits. It starts with zeros or with the given content.
+
+    Args:
+        size: the size in bytes, a positive multiple of 64 KiB.
+        content: the initial bytes, which are copied.
+
+    Raises:
+        ValueError: the size is invalid, or differs from that of the content.
+    """
 
     def __init__(self, size: int, content: bytes | bytearray | None = None) -> None:
         check_size(size)
@@ -21,12 +29,28 @@ class MemoryDevice:
         return len(self.content)
 
     async def read(self, offset: int, length: int) -> bytes:
-        """Read a block."""
+        """Read a block.
+
+        Args:
+            offset: the position in bytes, a multiple of ``length``.
+            length: a power of two from 1 KiB to 64 KiB.
+
+        Raises:
+            OutOfBoundsError: the range is not a block of this device.
+        """
         check_block(self.size, offset, length)
         return bytes(self.content[offset : offset + length])
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """Write a block."""
+        """Write a block.
+
+        Args:
+            offset: the position in bytes, a multiple of the data's length.
+            data: the block, whose length is a power of two from 1 KiB to 64 KiB.
+
+        Raises:
+            OutOfBoundsError: the range is not a block of this device.
+        """
         check_block(self.size, offset, len(data))
         self.content[offset : offset + len(data)] = data
 

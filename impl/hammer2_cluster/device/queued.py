@@ -90,7 +90,15 @@ def _finished() -> Future[None]:
 
 
 class QueuedDevice:
-    """A device whose writes complete in the background."""
+    """A device whose writes complete in the background.
+
+    Callers append items under the mutex, and one worker performs them outside it. When a queued write fails, all writes
+    behind it are dropped, and new ones are refused until ``resume``. Otherwise a volume header could reach the disk
+    without the blocks that it points to.
+
+    A read overtakes the queued writes, which are then applied to its result. The result is cached only if no further
+    write was queued meanwhile.
+    """
 
     def __init__(
         self, below: Device, name: str, *, answer_seconds: float = math.inf, sync_seconds: float = math.inf
@@ -110,7 +118,7 @@ class QueuedDevice:
 
         # Set by the owner of the queue.
         self.writes_through = False
-        """Bypass the cache, and wait for every call. Repair needs to see the medium itself."""
+        """Bypass the cache, and wait for every call. Repair needs to see the disk itself."""
         self.is_spare: Callable[[], bool] = never
         """Asked when the node is late: whether to evict it."""
         self.progressed: Callable[[], None] = lambda: None
@@ -202,6 +210,7 @@ class QueuedDevice:
         "no write follows a lost one",
     )
     def _fail(self, event: Event, error: DeviceError) -> None:
+        """Change the node's state, and fail the items that depend on earlier ones. The caller holds the mutex."""
         self._condition = self._condition.after(event, error)
         can_go_on = event in (Event.FAIL, Event.LOSE_LOCK)
         kept = [item for item in self._items if item.is_independent and can_go_on]
@@ -247,7 +256,7 @@ class QueuedDevice:
         with self._mutex:
             self._require_usable()
             pending = [item.step for item in (*self._running, *self._items) if isinstance(item.step, Write)]
-            writes = self._writes
+            writes_before = self._writes
             answer = self._overtake(lambda: self.read_now(self.below, offset, length))
         self._wait(answer.done, timing.LATE_SECONDS - self.silent_seconds, "it is too slow")
         block = bytearray(answer.result())
@@ -257,9 +266,9 @@ class QueuedDevice:
             if first < end:
                 block[first - offset : end - offset] = data[first - start : end - start]
         with self._mutex:
-            if writes == self._writes and not self.writes_through:
-                for at in range(0, length, piece):
-                    self._cache.put(offset + at, bytes(block[at : at + piece]))
+            if writes_before == self._writes and not self.writes_through:
+                for position in range(0, length, piece):
+                    self._cache.put(offset + position, bytes(block[position : position + piece]))
         return bytes(block)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
@@ -362,7 +371,7 @@ class QueuedDevice:
         return not self.backlog
 
     def drop_cache(self) -> None:
-        """Let the next reads see the medium."""
+        """Let the next reads see the disk."""
         with self._mutex:
             self._cache.clear()
 
@@ -386,7 +395,7 @@ class QueuedDevice:
     def _overtake(self, read: Callable[[], bytes]) -> "Future[bytes]":
         """Queue a read ahead of the writes, but behind any call, which may take the node's lock."""
         done: Future[bytes] = Answer()
-        place = max((i + 1 for i, item in enumerate(self._items) if callable(item.step)), default=0)
+        place = max((index + 1 for index, item in enumerate(self._items) if callable(item.step)), default=0)
         self._items.insert(place, _Item(read, done, is_awaited=True))
         self.backlog += ITEM_BYTES
         return done
@@ -402,7 +411,7 @@ class QueuedDevice:
         self._wait(done.done, timing.LATE_SECONDS, "it is too slow")
         done.result()
 
-    def _wait(self, ready: Callable[[], bool], late_after: float, why: str) -> None:
+    def _wait(self, ready: Callable[[], bool], late_after: float, cause: str) -> None:
         """Wait for the device. Raises DisconnectedError if it fails, or if it is late and the owner can spare it."""
         late = host.now() + late_after
 
@@ -410,7 +419,7 @@ class QueuedDevice:
             if ready():
                 return True
             if host.now() >= late and self.is_spare():
-                self.evict(why)
+                self.evict(cause)
             self._require_usable()
             self.send(needed=True)
             return ready()
@@ -481,16 +490,17 @@ class QueuedDevice:
         self._running = batch = [self._items[0]]
         self._items.popleft()
         if self._batching is not None and not callable(batch[0].step):
-            room = (self._served.batch_bytes if self._served else BATCH_BYTES) - batch[0].cost
-            while room > 0 and self._items and not callable(self._items[0].step):
+            free_bytes = (self._served.batch_bytes if self._served else BATCH_BYTES) - batch[0].cost
+            while free_bytes > 0 and self._items and not callable(self._items[0].step):
                 batch.append(self._items.popleft())
-                room -= batch[-1].cost
+                free_bytes -= batch[-1].cost
 
     def _finish(self, result: object, failure: Exception | None) -> None:
         """Pass on the outcome of the running items."""
         with self._mutex:
             batch = self._running
-            self.errors += failure is not None and not isinstance(failure, BusyError)
+            if failure is not None and not isinstance(failure, BusyError):
+                self.errors += 1
             if failure is not None and (isinstance(failure, DisconnectedError) or not batch[0].is_awaited):
                 error = failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}")
                 self._fail(Event.LOSE_LOCK if is_lock_lost(error) else Event.FAIL, error)
@@ -498,18 +508,18 @@ class QueuedDevice:
                 self._condition = self._condition.after(Event.RETURN)
             if isinstance(batch[0].step, Sync) and self._batching is None:
                 self._owes_sync = failure is not None
-            is_news = failure is not None or batch[0].is_awaited or callable(batch[0].step)
-            is_news |= self.backlog >= self.limit or not self._items
+            must_notify = failure is not None or batch[0].is_awaited or callable(batch[0].step)
+            must_notify |= self.backlog >= self.limit or not self._items
             backlog = self.backlog
             for item in batch:
                 backlog -= item.cost
                 if item.done is not None:
-                    is_news |= item.done in self._watched
+                    must_notify |= item.done in self._watched
                     self._watched.discard(item.done)
                     _conclude(item.done, result, failure)
             self._running = []
             self.backlog = max(backlog, ITEM_BYTES) if self._items else 0  # Ctrl-C may have left an item uncounted
-        if is_news:
+        if must_notify:
             self.changed.notify()
             self.progressed()
 

@@ -13,7 +13,7 @@ _READS_KEPT: Final = 3
 
 
 class ResponseTimes:
-    """One thread measures, and any thread may ask."""
+    """The durations of a device's latest reads. One thread measures, and any thread may ask."""
 
     def __init__(self) -> None:
         """Start as a device that answers at once."""

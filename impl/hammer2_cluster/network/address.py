@@ -27,8 +27,9 @@ class Address(NamedTuple):
         """Parse HOST:PORT, [IPV6]:PORT, or a port on loopback. Raises ValueError."""
         if not (match := _ADDRESS.fullmatch(text)) or int(match[3]) > 65535:
             raise ValueError(f"{text!r} is not an address; expected HOST:PORT, such as 127.0.0.1:7400")
-        host = match[1] or match[2] or "localhost"
-        return cls("127.0.0.1" if host == "localhost" else host, int(match[3]))
+        ipv6, name, port = match.groups()
+        host = ipv6 or name or "localhost"
+        return cls("127.0.0.1" if host == "localhost" else host, int(port))
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -47,7 +48,10 @@ class Address(NamedTuple):
             found = socket.getaddrinfo(self.host, self.port, type=socket.SOCK_STREAM)
         except ordinary(OSError, UnicodeError) as error:
             raise ValueError(f"cannot resolve {self.host}: {getattr(error, 'strerror', error)}") from None
-        return self._replace(host=str(min(found, key=lambda it: it[0] != socket.AF_INET)[4][0]))
+        endpoints = [endpoint for *_, endpoint in found]
+        ipv4_endpoints = [endpoint for family, *_, endpoint in found if family == socket.AF_INET]
+        numeric_host, *_ = (ipv4_endpoints or endpoints)[0]
+        return self._replace(host=str(numeric_host))
 
 
 class Keys(NamedTuple):

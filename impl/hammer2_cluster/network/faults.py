@@ -31,7 +31,10 @@ class Faults:
         if bool(cause) == bool(self.unreadable):
             return
         self.unreadable = printable(cause)
-        _LOG.log(*(logging.ERROR, "damaged: %s", self.unreadable) if cause else (logging.INFO, "no longer damaged"))
+        if cause:
+            _LOG.error("damaged: %s", self.unreadable)
+        else:
+            _LOG.info("no longer damaged")
         if self._path:
             with suppress(OSError):  # the note then lasts until a restart
                 if cause:
@@ -41,13 +44,15 @@ class Faults:
 
     def write_failed(self, error: DeviceError, block: tuple[int, int]) -> None:
         """Note a write error."""
-        self._failed, self.unwritable = block, printable(str(error))
+        self._failed = block
+        self.unwritable = printable(str(error))
 
     def write_succeeded(self) -> None:
         """Drop the write error."""
         if self.unwritable:
             _LOG.info("the image can be written again")
-        self._failed, self.unwritable = None, ""
+        self._failed = None
+        self.unwritable = ""
 
     async def check_again(self, device: Device) -> None:
         """Drop the write error if its block can be written now. That writes the block's own content, so it is safe."""

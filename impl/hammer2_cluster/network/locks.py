@@ -77,13 +77,13 @@ class _Requests(NamedTuple):
     @classmethod
     def of(cls, requests: Mapping[int, Future[None]]) -> "_Requests":
         found = cls([], [], [])
-        for n, request in requests.items():
+        for node, request in requests.items():
             if not request.done():
-                found.pending.append(n)
+                found.pending.append(node)
             elif request.exception() is None:
-                found.granted.append(n)
+                found.granted.append(node)
             elif is_lock_lost(request.exception()):
-                found.busy.append(n)
+                found.busy.append(node)
         return found
 
 
@@ -97,8 +97,10 @@ class NodeLocks:
 
     def __init__(self, queues: Mapping[int, QueuedDevice]) -> None:
         """Manage those of the queues that lead to remote nodes."""
-        self.remote: Final = {n: queue.below for n, queue in queues.items() if isinstance(queue.below, RemoteNode)}
-        self._queues: Final = {n: queues[n] for n in self.remote}
+        self.remote: Final = {
+            node: queue.below for node, queue in queues.items() if isinstance(queue.below, RemoteNode)
+        }
+        self._queues: Final = {node: queues[node] for node in self.remote}
         self._numbers: Final = count()
         self._asked: Final[dict[int, int]] = {}
         """For each node that is still to be unlocked: the number of the last request for its lock."""
@@ -106,9 +108,9 @@ class NodeLocks:
         """The oldest unanswered lock request of each node, and when it was sent."""
         self._ticket = LAST_TICKET
         self._has_majority = False
-        for node in self.remote.values():
-            node.has_majority = lambda: self._has_majority
-            node.is_client_active = self._is_active
+        for remote in self.remote.values():
+            remote.has_majority = lambda: self._has_majority
+            remote.is_client_active = self._is_active
 
     def _is_active(self) -> bool:
         return any(host.now() < node.used_at + timing.STALLED_SECONDS for node in self.remote.values())
@@ -120,23 +122,23 @@ class NodeLocks:
             tie = int.from_bytes(host.current().random_bytes(2))
             self._ticket = min((max(clocks) | 0xFFFF) + 1 + tie, LAST_TICKET - 1)
 
-    def _request(self, n: int, *, unchanged: bool) -> Future[None]:
-        self._asked[n] = next(self._numbers)
-        request = self._queues[n].call(partial(self.remote[n].lock, self._ticket, unchanged=unchanged))
-        if n not in self._oldest or self._oldest[n][0].done():
-            self._oldest[n] = request, host.now()
+    def _request(self, node: int, *, unchanged: bool) -> Future[None]:
+        self._asked[node] = next(self._numbers)
+        request = self._queues[node].call(partial(self.remote[node].lock, self._ticket, unchanged=unchanged))
+        if node not in self._oldest or self._oldest[node][0].done():
+            self._oldest[node] = request, host.now()
         return request
 
-    def _was_silent(self, n: int, at: float) -> bool:
+    def _was_silent(self, node: int, moment: float) -> bool:
         """Return whether a node had used up its time before a moment, and has not answered since.
 
         Without this, operations with short timeouts would each begin the wait for it anew, and all fail.
         """
-        request, asked_at = self._oldest[n]
-        return asked_at + timing.STRAGGLER_SECONDS < at and not request.done()
+        request, asked_at = self._oldest[node]
+        return asked_at + timing.STRAGGLER_SECONDS < moment and not request.done()
 
     def _usable(self) -> list[int]:
-        return [n for n, queue in self._queues.items() if queue.state in (NodeState.UP, NodeState.LOCKED_OUT)]
+        return [node for node, queue in self._queues.items() if queue.state in (NodeState.UP, NodeState.LOCKED_OUT)]
 
     def keep(self, voters: Collection[int], needed: int, *, patient: bool = False) -> bool:
         """Return whether enough voters are locked and unchanged since this client's last operation.
@@ -145,13 +147,16 @@ class NodeLocks:
         patient: wait for every node, and fail if another client has any of them.
         """
         self._draw_ticket()
-        requests = {n: self._request(n, unchanged=True) for n, queue in self._queues.items() if queue.problem is None}
-        votes = {n: request for n, request in requests.items() if n in voters}
+        requests = {
+            node: self._request(node, unchanged=True) for node, queue in self._queues.items() if queue.problem is None
+        }
+        votes = {node: request for node, request in requests.items() if node in voters}
         local = len({*voters} - self.remote.keys())
 
         def is_decided() -> bool:
             granted, busy, pending = _Requests.of(votes)
-            return bool(busy) or not local + len(granted) < needed <= local + len(granted) + len(pending)
+            locked = local + len(granted)
+            return bool(busy) or locked >= needed or locked + len(pending) < needed
 
         wait_for_queues(is_decided, self._queues.values())
         granted, busy, _ = _Requests.of(votes)
@@ -165,12 +170,12 @@ class NodeLocks:
         """Find the nodes that do not answer, without holding the others' locks meanwhile."""
         self.release()
         usable = self._usable()
-        earlier = [self._queues[n].barrier() for n in usable]  # if these requests fail, the node may yet be back
+        earlier = [self._queues[node].barrier() for node in usable]  # if these requests fail, the node may yet be back
         wait_for_queues(lambda: all(barrier.done() for barrier in earlier), self._queues.values())
         greetings = []
-        for n in usable:
-            self._queues[n].resume()
-            greetings.append(self._queues[n].call(self.remote[n].hello))
+        for node in usable:
+            self._queues[node].resume()
+            greetings.append(self._queues[node].call(self.remote[node].hello))
         wait_for_queues(lambda: all(greeting.done() for greeting in greetings), self._queues.values())
 
     def take(self, nodes: int, local: int, *, patient: bool) -> list[int]:
@@ -182,7 +187,7 @@ class NodeLocks:
         if patient:
             self._greet()
         self._has_majority = False
-        began = short_at = host.now()
+        began = last_without_majority = host.now()
         requests: dict[int, Future[None]] = {}
         to_ask = self._usable()
         while True:
@@ -190,10 +195,10 @@ class NodeLocks:
             now = host.now()
             self._has_majority = 2 * (local + len(granted)) > nodes
             if not self._has_majority:
-                short_at = now
-            silent = sum(self._was_silent(n, began) for n in pending)
+                last_without_majority = now
+            silent = sum(self._was_silent(node, began) for node in pending)
             tally = Tally(self._has_majority, len(busy), len(pending), silent)
-            step = next_step(tally, now - began, now - short_at, patient)
+            step = next_step(tally, now - began, now - last_without_majority, patient)
             if step is Step.DONE:
                 return pending
             if step is Step.GIVE_UP:
@@ -207,17 +212,17 @@ class NodeLocks:
 
     def _back_off(self, granted: list[int]) -> None:
         """Hold no lock while waiting for another client. A node that has failed may still be locked from before."""
-        for n in granted:
-            self._queues[n].call(partial(self.remote[n].unlock, waits=True), is_independent=True)
+        for node in granted:
+            self._queues[node].call(partial(self.remote[node].unlock, waits=True), is_independent=True)
         self._release(self._asked.keys() - self._usable())
 
     def _ask(self, nodes: list[int], requests: dict[int, Future[None]]) -> _Requests:
         """Add requests for these nodes' locks, and wait briefly for all answers."""
         check_deadline()
         self._draw_ticket()
-        for n in nodes:
-            self._queues[n].resume()
-            requests[n] = self._request(n, unchanged=False)
+        for node in nodes:
+            self._queues[node].resume()
+            requests[node] = self._request(node, unchanged=False)
         wait_for_queues(lambda: not _Requests.of(requests).pending, self._queues.values(), timing.POLL_SECONDS)
         return _Requests.of(requests)
 
@@ -228,10 +233,10 @@ class NodeLocks:
         self._release([*self._asked])
 
     def _release(self, nodes: Collection[int]) -> None:
-        for n in nodes:
-            self._queues[n].call(partial(self._unlock, n, self._asked[n]), is_independent=True)
-            del self._asked[n]
+        for node in nodes:
+            self._queues[node].call(partial(self._unlock, node, self._asked[node]), is_independent=True)
+            del self._asked[node]
 
-    def _unlock(self, n: int, number: int) -> None:
-        if self._asked.get(n, number) == number:  # otherwise a later Lock follows, which gives up the old lock too
-            self.remote[n].unlock()
+    def _unlock(self, node: int, number: int) -> None:
+        if self._asked.get(node, number) == number:  # otherwise a later Lock follows, which gives up the old lock too
+            self.remote[node].unlock()

@@ -196,7 +196,7 @@ class Reply(Envelope, frozen=True):
 
 def printable(cause: str) -> str:
     """Return a peer's text without control characters, and within the limit."""
-    return "".join(it if it.isprintable() else "?" for it in cause[:MAX_CAUSE_LENGTH])
+    return "".join(character if character.isprintable() else "?" for character in cause[:MAX_CAUSE_LENGTH])
 
 
 encode: Final = msgspec.msgpack.encode

@@ -53,7 +53,12 @@ class _Refused(Exception):
 
 
 class ServedNode:
-    """A volume with a lock. Not thread-safe."""
+    """A volume with a lock. Not thread-safe.
+
+    Each grant of the lock has a new token, and a commit must carry the current one. So a client whose lease has passed
+    to another cannot write, however late its messages arrive. Each write and each restart changes the stamp, which
+    tells a returning client that its cache is stale.
+    """
 
     def __init__(self, device: Device, clock: Callable[[], float] = host.now) -> None:
         """Serve the volume on a device. Raises BadVolumeError, DeviceError."""
@@ -67,14 +72,20 @@ class ServedNode:
         self._views: Final = Views(clock)
         self._state = locking.after_start(_new_id())
         self._holder = b""
-        self._ticket, self._highest_ticket, self._heard = 0, 0, 0.0
+        self._ticket = 0
+        """The ticket of the holder."""
+        self._highest_ticket = 0
+        self._heard = 0.0
+        """The time of the holder's last request, from which its lease runs."""
         self._written = PROMISE_OFFSET, MIN_BLOCK_BYTES
         """The offset and length of the last write."""
         self._has_unsynced_header = False
         self._logged = "", 0.0
+        """The last cause that was logged, and the time until which it is not logged again."""
         self._waiting: dict[bytes, tuple[int, float]] = {}
         """For each client that was refused the lock: its ticket, and when it last asked."""
         self._last: Final[dict[bytes, tuple[int, m.Answer | None]]] = {}
+        """For each client: the number of its last request, and the answer unless that was a block."""
 
     def close(self) -> None:
         """Close the device."""
@@ -103,7 +114,8 @@ class ServedNode:
 
     def _log(self, refusal: m.Refusal) -> None:
         """Log a disk error or a refusal. Waiting for the lock is routine."""
-        if refusal.reason != "busy" and (refusal.cause != self._logged[0] or self._clock() > self._logged[1]):
+        last_cause, quiet_until = self._logged
+        if refusal.reason != "busy" and (refusal.cause != last_cause or self._clock() > quiet_until):
             self._logged = refusal.cause, self._clock() + _REPEAT_SECONDS
             if refusal.reason in ("fenced", "invalid"):
                 _LOG.warning("refused a request: %s", m.printable(refusal.cause))
@@ -144,9 +156,10 @@ class ServedNode:
         return answer
 
     def _answer(self, request: m.Request) -> m.Answer:
-        question, mine = request.question, self._header.clid
-        if request.cluster != mine and (request.cluster or not isinstance(question, m.Hello)):
-            raise _Refused("invalid", f"the node belongs to cluster {mine.hex()}, not {request.cluster.hex()}")
+        question = request.question
+        cluster_id = self._header.clid
+        if request.cluster != cluster_id and (request.cluster or not isinstance(question, m.Hello)):
+            raise _Refused("invalid", f"the node belongs to cluster {cluster_id.hex()}, not {request.cluster.hex()}")
         if request.node not in (None, self.number):
             raise _Refused("invalid", f"it is node {self.number}, not node {request.node}; attach both again")
         if isinstance(question, m.Hello | m.Lock) and isinstance(self._device, FileDevice):
@@ -171,26 +184,33 @@ class ServedNode:
                 self._faults.note_damage(question.unreadable)
             case m.Freeze():
                 self._require_lock(question.token)
-                self._views.add(token := _on_wire(_new_id()), self._device)
+                token = _on_wire(_new_id())
+                self._views.add(token, self._device)
             case m.Thaw():
                 self._views.drop(question.token)
             case _:
                 assert_never(question)
-        state = mine, self.number, self._device.size, self._promised, _on_wire(self._state.stamp), token
+        state = cluster_id, self.number, self._device.size, self._promised, _on_wire(self._state.stamp), token
         if request.version == m.VERSION:
             return m.State(*state)
         return m.Report(*state, self._highest_ticket, self._faults.unwritable, self._faults.unreadable)
 
     def _lock(self, client: bytes, ticket: int) -> bytes:
+        """Grant the lock and return its token, unless a lease is running or a waiting client has a lower ticket."""
         now = self._clock()
         if self._holder == client:  # even if it is refused now
             self._release()
         if ticket != m.LAST_TICKET:
             self._highest_ticket = max(self._highest_ticket, ticket)
-        self._waiting = {it: wait for it, wait in self._waiting.items() if now < wait[1] + timing.WAITING_SECONDS}
+        self._waiting = {
+            waiter: (waiting_ticket, asked_at)
+            for waiter, (waiting_ticket, asked_at) in self._waiting.items()
+            if now < asked_at + timing.WAITING_SECONDS
+        }
         self._waiting[client] = ticket, now
         is_held = bool(self._holder) and now < self._heard + timing.LEASE_SECONDS
-        if is_held or ticket > min(self._waiting.values())[0]:
+        lowest_ticket, _ = min(self._waiting.values())
+        if is_held or ticket > lowest_ticket:
             raise _Refused("busy", "in use by another client")
         if self._holder:
             silent = now - self._heard
@@ -200,11 +220,14 @@ class ServedNode:
         del self._waiting[client]
         if self._has_unsynced_header:  # its writer has died or its sync has failed, and a reader would trust it
             at_once(self._perform(m.Barrier()))
-        self._holder, self._ticket, self._state = client, ticket, locking.after_grant(self._state, _new_id())
+        self._state = locking.after_grant(self._state, _new_id())
+        self._holder = client
+        self._ticket = ticket
         return _on_wire(self._state.token)
 
     def _release(self) -> None:
-        self._holder, self._state = b"", locking.after_release(self._state)
+        self._holder = b""
+        self._state = locking.after_release(self._state)
 
     def _unlock(self, client: bytes, question: m.Unlock) -> None:
         if self._holder == client:  # needs no token, whose grant may have been lost
@@ -293,7 +316,10 @@ class ServedNode:
         self._views.close()
         self._faults.write_succeeded()
         self._faults.note_damage("")
-        self._state, self._device, self._promised = locking.after_write(self._state, _new_id()), FileDevice(old.path), 0
+        new_state = locking.after_write(self._state, _new_id())
+        self._device = FileDevice(old.path)
+        self._state = new_state
+        self._promised = 0
         self._header = at_once(generations(self._device)).newest
         with suppress(OSError):
             old.close()

@@ -70,7 +70,11 @@ def lock_pause(waited: float) -> float:
 
 
 class RemoteNode:
-    """A node behind a link, as a read-only device that takes whole commits. Not thread-safe."""
+    """A node behind a link, as a read-only device that takes whole commits. Not thread-safe.
+
+    Requests are numbered, and a resent request keeps its number. The node can therefore perform each change once, and
+    the client can ignore late replies to earlier requests.
+    """
 
     def __init__(
         self,
@@ -232,8 +236,10 @@ class RemoteNode:
 
         With ``unchanged`` it waits briefly for the holder, which may only be reading: a failure costs the caches.
         """
-        self._token, self._is_in_line = b"", True
-        state, began = None, host.now()
+        self._token = b""
+        self._is_in_line = True
+        state = None
+        began = host.now()
         while state is None:
             try:
                 state = self._use(m.Lock(m.FIRST_TICKET if self.has_majority() else ticket), m.State)
@@ -252,7 +258,8 @@ class RemoteNode:
     def unlock(self, *, waits: bool = False) -> None:
         """Release the lock without waiting for the reply: if the message is lost, the lease runs out."""
         if self._is_in_line:
-            self._token, self._is_in_line = b"", waits
+            self._token = b""
+            self._is_in_line = waits
             with suppress(DeviceError):
                 self._send(m.Unlock(waits), self._client)
 
@@ -263,7 +270,8 @@ class RemoteNode:
 
     def apply(self, steps: Sequence[Write | Sync]) -> None:
         """Send writes and syncs as one commit. Raises DeviceError."""
-        typed, began = [*map(_typed, steps)], host.now()
+        typed = [*map(_typed, steps)]
+        began = host.now()
         self._epoch = max([self._epoch, *(step.epoch for step in typed if isinstance(step, m.Promise))])
         try:
             self._stamp = int.from_bytes(self._use(m.Commit(self._held(), self._epoch, typed), m.State).stamp)
@@ -272,9 +280,14 @@ class RemoteNode:
         except WriteError:
             self._renew()  # learn the new stamp, so that the next operation need not mount again
             raise
-        if (size := sum(len(it.data) for it in steps if isinstance(it, Write))) >= _FIRST_BATCH_BYTES // 2:
-            fitting = size * timing.BATCH_SECONDS / max(host.now() - began, 1e-6)
-            self.batch_bytes = int(max(_FIRST_BATCH_BYTES // 2, min(fitting, 4 * self.batch_bytes, queued.BATCH_BYTES)))
+        self._adapt_batch_size(sum(len(step.data) for step in steps if isinstance(step, Write)), began)
+
+    def _adapt_batch_size(self, sent_bytes: int, began: float) -> None:
+        """Aim at batches that take BATCH_SECONDS. A small batch says nothing about the speed of the link."""
+        smallest = _FIRST_BATCH_BYTES // 2
+        if sent_bytes >= smallest:
+            fitting = sent_bytes * timing.BATCH_SECONDS / max(host.now() - began, 1e-6)
+            self.batch_bytes = int(max(smallest, min(fitting, 4 * self.batch_bytes, queued.BATCH_BYTES)))
 
     def _renew(self) -> None:
         self._stamp = int.from_bytes(self._ask(m.Commit(self._held(), self._epoch, []), m.State).stamp)

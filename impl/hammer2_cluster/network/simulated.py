@@ -25,7 +25,8 @@ class SimulatedLink:
 
     def _arrivals(self, in_flight: list[bytes]) -> list[bytes]:
         """Take the messages that arrive now. A delayed or repeated one stays, and may arrive after later ones."""
-        waiting, arrivals = self._chance.sample(in_flight, len(in_flight)), []
+        waiting = self._chance.sample(in_flight, len(in_flight))
+        arrivals = []
         in_flight.clear()
         for frame in waiting:
             is_delayed = self._strikes()

@@ -31,8 +31,8 @@ class Turns:
 
     def take(self, nodes: int, local: int, poll: Callable[[], None], *, patient: bool) -> None:
         """See ``NodeLocks``. Nodes that do not answer are evicted."""
-        for n in _polling(poll).run(lambda: self._locks.take(nodes, local, patient=patient)):
-            self._queues[n].evict("it does not answer")
+        for node in _polling(poll).run(lambda: self._locks.take(nodes, local, patient=patient)):
+            self._queues[node].evict("it does not answer")
 
     def release(self) -> None:
         """See ``NodeLocks``."""

@@ -32,7 +32,11 @@ from hammer2_spec.protocol.state import majority
 
 
 def commit_planned(connection: Connection, plan: Callable[[View], Change]) -> None:
-    """Commit the change that ``plan`` derives from a version, deriving it again if it is to build on another."""
+    """Commit the change that ``plan`` derives from a version, deriving it again if it is to build on another.
+
+    A commit may first recover a newer version than the one that was viewed. Keys and blocks that were read from the
+    viewed version would then be stale.
+    """
     with_all_space(connection, lambda: _plan_and_commit(connection, plan))
 
 
@@ -69,7 +73,7 @@ def _commit_files(connection: Connection, leader: Ticket) -> list[File]:
 
     def plan(view: View) -> Change:
         damaged = _damaged_keys(view, files)
-        _require_room(connection, sum(file.size for file in files))
+        _require_space(connection, sum(file.size for file in files))
 
         async def change(filesystem: Filesystem) -> None:
             for key in damaged:  # a put would have to read the inode to find it
@@ -99,7 +103,7 @@ def _damaged_keys(view: View, files: Sequence[File]) -> list[int]:
     return keys
 
 
-def _require_room(connection: Connection, size: int) -> None:
+def _require_space(connection: Connection, size: int) -> None:
     """Refuse files that are too large before any image is written."""
     setup = connection.engine.control.setup
     refusals = []
@@ -113,7 +117,7 @@ def _require_room(connection: Connection, size: int) -> None:
 
 
 async def _no_change(_: Filesystem) -> None:
-    """It is committed all the same, because every acknowledged call settles the unknown outcomes before it."""
+    """Change nothing. The commit still runs, because an acknowledged call must settle earlier unknown outcomes."""
 
 
 def commit_rename(old: bytes, new: bytes, connection: Connection) -> None:
@@ -128,7 +132,7 @@ def commit_rename(old: bytes, new: bytes, connection: Connection) -> None:
             replaced_key = leading(view.find(new)).key
         except NotFoundError:
             replaced_key = None
-        _require_room(connection, 0)
+        _require_space(connection, 0)
 
         async def change(filesystem: Filesystem) -> None:
             if replaced_key is not None:
@@ -151,7 +155,7 @@ def commit_write(name: bytes, offset: int, data: bytes, connection: Connection) 
         if end > MAX_VOLUME_BYTES:
             raise NoSpaceError(f"a file has at most {MAX_VOLUME_BYTES} bytes, and the data would end behind that")
         size = max(view.size_of(file), end)
-        _require_room(connection, space_to_write(offset, len(data), size))
+        _require_space(connection, space_to_write(offset, len(data), size))
         start, blocks = _as_whole_blocks(view, file, size, offset, data)
         return lambda filesystem: filesystem.write(name, start, blocks)
 
@@ -190,9 +194,9 @@ def commit_removal(name: bytes, connection: Connection) -> None:
     def plan(view: View) -> Change:
         change = plan_removal(name, view)
         if _is_short_of_tables(connection) and view.lost_range(name) is None:
-            written = leading(view.find(name)).mirror_tid
+            written_tid = leading(view.find(name)).mirror_tid
             for label, copies in view.catalog.snapshots.values():
-                if copies and leading(copies).mirror_tid >= written:
+                if copies and leading(copies).mirror_tid >= written_tid:
                     raise NoSpaceError(f"no room to remove a file that the snapshot {shown(label)} keeps; delete that")
         return change
 

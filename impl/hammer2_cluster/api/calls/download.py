@@ -37,7 +37,11 @@ class _Found(NamedTuple):
 
 
 class Download:
-    """One file on its way to a consumer."""
+    """One file on its way to a consumer.
+
+    Every piece is delivered once, and all pieces belong to one version of the file. A new attempt therefore checks that
+    the file is unchanged, and skips the pieces that were delivered before.
+    """
 
     def __init__(self, name: bytes, label: bytes | None, write: Callable[[bytes], object]) -> None:
         """Prepare to pass a live file, or one in a snapshot, to ``write``."""
@@ -79,14 +83,14 @@ class Download:
         idle_attempts = 0
         while True:
             self._version = identity(leading(file))
-            before = self._delivered
+            delivered_before = self._delivered
             try:
                 self._read_frozen(operation, reader, file.keys())
             except _ViewsLostError as error:
                 lost = NoQuorumError(str(error))
             else:
                 return
-            idle_attempts = idle_attempts + 1 if self._delivered == before else 0
+            idle_attempts = idle_attempts + 1 if self._delivered == delivered_before else 0
             if idle_attempts == _MAX_IDLE_ATTEMPTS:
                 raise lost
             operation.enter()
@@ -109,7 +113,9 @@ class Download:
         connection.require_quorum()
         with frozen(operation, returns=False) as devices:
             volumes = volumes_on(devices, headers)
-            views = {n: volume.device for n, volume in volumes.items() if isinstance(volume.device, FrozenDevice)}
+            views = {
+                number: volume.device for number, volume in volumes.items() if isinstance(volume.device, FrozenDevice)
+            }
 
             def is_spare(node: int) -> bool:
                 return any(not views[other].lost for other in holders if other in views and other != node)
@@ -119,15 +125,17 @@ class Download:
             try:
                 reader.read(volumes, self._copy_rest)
             except DamagedError:
-                if causes := [f"node {n}: {view.cause}" for n, view in lost_views(devices).items()]:
+                if causes := [f"node {number}: {view.cause}" for number, view in lost_views(devices).items()]:
                     raise _ViewsLostError(f"no quorum: {'; '.join(causes)}") from None
                 raise
             finally:
-                errors = {n: volume.unreadable for n, volume in volumes.items() if volume.unreadable}
+                errors = {number: volume.unreadable for number, volume in volumes.items() if volume.unreadable}
                 connection.media.note(notes.UNREADABLE, errors)
-                connection.warnings.update({n: warning(Problem.DAMAGED, why) for n, why in errors.items()})
                 connection.warnings.update(
-                    {n: warning(Problem.ABSENT, view.cause) for n, view in lost_views(devices).items()}
+                    {number: warning(Problem.DAMAGED, cause) for number, cause in errors.items()}
+                )
+                connection.warnings.update(
+                    {number: warning(Problem.ABSENT, view.cause) for number, view in lost_views(devices).items()}
                 )
 
     def _copy_rest(self, view: View) -> None:

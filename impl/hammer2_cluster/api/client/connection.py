@@ -50,7 +50,7 @@ def peek(device: Device, confirmed_tid: int, node: int = 0) -> Volume:
 
 
 class _Remedy(Enum):
-    """What an operation tries, once each, when it has lost the quorum."""
+    """The remedies that an operation tries, once each, when it has lost the quorum."""
 
     WAIT_FOR_ALL = auto()
     """An evicted node may be needed now, and one that cannot write can still be read."""
@@ -78,7 +78,12 @@ async def _nothing() -> None:
 
 
 class Connection:
-    """The open media of a store. Not thread-safe. Its waits end at the calling thread's deadline."""
+    """The open disks of a store. Not thread-safe. Its waits end at the calling thread's deadline.
+
+    An operation is repeated only if its failed attempt is known to have no effect. After a commit that fails halfway, a
+    new session first decides whether the change has survived. Otherwise a change could be applied twice, or appear
+    after it was reported as refused.
+    """
 
     def __init__(
         self, media: Media, semantics: Semantics = REPAIRED_2, *, read_only: bool = False, clients: int = 1
@@ -109,9 +114,9 @@ class Connection:
         always(self._flush, self.nodes.release_media)
 
     def _flush(self) -> None:
-        lagging = {n: queue for n, queue in self.nodes.queues.items() if queue.backlog and not queue.problem}
+        lagging = {node: queue for node, queue in self.nodes.queues.items() if queue.backlog and not queue.problem}
         self.nodes.flush()
-        self.diagnosis.left_behind({n: str(queue.problem) for n, queue in lagging.items() if queue.problem})
+        self.diagnosis.left_behind({node: str(queue.problem) for node, queue in lagging.items() if queue.problem})
 
     def begin(self, mode: Mode) -> None:
         """Begin an operation, and lock the remote nodes."""
@@ -126,12 +131,12 @@ class Connection:
 
     def in_mode(self, mode: Mode, work: Callable[[], Result]) -> Result:
         """Do a part of an operation in another mode."""
-        before = self.nodes.mode
+        previous_mode = self.nodes.mode
         self.nodes.set_mode(mode)
         try:
             return work()
         finally:
-            self.nodes.set_mode(before)
+            self.nodes.set_mode(previous_mode)
 
     @property
     def engine(self) -> Engine[Inline]:
@@ -144,7 +149,7 @@ class Connection:
         return self.nodes.devices()
 
     def confirmed_tid(self) -> int:
-        """Return the highest tid that a medium has confirmed."""
+        """Return the highest tid that a disk has confirmed."""
         return at_once(members_of(self.devices)).confirmed_tid
 
     # ---- reading
@@ -195,17 +200,17 @@ class Connection:
         """Return the tid of the version that a quorum holds, and remember its holders."""
         if (tid := agreed_version(self.engine)) is None:
             raise QuorumLostError("a node failed during the read")  # a queued write can fail at any time
-        nodes = self.engine.control.now.nodes()
-        self._holders = {n for n, node in enumerate(nodes) if node.connected and node.durable_tid == tid}
+        states = self.engine.control.now.nodes()
+        self._holders = {node for node, state in enumerate(states) if state.connected and state.durable_tid == tid}
         return tid
 
     def volumes(self, tid: int) -> dict[int, Volume]:
         """Return the members' volumes. Those that have failed are read as of their media."""
         volumes = {}
-        for n, volume in enumerate(self.engine.chains.volumes):
-            if volume is not None and not (n in self.nodes.queues and self.nodes.queues[n].problem):
+        for node, volume in enumerate(self.engine.chains.volumes):
+            if volume is not None and not (node in self.nodes.queues and self.nodes.queues[node].problem):
                 with suppress(BadVolumeError, DeviceError):
-                    volumes[n] = peek(volume.device, tid, n) if volume.failed and volume.is_settled else volume
+                    volumes[node] = peek(volume.device, tid, node) if volume.failed and volume.is_settled else volume
         return volumes
 
     def require_quorum(self) -> None:
@@ -373,16 +378,16 @@ class Connection:
         verified: for some nodes, the blocks that were just found good, and need not be read again.
         """
         self.nodes.unmount()
-        confirmed = self.confirmed_tid()
+        confirmed_tid = self.confirmed_tid()
         volumes: dict[int, Volume] = {}
-        with self.media.old_devices() as old:
-            for n, device in enumerate((*self.devices, *old)):
+        with self.media.old_devices() as old_devices:
+            for node, device in enumerate((*self.devices, *old_devices)):
                 if device is not None:
                     with suppress(BadVolumeError):
-                        volumes[n] = peek(device, confirmed)
+                        volumes[node] = peek(device, confirmed_tid)
             numbers = [*volumes]
-            known = [(verified or {}).get(n, {}) for n in numbers]
-            return at_once(scrub([*volumes.values()], check_deadline, lambda place: count(numbers[place]), known))
+            known = [(verified or {}).get(node, {}) for node in numbers]
+            return at_once(scrub([*volumes.values()], check_deadline, lambda index: count(numbers[index]), known))
 
     # ---- released methods, which delegate
 
@@ -398,12 +403,12 @@ class Connection:
     @contextmanager
     def writing_through(self) -> Iterator[None]:
         """Use the mode PATIENT."""
-        before = self.nodes.mode
+        previous_mode = self.nodes.mode
         self.nodes.set_mode(Mode.PATIENT)
         try:
             yield
         finally:
-            self.nodes.set_mode(before)
+            self.nodes.set_mode(previous_mode)
 
     def reopen(self) -> None:
         """See ``NodeSet.open``."""

@@ -130,7 +130,7 @@ class Diagnosis:
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
 
     def forget_write_errors(self) -> None:
-        """Forget them, because a repair tries every node again."""
+        """Forget the write errors, because a repair tries every node again."""
         self._write_errors.clear()
 
     def take_notes(self) -> None:
@@ -146,9 +146,10 @@ class Diagnosis:
         self._write_errors = earlier | unwritable
         self.warnings.clear()
         self.warnings.update({node: warning(Problem.UNWRITABLE, cause) for node, cause in earlier.items()})
-        self.warnings.update(
-            {node: warning(*min(found.items())) for node, found in enumerate(health.problems) if found}
-        )
+        for node, problems in enumerate(health.problems):
+            if problems:
+                kind, cause = min(problems.items())
+                self.warnings[node] = warning(kind, cause)
         if (noted := (engine, unreadable, unwritable, written)) != self._noted:
             self._nodes.media.note(notes.UNREADABLE, unreadable)
             self._nodes.media.note(notes.UNWRITABLE, unwritable, written)

@@ -14,11 +14,11 @@ def close_when_dropped(owner: object, close: Callable[[], None]) -> Callable[[],
 
     ``close`` must not refer to the object.
     """
-    home = host.current(), os.getpid()
+    creator = host.current(), os.getpid()
     message = f"unclosed {type(owner).__name__}; call close(), or use a with statement"
 
     def finalize() -> None:
-        if (host.current(), os.getpid()) == home:
+        if (host.current(), os.getpid()) == creator:
             _close_in_a_thread(close)
             warnings.warn(message, ResourceWarning, stacklevel=3)
 
@@ -28,7 +28,7 @@ def close_when_dropped(owner: object, close: Callable[[], None]) -> Callable[[],
 
 
 def _close_in_a_thread(close: Callable[[], None]) -> None:
-    """The collector may run in any thread, even in one that ``close`` waits for. So it waits only briefly."""
+    """Call ``close`` in a new thread, and wait only briefly: the collector may run in a thread that it needs."""
     closed = host.current().event()
 
     def run() -> None:

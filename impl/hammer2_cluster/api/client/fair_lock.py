@@ -17,7 +17,7 @@ GROUP_FILES: Final = 32
 
 
 class Outcome(Enum):
-    """What a commit has done so far."""
+    """The effect of a commit so far."""
 
     NO_EFFECT = auto()
     UNKNOWN = auto()
@@ -29,7 +29,7 @@ class Ticket:
     """The calling thread's place in line. Create it in that thread."""
 
     files: Sequence[File] = ()
-    """Those that it will put."""
+    """The files that the thread will put."""
     may_join: bool = False
     """Whether another thread may read and commit them."""
     outcome: Outcome = Outcome.NO_EFFECT
@@ -60,7 +60,13 @@ def next_holder(waiting: Sequence[Ticket]) -> Ticket:
 
 
 class FairLock:
-    """A lock with a line. ``settle`` and ``release`` may be repeated, so that Ctrl-C can leave no ticket behind."""
+    """A lock that serves threads in order of arrival, and lets its holder commit the puts of waiting threads.
+
+    A follower stays in line until the shared commit has an outcome. If the commit had no effect, the follower gets a
+    turn of its own; otherwise it leaves with the holder's outcome. So no put is lost or committed twice.
+
+    ``settle`` and ``release`` may be repeated, so that Ctrl-C can leave no ticket behind.
+    """
 
     def __init__(self) -> None:
         """Start free."""

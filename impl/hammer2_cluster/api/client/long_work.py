@@ -24,9 +24,9 @@ Worked = Callable[[Engine[Inline]], None]
 def volumes_on(devices: Sequence[Device | None], volumes: Mapping[int, Volume]) -> dict[int, Volume]:
     """Return readers of the volumes' present versions, on other devices."""
     return {
-        n: Volume(device, replace(volume.header, sroot=bytearray(volume.header.sroot)), n)
-        for n, volume in volumes.items()
-        if (device := devices[n]) is not None
+        node: Volume(device, replace(volume.header, sroot=bytearray(volume.header.sroot)), node)
+        for node, volume in volumes.items()
+        if (device := devices[node]) is not None
     }
 
 
@@ -38,14 +38,16 @@ def frozen(turn: Turn, *, returns: bool = True) -> Iterator[list[Device | None]]
     returns: whether to take a turn again afterwards.
     """
     devices = turn.connection.devices
-    queues = {n: device for n, device in enumerate(devices) if isinstance(device, QueuedDevice) and device.can_freeze}
+    queues = {
+        node: device for node, device in enumerate(devices) if isinstance(device, QueuedDevice) and device.can_freeze
+    }
     if len(queues) < sum(device is not None for device in devices):
         yield devices
         return
     with ExitStack() as stack:
-        views = {n: stack.enter_context(closing(FrozenDevice(queue))) for n, queue in queues.items()}
+        views = {node: stack.enter_context(closing(FrozenDevice(queue))) for node, queue in queues.items()}
         turn.leave()
-        yield [views.get(n) for n in range(len(devices))]
+        yield [views.get(node) for node in range(len(devices))]
     if returns:
         turn.enter()
 
@@ -84,14 +86,14 @@ def copy_in_slices(turn: Turn, worked: Worked, taken_over_at: float | None = Non
     """
     nodes = turn.connection.nodes
     engine = turn.connection.engine
-    rest = timing.COPY_SLICE_SECONDS if nodes.mode is Mode.HEALING else 0
+    pause_seconds = timing.COPY_SLICE_SECONDS if nodes.mode is Mode.HEALING else 0
     began = taken_over_at
     turn.is_copying = True
     try:
         while not (_copy_briefly(engine, worked) if began is None else _copy_to_checkpoint(engine, worked, began)):
             turn.leave()
             await_queues(engine)
-            pause(rest)
+            pause(pause_seconds)
             turn.enter()
             if nodes.engine is not engine:
                 return False
@@ -115,7 +117,10 @@ def _copy_briefly(engine: Engine[Inline], worked: Worked) -> bool:
 
 
 def _copy_to_checkpoint(engine: Engine[Inline], worked: Worked, began: float) -> bool:
-    """The same, but copy for at least as long as it took from ``began`` to the first block, and save that."""
+    """Run the workers up to a checkpoint, and return whether they are done.
+
+    They copy for at least as long as it took from ``began`` to the first block.
+    """
 
     def copied() -> int:
         return sum(worker.progress.copied for worker in engine.watchers)

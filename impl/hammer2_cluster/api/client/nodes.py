@@ -41,7 +41,12 @@ class Mode(Enum):
 
 
 class NodeSet:
-    """The open nodes of a store, and the engine on them. One thread uses it at a time."""
+    """The open nodes of a store, and the engine on them. One thread uses it at a time.
+
+    The state has three levels, each built on demand from the one before: the open devices, the members that their
+    headers name, and the engine. The upper two are caches. ``begin`` drops them if another client may have written,
+    because the engine would otherwise serve an old version and allocate blocks that are in use.
+    """
 
     def __init__(self, media: Media, semantics: Semantics, *, read_only: bool, clients: int) -> None:
         """Start closed."""
@@ -59,10 +64,10 @@ class NodeSet:
         self._locks = NodeLocks({})
         self._members: Members | None = None
         self._setup: Setup | None = None
-        """That of the last engine."""
+        """The setup of the last engine."""
         self._probes: Final[dict[int, Future[object]]] = {}
         self._settings: dict[int, Hashable] = {}
-        """Those with which each node was opened."""
+        """The settings with which each node was opened."""
         self._followed_at = -math.inf
 
     # ---- opening and closing
@@ -80,12 +85,12 @@ class NodeSet:
         """Open some nodes again. The others stay open, and with them the frozen views of running downloads."""
         self.readmit(())
         self.unlock()
-        for n in self.queues.keys() & nodes:
-            self.queues[n].drain()
+        for node in self.queues.keys() & nodes:
+            self.queues[node].drain()
         settings = self.media.settings() or self._settings
-        for n in nodes:
-            self._probes.pop(n, None)
-            self._settings[n] = settings.get(n)
+        for node in nodes:
+            self._probes.pop(node, None)
+            self._settings[node] = settings.get(node)
         patient = patient or self.mode is Mode.PATIENT
         if not (self.is_open and always(lambda: self.media.reopen(nodes, patient=patient), self._adopt_queues)):
             self.open()
@@ -97,11 +102,11 @@ class NodeSet:
 
     def _adopt_queues(self) -> None:
         queues = deref(self._opened).queues()
-        for n, queue in queues.items():
-            queue.is_spare = partial(self._is_dispensable, n)
+        for node, queue in queues.items():
+            queue.is_spare = partial(self._is_dispensable, node)
         self._locks = NodeLocks(queues)
-        for n, remote in self._locks.remote.items():
-            remote.is_needed = partial(self._is_needed, n)
+        for node, remote in self._locks.remote.items():
+            remote.is_needed = partial(self._is_needed, node)
         self.queues = queues
         self.set_mode(self.mode)
 
@@ -134,7 +139,7 @@ class NodeSet:
         self.set_mode(mode)
         if changed := self._follow():
             self.reopen(changed)
-        elif returned := [n for n in self.queues if self._has_returned(n)]:
+        elif returned := [node for node in self.queues if self._has_returned(node)]:
             self.readmit(returned)
         elif self.has_remote_nodes and not self._keep_locks():
             self.readmit(())
@@ -166,40 +171,42 @@ class NodeSet:
         settings = self.media.settings()
         if settings is None:
             return set()
-        return {n for n in settings.keys() | self._settings.keys() if settings.get(n) != self._settings.get(n)}
+        return {
+            node for node in settings.keys() | self._settings.keys() if settings.get(node) != self._settings.get(node)
+        }
 
     def missing(self) -> set[int]:
         """Return the nodes that could not be opened."""
-        return {n for n, device in enumerate(self._opened.devices if self._opened else ()) if device is None}
+        return {node for node, device in enumerate(self._opened.devices if self._opened else ()) if device is None}
 
     def failed(self) -> set[int]:
         """Return the open nodes that are not up."""
-        return {n for n, queue in self.queues.items() if queue.problem}
+        return {node for node, queue in self.queues.items() if queue.problem}
 
-    def _has_returned(self, n: int) -> bool:
+    def _has_returned(self, node: int) -> bool:
         """Probe a failed node in the background, and return whether it has answered."""
-        queue = self.queues[n]
-        if (probe := self._probes.get(n)) is None:
+        queue = self.queues[node]
+        if (probe := self._probes.get(node)) is None:
             if not queue.may_resume():
                 return False
             if queue.state is NodeState.LOCKED_OUT:  # its refusal was an answer
                 return True
-            remote = self._locks.remote.get(n)
-            self._probes[n] = queue.call(remote.hello if remote else lambda: at_once(queue.below.sync()))
+            remote = self._locks.remote.get(node)
+            self._probes[node] = queue.call(remote.hello if remote else lambda: at_once(queue.below.sync()))
             return False
-        return probe.done() and self._probes.pop(n).exception() is None and queue.problem is not None
+        return probe.done() and self._probes.pop(node).exception() is None and queue.problem is not None
 
     def _keep_locks(self) -> bool:
         """Lock the remote nodes again, and return whether the engine is still valid."""
         if (engine := self.engine) is None:
             return False
-        for n in self._locks.remote:
-            queue = self.queues[n]
+        for node in self._locks.remote:
+            queue = self.queues[node]
             is_overfull = queue.backlog > queue.limit + queued.BATCH_BYTES  # writers stop earlier; readers add locks
-            if is_overfull and self._can_do_without(n):
+            if is_overfull and self._can_do_without(node):
                 queue.evict("it lags behind the other nodes")
         setup = engine.control.setup
-        mounted = {n for n in range(setup.masters) if engine.failures.is_mounted(n)}
+        mounted = {node for node in range(setup.masters) if engine.failures.is_mounted(node)}
         return self._locks.keep(mounted - self.failed(), majority(setup), patient=self.mode is Mode.PATIENT)
 
     # ---- mounting
@@ -211,8 +218,8 @@ class NodeSet:
         if self._members is None:
             opened = deref(self._opened)
             local = opened.present() - len(self._locks.remote)
-            for n in self._locks.take(len(opened.devices), local, patient=self.mode is Mode.PATIENT):
-                self.queues[n].evict("it does not answer")
+            for node in self._locks.take(len(opened.devices), local, patient=self.mode is Mode.PATIENT):
+                self.queues[node].evict("it does not answer")
             members = opened.members()
             self.media.require_same_store(members)
             self._members = members
@@ -220,7 +227,7 @@ class NodeSet:
 
     def devices(self) -> list[Device | None]:
         """Return the device of each node, or None if the node takes no part."""
-        return [None if why else device for device, _, why in zip(*self.members(), strict=True)]
+        return [None if cause else device for device, _, cause in zip(*self.members(), strict=True)]
 
     def mount(self) -> Engine[Inline]:
         """Return the engine, started if necessary. Raises QuorumLostError, DivergedError."""
@@ -244,8 +251,8 @@ class NodeSet:
         """Let the next mount read all headers again, and try these nodes although they have failed."""
         self._members = None
         self.unmount()
-        for n in nodes:
-            self.queues[n].resume()
+        for node in nodes:
+            self.queues[node].resume()
 
     def readmit_all(self, but: Collection[int] = ()) -> bool:
         """Let the next mount try every node that may answer now. Return False if that would change nothing."""
@@ -258,18 +265,20 @@ class NodeSet:
 
     def _unrecognized(self) -> set[int]:
         """Return the open nodes that were not found to be members, for example because no header could be read."""
-        return {n for n in self.queues if self._members is not None and self._members.trouble[n]}
+        return {node for node in self.queues if self._members is not None and self._members.trouble[node]}
 
     def retry(self, nodes: Collection[int] | None = None) -> None:
         """For a repair: mount anew, and try these nodes again if they are out; by default all."""
         stale = self.missing() | self.media.replaced()
-        if stale := self.changed() | {n for n in stale if nodes is None or n in nodes}:
+        if stale := self.changed() | {node for node in stale if nodes is None or node in nodes}:
             self.reopen(stale)
-        self.readmit(n for n in self.failed() if nodes is None or n in nodes)
+        self.readmit(node for node in self.failed() if nodes is None or node in nodes)
 
     def readmit_evicted(self) -> None:
         """For a repair: mount anew if a node is out only for being slow, or because another client had its lock."""
-        if sound := [n for n, queue in self.queues.items() if queue.state in (NodeState.EVICTED, NodeState.LOCKED_OUT)]:
+        if sound := [
+            node for node, queue in self.queues.items() if queue.state in (NodeState.EVICTED, NodeState.LOCKED_OUT)
+        ]:
             self.readmit(sound)
 
     # ---- eviction
@@ -288,16 +297,16 @@ class NodeSet:
             return self.engine.can_do_without(node)
         # The versions are unknown before a mount. If the others prove too few, the connection tries again patiently.
         up = self.queues.keys() - self.failed()
-        members = tuple(Member(takes_writes=n in up) for n in range(MAXCLUSTER))
+        members = tuple(Member(takes_writes=number in up) for number in range(MAXCLUSTER))
         return self._setup is not None and may_go_on_without(members, self._setup.masters, node)
 
     def _is_needed(self, node: int) -> bool:
         """Decide whether to go on waiting for a node that may be busy with a sync. Any thread may call this."""
         queues = self.queues
         members = [Member(takes_writes=False)] * MAXCLUSTER
-        for n, queue in queues.items():
+        for number, queue in queues.items():
             is_sound = queue.state in (NodeState.UP, NodeState.LOCKED_OUT)
-            members[n] = Member(takes_writes=is_sound, keeps_up=queue.silent_seconds < timing.LATE_SECONDS)
+            members[number] = Member(takes_writes=is_sound, keeps_up=queue.silent_seconds < timing.LATE_SECONDS)
         masters = len(queues) if self._setup is None else self._setup.masters
         return node < masters and not may_go_on_without(tuple(members), masters, node)
 
@@ -315,13 +324,13 @@ class NodeSet:
 
     def busy_images(self) -> dict[int, QueuedDevice]:
         """Return the queues of the local images that have work left. Any thread may call this."""
-        return {n: queue for n, queue in self.queues.items() if queue.backlog and n not in self._locks.remote}
+        return {node: queue for node, queue in self.queues.items() if queue.backlog and node not in self._locks.remote}
 
     def evict_slow_images(self) -> set[int]:
         """Evict and return the local images that stay busy. Mounting one would hold up every caller."""
         slow = set()
-        for n, queue in self.busy_images().items():
-            if queue.problem or (not queue.drain(timing.COPY_SLICE_SECONDS) and self._can_do_without(n)):
+        for node, queue in self.busy_images().items():
+            if queue.problem or (not queue.drain(timing.COPY_SLICE_SECONDS) and self._can_do_without(node)):
                 queue.evict("it is too slow")
-                slow.add(n)
+                slow.add(node)
         return slow

@@ -19,16 +19,20 @@ Result = TypeVar("Result")
 
 
 class SharedConnection:
-    """A connection, and the operations that threads run on it."""
+    """A connection, and the operations that threads run on it.
+
+    Only the holder of ``lock`` may use the engine. An operation registers itself before it checks ``is_open``, and
+    ``close`` clears that flag before it waits for the registered operations. So none runs on closed disks.
+    """
 
     def __init__(self, connection: Connection) -> None:
         """Take over a connection."""
         self.connection: Final = connection
         self.lock: Final = FairLock()
         self.operations: Final[list[Operation]] = []
-        """Those that have begun and not ended."""
+        """The operations that have begun and not ended."""
         self.downloads: Final[list[Operation]] = []
-        """Those that read frozen views of served nodes, followed by those that wait to."""
+        """The operations that read frozen views of served nodes, followed by those that wait for views."""
         self.ended: Final = Signal()
         self.is_open = True
         self._process: Final = os.getpid()
@@ -52,8 +56,8 @@ class SharedConnection:
         self, stop_healing: Callable[[], None] = lambda: None, last_work: Callable[[], None] = lambda: None
     ) -> None:
         """Refuse new operations, wait for the running ones, do some last work, and release the media."""
-        me = host.current().thread_id()
-        if any(operation.ticket.thread == me for operation in self.operations.copy()):
+        this_thread = host.current().thread_id()
+        if any(operation.ticket.thread == this_thread for operation in self.operations.copy()):
             raise StoreError("a callback cannot close its cluster")
         stop_healing()
         self.is_open = False

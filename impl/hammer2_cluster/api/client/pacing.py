@@ -51,15 +51,15 @@ class Pacer:
         def skipped() -> int:
             return sum(worker.progress.skipped for worker in engine.watchers)
 
-        left = steps - self._debt
+        steps_left = steps - self._debt
         end = host.now() + seconds
         rounds = engine.runner.rounds()
         self.has_deferred_work = True
-        while left > 0 and self.has_deferred_work and host.now() < end:
-            before = skipped()
+        while steps_left > 0 and self.has_deferred_work and host.now() < end:
+            skipped_before = skipped()
             self.has_deferred_work = next(rounds, _DONE) is not _DONE
-            left -= 1 + max(0, skipped() - before) / _SKIPS_PER_STEP
-        self._debt = max(0, -left)
+            steps_left -= 1 + max(0, skipped() - skipped_before) / _SKIPS_PER_STEP
+        self._debt = max(0, -steps_left)
 
 
 class AutoResync:
@@ -97,5 +97,5 @@ class AutoResync:
         if self._pacer.has_deferred_work:
             engine = connection.engine
             save_progress(engine, timing.COPY_SLICE_SECONDS)
-            behind = [n for n, worker in enumerate(engine.watchers) if worker.is_at_work]
-            connection.diagnosis.left_behind({n: engine.why(n) for n in behind})
+            behind = [node for node, worker in enumerate(engine.watchers) if worker.is_at_work]
+            connection.diagnosis.left_behind({node: engine.why(node) for node in behind})

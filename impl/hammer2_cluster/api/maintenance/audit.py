@@ -62,15 +62,20 @@ def audit(turn: Turn, in_sync: Collection[int], *, renews_views: bool) -> Audit:
     return result
 
 
-def _audit_once(turn: Turn, in_sync: Collection[int]) -> Audit:
-    connection = turn.connection
-    confirmed = connection.confirmed_tid()
-    volumes = connection.volumes(confirmed)
+def _problems_of_nodes_in_sync(connection: Connection, confirmed_tid: int, in_sync: Collection[int]) -> dict[int, str]:
+    """Return the nodes that are in sync, but keep an old checkpoint or lack a snapshot."""
+    volumes = connection.volumes(confirmed_tid)
     problems = {}
     for node, volume in volumes.items():
         if node in in_sync and at_once(checkpoint.is_outdated(volume, dirhash(LABEL))):
             problems[node] = "it keeps the checkpoint of an earlier resync"
-    problems |= {node: cause for node, cause in missing_snapshots(View(volumes)).items() if node in in_sync}
+    return problems | {node: cause for node, cause in missing_snapshots(View(volumes)).items() if node in in_sync}
+
+
+def _audit_once(turn: Turn, in_sync: Collection[int]) -> Audit:
+    connection = turn.connection
+    confirmed_tid = connection.confirmed_tid()
+    problems = _problems_of_nodes_in_sync(connection, confirmed_tid, in_sync)
     ids = volume_ids(connection)
     files = {}
     with frozen(turn) as devices:
@@ -78,24 +83,24 @@ def _audit_once(turn: Turn, in_sync: Collection[int]) -> Audit:
             if device is None:
                 continue
             try:
-                if problem := at_once(_first_problem(device, confirmed)):
+                if problem := at_once(_first_problem(device, confirmed_tid)):
                     problems[node] = problem
                 else:
-                    files[node] = at_once(files_on(device, confirmed))
+                    files[node] = at_once(files_on(device, confirmed_tid))
             except (BadVolumeError, DeviceError) as error:
                 problems[node] = str(error)
     unchecked = lost_views(devices)
     for node in unchecked:
         for results in (ids, problems, files):
             results.pop(node, None)
-    for found in differences(files):
-        for group in found.groups[1:]:
-            problems |= dict.fromkeys(group, f"{shown(found.name)} differs between nodes")
+    for difference in differences(files):
+        for group in difference.groups[1:]:
+            problems |= dict.fromkeys(group, f"{shown(difference.name)} differs between nodes")
     return Audit(ids, problems, unchecked)
 
 
-async def _first_problem(device: Device, confirmed: int) -> str:
-    async for progress in fsck(device, confirmed):
+async def _first_problem(device: Device, confirmed_tid: int) -> str:
+    async for progress in fsck(device, confirmed_tid):
         check_deadline()
         if progress.problems:
             return str(progress.problems[0])

@@ -23,7 +23,7 @@ from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.store.lineage import last_write
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
 
-_PASSING: Final = (ClusterError, DeviceError, BadVolumeError, OSError, MemoryError, RuntimeError)
+_TRANSIENT_ERRORS: Final = (ClusterError, DeviceError, BadVolumeError, OSError, MemoryError, RuntimeError)
 """The errors of a failing store, and of a process that is short of descriptors, memory or threads."""
 _LOG: Final = logging.getLogger(__name__)
 
@@ -37,7 +37,7 @@ class _Sample(NamedTuple):
 
     @property
     def answering(self) -> frozenset[int]:
-        return frozenset(n for n, node in enumerate(self.nodes) if node.tid is not None)
+        return frozenset(number for number, node in enumerate(self.nodes) if node.tid is not None)
 
     @property
     def newest_tid(self) -> int:
@@ -49,7 +49,12 @@ _Work = Callable[[Operation], dict[int, str]]
 
 
 class Healer:
-    """Heals one store until it is stopped. It waits for no node that a majority can do without."""
+    """Heals one store until it is stopped. It waits for no node that a majority can do without.
+
+    Each round reads the headers without a lock, so watching a healthy store delays no client. Lagging nodes get a copy
+    of the last version, and damaged nodes a check of every block. The two kinds of repair have separate schedules, so
+    that one which keeps failing does not hold up the other.
+    """
 
     def __init__(
         self, media: Media, connect: Callable[[], AbstractContextManager[SharedConnection]], stop: host.Event
@@ -81,7 +86,7 @@ class Healer:
             pause = timing.LOOK_SECONDS
             try:
                 Deadline(is_cancelled=self._stop.is_set).run(lambda: self._heal(self._look()))
-            except _PASSING as error:
+            except _TRANSIENT_ERRORS as error:
                 if not self._stop.is_set():
                     with suppress(MemoryError):
                         _LOG.warning("cannot resync: %s", str(error) or type(error).__name__)
@@ -92,16 +97,16 @@ class Healer:
     def _look(self) -> _Sample:
         with self._media.observe() as members:
             # A node lags until it has confirmed a version, as in ``status``.
-            headers = {n: found.current(NOTHING_CONFIRMED) for n, found in enumerate(members.found) if found}
+            headers = {node: found.current(NOTHING_CONFIRMED) for node, found in enumerate(members.found) if found}
         unwritable = self._media.notes(notes.UNWRITABLE)
         unreadable = self._media.notes(notes.UNREADABLE)
         nodes = []
-        for n, trouble in enumerate(members.trouble):
-            if n in headers:
-                faults = {Problem.UNWRITABLE: unwritable.get(n, ""), Problem.DAMAGED: unreadable.get(n, "")}
-                nodes.append(Observation(headers[n].mirror_tid, faults))
+        for node, error in enumerate(members.trouble):
+            if node in headers:
+                faults = {Problem.UNWRITABLE: unwritable.get(node, ""), Problem.DAMAGED: unreadable.get(node, "")}
+                nodes.append(Observation(headers[node].mirror_tid, faults))
             else:
-                nodes.append(Observation(None, {Problem.ABSENT: trouble}))
+                nodes.append(Observation(None, {Problem.ABSENT: error}))
         return _Sample(nodes, tuple((header.volume_id, last_write(header.lineage)) for header in headers.values()))
 
     def _heal(self, sample: _Sample) -> None:
@@ -125,10 +130,10 @@ class Healer:
                     self._repair_damage(sample, damaged)
 
     def _log_absences(self, absent: dict[int, str]) -> None:
-        for n in sorted(absent.keys() - self._absent):
-            _LOG.warning("node %d takes no part: %s", n, absent[n])
-        for n in sorted(self._absent - absent.keys()):
-            _LOG.info("node %d is back", n)
+        for node in sorted(absent.keys() - self._absent):
+            _LOG.warning("node %d takes no part: %s", node, absent[node])
+        for node in sorted(self._absent - absent.keys()):
+            _LOG.info("node %d is back", node)
         self._absent = {*absent}
 
     def _inspect(self, sample: _Sample) -> None:
@@ -143,7 +148,7 @@ class Healer:
         with ExitStack() as stack:
             try:
                 shared = stack.enter_context(self._connect())
-            except _PASSING:
+            except _TRANSIENT_ERRORS:
                 schedule.attempted(has_failed_undisturbed=False)
                 raise
             yield shared
@@ -155,24 +160,24 @@ class Healer:
                 return
             _LOG.info("resync of %s", _named(nodes))
             causes = _attempt(shared, self._copies, sample, partial(_copy_to, sample, nodes))
-        for n, why in causes.items():
-            if why:
-                _LOG.warning("node %d is not in sync: %s", n, why)
+        for node, cause in causes.items():
+            if cause:
+                _LOG.warning("node %d is not in sync: %s", node, cause)
             else:
-                self._media.note(notes.UNWRITABLE, {}, [n])  # even if its full queue had it evicted afterwards
-                _LOG.info("node %d is in sync", n)
+                self._media.note(notes.UNWRITABLE, {}, [node])  # even if its full queue had it evicted afterwards
+                _LOG.info("node %d is in sync", node)
 
     def _repair_damage(self, sample: _Sample, nodes: frozenset[int]) -> None:
         _LOG.info("checking every block, because of faults on %s", _named(nodes))
         self._inspected = None
         with self._connected(self._repairs) as shared:
             causes = _attempt(shared, self._repairs, sample, partial(_repair, sample, nodes))
-        for n, why in causes.items():
-            if why:
-                _LOG.warning("node %d is not repaired: %s", n, why)
+        for node, cause in causes.items():
+            if cause:
+                _LOG.warning("node %d is not repaired: %s", node, cause)
             else:
-                self._damaged -= {n}
-                _LOG.info("node %d is repaired", n)
+                self._damaged -= {node}
+                _LOG.info("node %d is repaired", node)
 
 
 def _attempt(shared: SharedConnection, schedule: RepairSchedule, sample: _Sample, work: _Work) -> dict[int, str]:
@@ -188,7 +193,7 @@ def _attempt(shared: SharedConnection, schedule: RepairSchedule, sample: _Sample
         has_failed = True
         raise
     finally:
-        queues = [nodes.queues.get(n) for n in sample.answering]
+        queues = [nodes.queues.get(node) for node in sample.answering]
         is_disturbed = operation.was_displaced or any(
             queue is None or queue.problem or queue.errors != errors_before.get(queue, 0) for queue in queues
         )
@@ -208,17 +213,17 @@ def _copy_to(sample: _Sample, nodes: frozenset[int], turn: Operation) -> dict[in
     connection.nodes.retry(_answering(turn, sample))
     catch_up(turn)
     engine = connection.engine
-    causes = {n: "" if engine.is_in_sync(n) else engine.why(n) for n in sorted(nodes)}
+    causes = {node: "" if engine.is_in_sync(node) else engine.why(node) for node in sorted(nodes)}
     turn.leave()
     await_queues(engine)
-    failed = {n: str(queue.problem) for n, queue in engine.queues.items() if queue.has_lost_writes}
-    return {n: why or failed.get(n, "") for n, why in causes.items()}
+    failed = {node: str(queue.problem) for node, queue in engine.queues.items() if queue.has_lost_writes}
+    return {node: cause or failed.get(node, "") for node, cause in causes.items()}
 
 
 def _repair(sample: _Sample, nodes: frozenset[int], turn: Operation) -> dict[int, str]:
     reports = Repair(turn.connection, turn=turn, nodes=_answering(turn, sample)).resync()
-    return {n: reports[n].why for n in sorted(nodes)}
+    return {node: reports[node].why for node in sorted(nodes)}
 
 
 def _named(nodes: frozenset[int]) -> str:
-    return ", ".join(f"node {n}" for n in sorted(nodes))
+    return ", ".join(f"node {node}" for node in sorted(nodes))

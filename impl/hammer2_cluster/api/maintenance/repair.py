@@ -58,7 +58,11 @@ class NodeReport(NamedTuple):
 
 
 class Repair:
-    """One run of resync or replace."""
+    """One run of resync or replace.
+
+    The order protects the last good copy of each block. Damage is repaired from all images before a copy overwrites a
+    lagging node, and a replaced image is deleted only after the new one has passed the audit.
+    """
 
     def __init__(
         self,
@@ -76,7 +80,7 @@ class Repair:
         self._is_healing: Final = connection.nodes.mode is Mode.HEALING
         """Whether it runs in the background, and must hold up no other operation."""
         self._progress: Final = progress
-        self._reports = [NodeReport(n, False, "", 0, 0, 0, 0, []) for n in range(len(connection.devices))]
+        self._reports = [NodeReport(node, False, "", 0, 0, 0, 0, []) for node in range(len(connection.devices))]
         self._counting: Engine[Inline] | None = None
         """The engine whose work is not yet part of the reports."""
         self._rounds = 0
@@ -94,10 +98,18 @@ class Repair:
         totals = []
         for before, worker in zip(self._reports, engine.watchers, strict=True):
             done = worker.progress
-            counts = before.passes + done.passes, before.copied + done.copied
-            elements = before.removed + done.removed, before.skipped + done.skipped
-            dropped = [*before.removed_snapshots, *map(printable, worker.removed_snapshots)]
-            totals.append(NodeReport(before.node, False, "", *counts, *elements, dropped))
+            totals.append(
+                NodeReport(
+                    before.node,
+                    in_step=False,
+                    why="",
+                    passes=before.passes + done.passes,
+                    copied=before.copied + done.copied,
+                    removed=before.removed + done.removed,
+                    skipped=before.skipped + done.skipped,
+                    removed_snapshots=[*before.removed_snapshots, *map(printable, worker.removed_snapshots)],
+                )
+            )
         return totals
 
     def _totals(self) -> list[NodeReport]:
@@ -107,10 +119,13 @@ class Repair:
         if self._counting not in (None, engine):
             self._reports = self._added(deref(self._counting))
         self._counting = engine
-        return [
-            report._replace(in_step=True) if n in in_sync else report._replace(why=about(f"node {n}", engine.why(n)))
-            for n, report in enumerate(self._added(engine))
-        ]
+        reports = []
+        for node, report in enumerate(self._added(engine)):
+            if node in in_sync:
+                reports.append(report._replace(in_step=True))
+            else:
+                reports.append(report._replace(why=about(f"node {node}", engine.why(node))))
+        return reports
 
     def _worked(self, engine: Engine[Inline]) -> None:
         if engine is not self._counting:
@@ -157,15 +172,15 @@ class Repair:
         self._connection.nodes.unmount()
         confirmed = self._connection.confirmed_tid()
         ids = volume_ids(self._connection)
-        verified: dict[int, Verified] = {n: {} for n in ids}
+        verified: dict[int, Verified] = {node: {} for node in ids}
         has_damage = False
         with frozen(self._turn) as devices:
-            for n, device in enumerate(devices):
+            for node, device in enumerate(devices):
                 with suppress(BadVolumeError):
-                    if device and at_once(is_damaged(peek(device, confirmed), check_deadline, verified.get(n))):
-                        has_damage = has_damage or n not in lost_views(devices)
+                    if device and at_once(is_damaged(peek(device, confirmed), check_deadline, verified.get(node))):
+                        has_damage = has_damage or node not in lost_views(devices)
         if has_damage:
-            same = {n: verified[n] for n in self._not_replaced(ids)}
+            same = {node: verified[node] for node in self._not_replaced(ids)}
             self._on_media(lambda: self._connection.scrub(self._count_rewritten, same))
 
     def _not_replaced(self, ids: dict[int, bytes]) -> set[int]:
@@ -184,17 +199,19 @@ class Repair:
         self._scrub()
         self._catch_up()
         faulty = [node for node in sorted(self._audit().problems) if self._reports[node].in_step]
-        for n in faulty:
-            self._catch_up(damaged=n)
+        for number in faulty:
+            self._catch_up(damaged=number)
         self._on_media(lambda: self._recount(faulty))
 
     def _recount(self, nodes: list[int]) -> None:
         connection = self._connection
-        for device in filter(None, (connection.devices[n] for n in nodes)):
+        for device in filter(None, (connection.devices[node] for node in nodes)):
             with suppress(BadVolumeError, DeviceError):  # the final audit reports it
                 at_once(recount(at_once(open_volume(device, confirmed_tid=connection.confirmed_tid()))))
 
-    @icontract.ensure(lambda result: all(it.in_step != bool(it.why) for it in result), "a failure has a reason")
+    @icontract.ensure(
+        lambda result: all(report.in_step != bool(report.why) for report in result), "a failure has a reason"
+    )
     def resync(self) -> list[NodeReport]:
         """Bring every node present up to date, and repair its damage. Raises UnavailableError."""
         self._scrub()  # first: a lagging node may hold the last good copy of a block
@@ -211,16 +228,20 @@ class Repair:
         for node, report in enumerate(reports):
             if report.in_step and (objection := result.objection(node)):
                 reports[node] = report._replace(in_step=False, why=objection)
-        same = self._not_replaced(result.checked)
+        not_replaced = self._not_replaced(result.checked)
         media = self._connection.media
-        sound = [report.node for report in reports if report.in_step and report.node in same]
+        sound = [report.node for report in reports if report.in_step and report.node in not_replaced]
         self._connection.nodes.unmount()
         self._connection.warnings.clear()  # those of earlier turns; the reports replace them
-        media.note(notes.UNREADABLE, {n: result.problems[n] for n in result.problems.keys() & same}, sound)
+        media.note(
+            notes.UNREADABLE,
+            {number: result.problems[number] for number in result.problems.keys() & not_replaced},
+            sound,
+        )
         for topic in (notes.CAUSES, notes.UNWRITABLE):
             media.note(topic, {}, [report.node for report in self._reports if report.in_step])
-        for n in sound:
-            media.retire(n)
+        for number in sound:
+            media.retire(number)
         return reports
 
     def _need_for(self, node: int, repaired: Collection[int] = ()) -> str:
@@ -232,15 +253,17 @@ class Repair:
         flushed = volumes_on(connection.devices, connection.volumes(tid))
         with frozen(self._turn) as devices:
             volumes = volumes_on(devices, flushed)
-            kept = View({n: volume for n, volume in volumes.items() if n in others}, tid, check_deadline).readable()
+            kept = View(
+                {number: volume for number, volume in volumes.items() if number in others}, tid, check_deadline
+            ).readable()
             readable = View(volumes, tid, check_deadline).readable()
-        for n, view in lost_views(devices).items():
-            if view.is_renewable or (n == node and not repaired):  # a disk that always hangs must be replaceable
-                return f"it may have the only good copy of a file; node {n}: {view.cause}"
+        for number, view in lost_views(devices).items():
+            if view.is_renewable or (number == node and not repaired):  # a disk that always hangs must be replaceable
+                return f"it may have the only good copy of a file; node {number}: {view.cause}"
         for (label, name), is_whole in readable.items():
             if is_whole and not kept.get((label, name)):
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
-        masters = {n for n in others if n < connection.engine.control.setup.masters}
+        masters = {number for number in others if number < connection.engine.control.setup.masters}
         return "" if masters <= self._quorum_without(node, masters) else "the other nodes did not stay in sync"
 
     def _quorum_without(self, node: int, were_in_sync: Collection[int]) -> set[int]:
@@ -256,11 +279,11 @@ class Repair:
             self._connection.nodes.settle()
             engine.failures.evict_failed_queues()
         in_sync = {*self._in_sync()}
-        members = tuple(Member(takes_writes=n in in_sync) for n in range(len(self._reports)))
+        members = tuple(Member(takes_writes=number in in_sync) for number in range(len(self._reports)))
         return in_sync - {node} if may_go_on_without(members, engine.control.setup.masters, node) else set()
 
     def _require_own_medium(self, node: int) -> None:
-        """Refuse to empty a medium that belongs to another node, unless it is only a copy."""
+        """Refuse to empty a disk that belongs to another node, unless it is only a copy."""
         devices, found, _ = self._connection.nodes.members()
         if found[node] is None and (device := devices[node]) is not None:
             with suppress(BadVolumeError, DeviceError):
@@ -293,7 +316,7 @@ class Repair:
 
     @icontract.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
     def swap(self, node: int, size: int | None) -> None:
-        """Give a node an empty medium, once the others hold all its data. Raises StoreError, UnavailableError."""
+        """Give a node an empty disk, once the others hold all its data. Raises StoreError, UnavailableError."""
         connection = self._connection
         if not 0 <= node < len(connection.devices):
             raise StoreError(f"there is no node {node}")
@@ -312,7 +335,7 @@ class Repair:
         in_sync = self._in_sync()
         if node in in_sync:
             connection.media.retire(node)  # of an earlier replacement
-        peers = [connection.engine.failures.root(n).volume.header for n in in_sync if n != node]
+        peers = [connection.engine.failures.root(number).volume.header for number in in_sync if number != node]
         connection.nodes.unmount()
         connection.media.swap(node, peers[0].size if size is None else size, peers[0])
         connection.media.note(notes.UNREADABLE, {}, [node])
@@ -325,9 +348,9 @@ class Repair:
         view = self._connection.view()
         if size is None:
             return
-        if size <= (files := sum(view.listing().sizes.values())):
-            raise StoreError(f"--size: the files have {files} bytes")
+        if size <= (file_bytes := sum(view.listing().sizes.values())):
+            raise StoreError(f"--size: the files have {file_bytes} bytes")
         volumes = self._connection.volumes(view.tid)
-        current = [volumes[n] for n, root in view.live.items() if root.mirror_tid == view.tid]
-        if size <= (used := min(volume.header.size - volume.freemap.free_bytes for volume in current)):
-            raise StoreError(f"--size: the files, snapshots and tables take {used} bytes")
+        current = [volumes[node] for node, root in view.live.items() if root.mirror_tid == view.tid]
+        if size <= (used_bytes := min(volume.header.size - volume.freemap.free_bytes for volume in current)):
+            raise StoreError(f"--size: the files, snapshots and tables take {used_bytes} bytes")

@@ -1,4 +1,4 @@
-"""The health of a store, judged without locking or writing it."""
+"""The health of a store, determined without locking or writing it."""
 
 from collections.abc import Container, Hashable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -99,7 +99,7 @@ def _bytes_to_catch_up(view: View, node: int) -> int:
 
 
 def _bytes_to_copy(view: View, inode: Copies, node: int, movable: Container[Hashable]) -> int:
-    """The same below an inode, without the blocks that the node has under another name."""
+    """Return the size of the elements that a node lacks below an inode, except those it has under another name."""
     replicas = view.replicas
     own = at_once(replicas.children({node: inode[node]})).found if node in inode else {}
     total = 0
@@ -137,9 +137,9 @@ def _examine(store: Store) -> Findings:
         stranded = _stranded_masters(store, view)
         snapshots = labels_in(view)
     disks = []
-    for n, (node, volume) in enumerate(zip(nodes, store.volumes, strict=True)):
-        faults = {Problem.ABSENT: node.trouble, Problem.LACKS_SNAPSHOT: lacking.get(n, "")}
-        if n in stranded:
+    for number, (node, volume) in enumerate(zip(nodes, store.volumes, strict=True)):
+        faults = {Problem.ABSENT: node.trouble, Problem.LACKS_SNAPSHOT: lacking.get(number, "")}
+        if number in stranded:
             faults[Problem.FULL] = f"it {NO_ROOM_TO_CATCH_UP}"
         if volume is not None:
             faults[Problem.UNWRITABLE] = at_once(obstacle(volume))
@@ -160,10 +160,10 @@ def _observation(node: NodeStatus, faults: Mapping[Problem, str]) -> Observation
 def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[int, str]) -> Status:
     """Judge the findings together with the noted faults of the nodes."""
     observations = []
-    for n, disk in enumerate(findings.disks):
+    for number, disk in enumerate(findings.disks):
         faults = dict(disk.faults)
-        faults[Problem.UNWRITABLE] = faults.get(Problem.UNWRITABLE) or unwritable.get(n, "")
-        faults[Problem.DAMAGED] = faults.get(Problem.DAMAGED) or unreadable.get(n, "")
+        faults[Problem.UNWRITABLE] = faults.get(Problem.UNWRITABLE) or unwritable.get(number, "")
+        faults[Problem.DAMAGED] = faults.get(Problem.DAMAGED) or unreadable.get(number, "")
         observations.append(disk._replace(faults=faults))
     tids = [node.tid or 0 for node in observations if node.is_master]
     newest = max(tids, default=0)
@@ -176,8 +176,8 @@ def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[
     health = judge(observations, newest, findings.masters, findings.evidence.committed)
     problems = health.nodes_with(*Problem)
     rows = [
-        NodeHealth(n, observation.tid, node.free, problems.get(n, ""))
-        for n, (observation, node) in enumerate(zip(observations, findings.nodes, strict=True))
+        NodeHealth(number, observation.tid, node.free, problems.get(number, ""))
+        for number, (observation, node) in enumerate(zip(observations, findings.nodes, strict=True))
     ]
     return Status(health.readable and not conflict, health.writable and not conflict, rows, conflict)
 
@@ -215,26 +215,30 @@ def _allow_for_writer(findings: Findings, before: Members, after: Members) -> Fi
     """
     first_tids = {}
     last_tids = {}
-    for n, (old, new) in enumerate(zip(before.found, after.found, strict=False)):
-        if old and new and _generations(before)[n] != _generations(after)[n]:
-            first_tids[n] = old.current(before.confirmed_tid).mirror_tid
-            last_tids[n] = new.newest.mirror_tid
+    for number, (old, new) in enumerate(zip(before.found, after.found, strict=False)):
+        if old and new and _generations(before)[number] != _generations(after)[number]:
+            first_tids[number] = old.current(before.confirmed_tid).mirror_tid
+            last_tids[number] = new.newest.mirror_tid
     if not last_tids:
         return findings
-    outrun = frozenset(n for n in last_tids if _has_read_error(findings.nodes[n], findings.disks[n]))
+    outrun = frozenset(
+        number for number in last_tids if _has_read_error(findings.nodes[number], findings.disks[number])
+    )
     newest = max([*first_tids.values(), *(disk.tid or 0 for disk in findings.disks if disk.is_master)])
     nodes = []
     disks = []
-    for n, (node, disk) in enumerate(zip(findings.nodes, findings.disks, strict=True)):
-        faults = {} if n in outrun else dict(disk.faults)
+    for number, (node, disk) in enumerate(zip(findings.nodes, findings.disks, strict=True)):
+        faults = {} if number in outrun else dict(disk.faults)
         faults.pop(Problem.FULL, None)  # the masters have differed because of a commit, which shows a quorum
         if outrun or disk.tid != newest:
             faults.pop(Problem.LACKS_SNAPSHOT, None)
-        if n in outrun or (n in last_tids and node.root is not None):  # a new image has no root until it is filled
-            nodes.append(_at_tid(node, n, min(last_tids[n], newest), findings.masters))
+        if number in outrun or (
+            number in last_tids and node.root is not None
+        ):  # a new image has no root until it is filled
+            nodes.append(_at_tid(node, number, min(last_tids[number], newest), findings.masters))
         else:
             nodes.append(node)
-        disks.append(_observation(nodes[n], faults))
+        disks.append(_observation(nodes[number], faults))
     evidence = findings.evidence
     if evidence.witness in last_tids:
         evidence = evidence._replace(committed=min(evidence.committed, newest))
@@ -252,14 +256,15 @@ def _look_once(members: Members, semantics: Semantics) -> tuple[Store | None, Fi
     try:
         store = Store.of(members, unique_id, semantics, must_settle=False)
     except BadVolumeError:
-        nodes = [NodeStatus(None, 0, 0, 0, why) for why in members.trouble]
-        disks = [Observation(None, {Problem.ABSENT: why}) for why in members.trouble]
+        nodes = [NodeStatus(None, 0, 0, 0, cause) for cause in members.trouble]
+        disks = [Observation(None, {Problem.ABSENT: cause}) for cause in members.trouble]
         return None, Findings(nodes, disks, masters=len(nodes), snapshots=[])
     return store, _examine(store)
 
 
 @contextmanager
 def _looking(media: Media, semantics: Semantics, pause: float) -> Iterator[tuple[Store | None, Look]]:
+    """Read the store, and read it again while a concurrent commit may explain its faults."""
     began = host.now()
     for attempt in range(1, _ATTEMPTS + 1):
         with media.observe() as members:

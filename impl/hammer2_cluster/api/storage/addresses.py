@@ -72,7 +72,8 @@ def _connect(entry: _Entry, directory: Path, node: int | None, observing: bool, 
         return SocketLink(address, keys, timeouts.answer)
 
     try:
-        address, cluster = Address.parse(entry.address), bytes.fromhex(entry.cluster)
+        address = Address.parse(entry.address)
+        cluster = bytes.fromhex(entry.cluster)
         keys = load_keys(None if entry.keys is None else directory / entry.keys, "client", address)
     except ordinary(ValueError) as error:
         raise DeviceError(str(error)) from None
@@ -83,7 +84,8 @@ def _connect(entry: _Entry, directory: Path, node: int | None, observing: bool, 
 
 def remote_node(path: Path, *, observing: bool, timeouts: Timeouts = _DEFAULT) -> RemoteNode:
     """Return the node that an N.node file names. Only an observer connects at once. Raises DeviceError."""
-    number = int(match[1]) if (match := NODE_FILE.fullmatch(path.name)) else None
+    match = NODE_FILE.fullmatch(path.name)
+    number = int(match[1]) if match else None
     node = _connect(_read(path), path.parent, number, observing, timeouts)
     try:
         if observing:

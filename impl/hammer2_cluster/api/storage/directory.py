@@ -106,7 +106,7 @@ def _limit(seconds: float | None, default: float) -> float:
     return default if seconds is None else float(seconds)
 
 
-def _is_away(queue: QueuedDevice) -> bool:
+def _is_unreachable(queue: QueuedDevice) -> bool:
     return isinstance(queue.problem, DisconnectedError | BusyError)
 
 
@@ -115,21 +115,21 @@ def _awaited(queue: QueuedDevice, call: Future[None]) -> Future[None]:
     return call
 
 
-def _make_room(opened: Opened, nodes: int) -> None:
+def _extend_to(opened: Opened, nodes: int) -> None:
     opened.trouble.extend([""] * (nodes - len(opened.trouble)))
     opened.devices.extend([None] * (nodes - len(opened.devices)))
 
 
-def _close_node(opened: Opened, n: int) -> None:
-    if (device := opened.devices[n]) is not None:
+def _close_node(opened: Opened, node: int) -> None:
+    if (device := opened.devices[node]) is not None:
         device.close()
-        opened.devices[n] = None
+        opened.devices[node] = None
 
 
 def _close_all(opened: Opened) -> None:
     with ExitStack() as stack:
-        for n in range(len(opened.devices)):
-            stack.callback(_close_node, opened, n)
+        for node in range(len(opened.devices)):
+            stack.callback(_close_node, opened, node)
 
 
 class Directory(Media):
@@ -153,7 +153,7 @@ class Directory(Media):
         )
         self._opened = Opened([], [])
         self._inode: tuple[int, int] | None = None
-        """That of the directory in which the store was last seen."""
+        """The device and inode number of the directory in which the store was last seen."""
         self._failures: dict[int, notes.How] = {}
         """The injected failures, as of the last time that their file could be read."""
         self._postponed: Final[set[int]] = set()
@@ -199,7 +199,9 @@ class Directory(Media):
         """See ``Media``."""
         with self._all_nodes(_Use.OBSERVED, Opened([], [])) as opened:
             nodes = enumerate(map(_innermost, opened.devices))
-            self._reported = {n: node.faults for n, node in nodes if isinstance(node, RemoteNode) and node.faults}
+            self._reported = {
+                node: device.faults for node, device in nodes if isinstance(device, RemoteNode) and device.faults
+            }
             members = opened.members()
             self.require_same_store(members)
             yield members
@@ -208,17 +210,17 @@ class Directory(Media):
     def _all_nodes(self, use: _Use, opened: Opened) -> Iterator[Opened]:
         """Open every node into an empty ``opened``. Raises StoreError if an image is in use, or in a shortage."""
         paths = images(self._own_path())
-        _make_room(opened, len(paths))
+        _extend_to(opened, len(paths))
         try:
             try:
                 if self.cluster_id is None:  # later, an invalid file must not stop the open cluster
                     notes.injected_failures(self._path)
-                for n in range(len(paths)):
+                for node in range(len(paths)):
                     try:
-                        self._open_node(opened, n, paths, use)
+                        self._open_node(opened, node, paths, use)
                     except _StillOpeningError as error:
-                        opened.trouble[n] = str(error)
-                        self._postponed.add(n)
+                        opened.trouble[node] = str(error)
+                        self._postponed.add(node)
             except ordinary(ValueError, BusyError, ShortageError) as error:
                 raise StoreError(str(error)) from None
             yield opened
@@ -239,40 +241,41 @@ class Directory(Media):
         paths += [None] * (len(opened.devices) - len(paths))
         if len(opened.devices) == 1:  # it has no queue, which it needs once there are more nodes
             return False
-        _make_room(opened, len(paths))
-        for n in sorted({*nodes} & {*range(len(paths))}):
-            self._postponed.add(n)
-            _close_node(opened, n)
+        _extend_to(opened, len(paths))
+        for node in sorted({*nodes} & {*range(len(paths))}):
+            self._postponed.add(node)
+            _close_node(opened, node)
             try:
-                self._open_node(opened, n, paths, _Use.QUEUED_PATIENTLY if patient else _Use.QUEUED_UNLESS_SLOW)
-                self._postponed.remove(n)
+                self._open_node(opened, node, paths, _Use.QUEUED_PATIENTLY if patient else _Use.QUEUED_UNLESS_SLOW)
+                self._postponed.remove(node)
             except (BusyError, ShortageError) as error:
-                opened.trouble[n] = str(error)
+                opened.trouble[node] = str(error)
         return True
 
-    def _open_node(self, opened: Opened, n: int, paths: list[Path | None], use: _Use) -> None:
-        """Give a node its device, or its trouble. Raises BusyError, ShortageError."""
-        failure = self._injected().get(n)
-        opened.trouble[n] = notes.ABSENT.get(failure, "")
-        if (path := paths[n]) is None or opened.trouble[n]:  # a hung process may keep its image locked
+    def _open_node(self, opened: Opened, node: int, paths: list[Path | None], use: _Use) -> None:
+        """Record a node's open device, or the reason why it has none. Raises BusyError, ShortageError."""
+        failure = self._injected().get(node)
+        opened.trouble[node] = notes.ABSENT.get(failure, "")
+        if (path := paths[node]) is None or opened.trouble[node]:  # a hung process may keep its image locked
             return
         try:
             for device in self._layers(path, use, is_alone=len(paths) == 1):
-                opened.devices[n] = device  # at once, so that it is closed after an interruption
-            opened.devices[n] = notes.struck(device, failure)
+                opened.devices[node] = device  # at once, so that it is closed after an interruption
+            opened.devices[node] = notes.struck(device, failure)
         except DeviceError as error:
-            _close_node(opened, n)
+            _close_node(opened, node)
             if isinstance(error, BusyError | ShortageError):
                 raise
-            opened.trouble[n] = str(error)
+            opened.trouble[node] = str(error)
             if is_write_fault(error):
-                self.note(notes.UNWRITABLE, {n: str(error)})  # status does not sync, and would call the image sound
+                self.note(notes.UNWRITABLE, {node: str(error)})  # status does not sync, and would call the image sound
 
     def _layers(self, path: Path, use: _Use, *, is_alone: bool) -> Iterator[Device]:
         """Open a node step by step. Each device takes over the one before it."""
         is_observed = use is _Use.OBSERVED
         if NODE_FILE.fullmatch(path.name):
-            yield (remote := remote_node(path, observing=is_observed, timeouts=self.timeouts))
+            remote = remote_node(path, observing=is_observed, timeouts=self.timeouts)
+            yield remote
             if self.cluster_id not in (None, remote.cluster):
                 raise DeviceError(f"{path}: it names a node of another store")
             if not is_observed:
@@ -296,7 +299,8 @@ class Directory(Media):
             yield timed
             del self._opening[path]
             timed.await_opening()
-            yield (file := timed.unwrap())
+            file = timed.unwrap()
+            yield file
             yield QueuedDevice(file, str(path), answer_seconds=self.timeouts.answer, sync_seconds=self.timeouts.sync)
 
     def _timed(self, path: Path, *, is_observed: bool, waits: bool) -> TimedDevice:
@@ -309,7 +313,9 @@ class Directory(Media):
         try:
             paths = images(self._own_path())
             failures = self._injected()
-            return {n: (_settings_of(path), failures.get(n)) for n, path in enumerate(paths) if path is not None}
+            return {
+                node: (_settings_of(path), failures.get(node)) for node, path in enumerate(paths) if path is not None
+            }
         except (StoreError, ShortageError):
             return None
 
@@ -320,16 +326,16 @@ class Directory(Media):
     def replaced(self) -> set[int]:
         """See ``Media``."""
         replaced = set()
-        for n, file in self._files().items():
+        for node, file in self._files().items():
             try:
                 file.require_in_place()
             except WriteError:
-                replaced.add(n)
+                replaced.add(node)
         return replaced
 
     def _files(self) -> dict[int, FileDevice]:
         devices = enumerate(map(_innermost, self._opened.devices))
-        return {n: device for n, device in devices if isinstance(device, FileDevice)}
+        return {node: device for node, device in devices if isinstance(device, FileDevice)}
 
     def disown(self) -> None:
         """See ``Media``."""
@@ -345,7 +351,7 @@ class Directory(Media):
         queue = self._opened.queues().get(node)
         problem = queue.problem if queue else None
         otherwise = "or detach it to replace it with a local image"
-        if queue is None or not isinstance(queue.below, RemoteNode) or _is_away(queue):
+        if queue is None or not isinstance(queue.below, RemoteNode) or _is_unreachable(queue):
             raise DeviceError(f"node {node} is unreachable{f' ({problem})' if problem else ''}; start it, {otherwise}")
         answer = _awaited(queue, queue.call(partial(request, queue.below)))
         if problem and answer.exception():
@@ -356,7 +362,7 @@ class Directory(Media):
         """See ``Media``. Raises StoreError, TimedOutError."""
         try:
             if self._is_remote(node):
-                if (queue := self._opened.queues().get(node)) and not _is_away(queue):
+                if (queue := self._opened.queues().get(node)) and not _is_unreachable(queue):
                     _awaited(queue, queue.barrier())  # an earlier call that fails would drop the request
                 self._at_remote(node, lambda remote: remote.replace(size))
             else:
@@ -409,13 +415,13 @@ class Directory(Media):
         except ShortageError as error:
             raise StoreError(str(error)) from None
         if topic == notes.UNREADABLE:
-            noted |= {n: faults.unreadable for n, faults in self._reported.items()}
+            noted |= {node: faults.unreadable for node, faults in self._reported.items()}
         elif topic == notes.UNWRITABLE:
-            noted |= {n: faults.unwritable for n, faults in self._reported.items()}
+            noted |= {node: faults.unwritable for node, faults in self._reported.items()}
             paths = enumerate(images(self._path))
-            noted |= {n: "its image is read-only" for n, path in paths if path and _is_read_only(path)}
-            noted |= {n: f"told to fail: {how.value}" for n, how in self._injected().items()}
-        return {n: why for n, why in noted.items() if why}
+            noted |= {node: "its image is read-only" for node, path in paths if path and _is_read_only(path)}
+            noted |= {node: f"told to fail: {how.value}" for node, how in self._injected().items()}
+        return {node: cause for node, cause in noted.items() if cause}
 
     def note(self, topic: str, news: dict[int, str], cleared: Iterable[int] = ()) -> None:
         """See ``Media``. It never fails, and hardly waits."""
@@ -423,13 +429,19 @@ class Directory(Media):
         if not news and not cleared:
             return
         if topic != notes.CAUSES:
-            injected = self._injected() if news else {}  # an injected failure is no fault of the medium
-            news = {n: why for n, why in news.items() if n not in injected}
-            for n, queue in self._opened.queues().items():
-                if isinstance(node := queue.below, RemoteNode) and (faults := node.faults):  # it keeps its own faults
-                    why = news.pop(n, "")
-                    if topic == notes.UNREADABLE and (why or n in cleared) and bool(why) != bool(faults.unreadable):
-                        queue.call(partial(node.note_damage, why))
+            injected = self._injected() if news else {}  # an injected failure is no fault of the disk
+            news = {node: cause for node, cause in news.items() if node not in injected}
+            for node, queue in self._opened.queues().items():
+                if isinstance(remote := queue.below, RemoteNode) and (
+                    faults := remote.faults
+                ):  # it keeps its own faults
+                    cause = news.pop(node, "")
+                    if (
+                        topic == notes.UNREADABLE
+                        and (cause or node in cleared)
+                        and bool(cause) != bool(faults.unreadable)
+                    ):
+                        queue.call(partial(remote.note_damage, cause))
         with suppress(StoreError):
             notes.remember(self._own_path(), topic, news, cleared)
 

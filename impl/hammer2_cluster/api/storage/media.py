@@ -32,13 +32,13 @@ class Opened(NamedTuple):
 
     def queues(self) -> dict[int, QueuedDevice]:
         """Return the queues of the devices that have one."""
-        return {n: queue for n, queue in enumerate(map(queue_of, self.devices)) if queue is not None}
+        return {node: queue for node, queue in enumerate(map(queue_of, self.devices)) if queue is not None}
 
     def members(self) -> Members:
         """Read the headers, and decide which devices belong to the store."""
         members = at_once(members_of(self.devices))
-        for n, (queue, why) in enumerate(zip(map(queue_of, self.devices), self.trouble, strict=True)):
-            members.trouble[n] = why or str((queue and queue.problem) or members.trouble[n])
+        for node, (queue, cause) in enumerate(zip(map(queue_of, self.devices), self.trouble, strict=True)):
+            members.trouble[node] = cause or str((queue and queue.problem) or members.trouble[node])
         return members
 
 
@@ -49,7 +49,7 @@ class Media(ABC):
     """Whether other processes can reach the devices, so that nodes may fail and return."""
     timeouts = Timeouts()
     cluster_id: bytes | None = None
-    """That of the store that was first seen here."""
+    """The id of the store that was first seen here."""
 
     def require_same_store(self, members: Members) -> None:
         """Raise StoreError if these nodes belong to another store than the first ones did."""
@@ -146,7 +146,7 @@ class Devices(Media):
 
     def settings(self) -> dict[int, Hashable]:
         """See ``Media``."""
-        return {n: id(device) for n, device in enumerate(self.devices)}
+        return {node: id(device) for node, device in enumerate(self.devices)}
 
     def new_device(self, size: int) -> Device:
         """Return an empty device for a replacement."""
@@ -154,7 +154,8 @@ class Devices(Media):
 
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
         """See ``Media``."""
-        format_like(new := self.new_device(size), node, peer)
+        new = self.new_device(size)
+        format_like(new, node, peer)
         if (old := self.devices[node]) is not None:
             self.old.setdefault(node, old)
         self.devices[node] = new
@@ -180,4 +181,4 @@ class Devices(Media):
     def note(self, topic: str, news: dict[int, str], cleared: Iterable[int] = ()) -> None:
         """See ``Media``."""
         before = self.notes(topic)
-        self._notes[topic] = news | {n: before[n] for n in before.keys() - cleared}
+        self._notes[topic] = news | {node: before[node] for node in before.keys() - cleared}

@@ -51,8 +51,8 @@ def injected_failures(directory: Path) -> dict[int, How]:
     """Return the injected failures. Raises ValueError if their file is invalid, and ShortageError."""
     path = directory / FILE
     try:
-        said = json.loads(read_small_file(path, _MAX_FILE_BYTES))
-        return {int(node): How(how) for node, how in said.items()}
+        by_node = json.loads(read_small_file(path, _MAX_FILE_BYTES))
+        return {int(node): How(how) for node, how in by_node.items()}
     except ordinary(FileNotFoundError):
         return {}
     except ordinary(*_UNREADABLE_JSON) as error:
@@ -93,21 +93,21 @@ def _with_lock(directory: Path, seconds: float, work: Callable[[], None]) -> Non
         os.close(file)
 
 
-def _write(path: Path, said: Mapping[int, str]) -> None:
-    if not said:
+def _write(path: Path, by_node: Mapping[int, str]) -> None:
+    if not by_node:
         path.unlink(missing_ok=True)
         return
     part = path.with_suffix(".part")
     part.unlink(missing_ok=True)  # writing to a FIFO would block
-    part.write_text(json.dumps({str(node): text for node, text in sorted(said.items())}), encoding="utf-8")
+    part.write_text(json.dumps({str(node): text for node, text in sorted(by_node.items())}), encoding="utf-8")
     part.replace(path)
 
 
 def remembered(directory: Path, file: str) -> dict[int, str]:
     """Return the notes in a file, or none if it is unreadable. Raises ShortageError."""
     try:
-        said = json.loads(read_small_file(directory / file, _MAX_FILE_BYTES))
-        return {int(node): str(why) for node, why in said.items()}
+        by_node = json.loads(read_small_file(directory / file, _MAX_FILE_BYTES))
+        return {int(node): str(cause) for node, cause in by_node.items()}
     except ordinary(*_UNREADABLE_JSON):
         return {}
 
@@ -117,7 +117,7 @@ def remember(directory: Path, file: str, news: dict[int, str], cleared: Iterable
     cleared = {*cleared}
 
     def updated(before: dict[int, str]) -> dict[int, str]:
-        return news | {n: before[n] for n in before.keys() - cleared}
+        return news | {node: before[node] for node in before.keys() - cleared}
 
     def rewrite() -> None:
         _write(directory / file, updated(remembered(directory, file)))

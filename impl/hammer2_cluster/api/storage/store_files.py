@@ -30,9 +30,11 @@ def images(directory: Path) -> list[Path | None]:
         raise StoreError(f"{directory}: {error.strerror}") from None
     if _is_unfinished({path.name for path in paths}):
         raise StoreError(f"{directory}: init was interrupted here, or is still running; run it again")
-    found = {
-        int(match[1]): path for kind in (IMAGE, NODE_FILE) for path in paths if (match := kind.fullmatch(path.name))
-    }
+    found = {}
+    for pattern in (IMAGE, NODE_FILE):  # an address takes the place of an image
+        for path in paths:
+            if match := pattern.fullmatch(path.name):
+                found[int(match[1])] = path
     if not found:
         raise StoreError(f"{directory}: no images, expected 0.img, 1.img, ...")
     return [found.get(slot) for slot in range(max(found) + 1)]
@@ -52,7 +54,7 @@ def initialize(
     made: list[FileDevice] = []
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        _make_room(directory, warn)
+        _remove_unfinished_images(directory, warn)
         made.extend(FileDevice.make(directory / f"{slot}.img{UNFINISHED}", size) for slot in range(len(types)))
         Store.make(made, types, unique_id, semantics=semantics).close()
         for device in reversed(made):  # 0.img appears last, and marks the store as complete
@@ -81,13 +83,15 @@ def _is_unfinished(names: set[str]) -> bool:
     return "0.img" not in names and f"0.img{UNFINISHED}" in names
 
 
-def _make_room(directory: Path, warn: Callable[[str], None]) -> None:
+def _remove_unfinished_images(directory: Path, warn: Callable[[str], None]) -> None:
     """Remove the remains of a killed init. Raises StoreError if there is a store, or an init is running."""
     names = {path.name for path in directory.iterdir()}
-    there = sorted(name for name in names if IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name))
-    unfinished = sorted(name for name in names if IMAGE.fullmatch(name.removesuffix(UNFINISHED)) and name not in there)
-    if there and not _is_unfinished(names):
-        raise StoreError(f"{directory / there[0]}: exists already")
+    existing = sorted(name for name in names if IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name))
+    unfinished = sorted(
+        name for name in names if IMAGE.fullmatch(name.removesuffix(UNFINISHED)) and name not in existing
+    )
+    if existing and not _is_unfinished(names):
+        raise StoreError(f"{directory / existing[0]}: exists already")
     for name in unfinished:
         try:
             FileDevice(directory / name).close()
@@ -97,7 +101,7 @@ def _make_room(directory: Path, warn: Callable[[str], None]) -> None:
             pass  # truncated, so no process has it open
     if unfinished:
         warn(f"{directory}: replacing the remains of an interrupted init")
-    for name in (*there, *reversed(unfinished)):  # 0.img.unfinished goes last: it marks the others as remains
+    for name in (*existing, *reversed(unfinished)):  # 0.img.unfinished goes last: it marks the others as remains
         (directory / name).unlink()
 
 
