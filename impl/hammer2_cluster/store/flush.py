@@ -128,8 +128,9 @@ async def _lock_parent(chain: StoredChain) -> StoredChain | None:
     while (parent := chain.parent) is not None:
         volume.ref(parent)
         volume.unlock(chain)
-        await volume.lock(parent, Resolve.ALWAYS | Resolve.NOREF)
+        await volume.lock(parent, Resolve.NEVER | Resolve.NOREF)
         await volume.lock(chain, Resolve.NEVER)
+        await volume.load(parent)  # only now: a read can time out, and the caller then unlocks the chain
         if chain.parent is parent:
             return parent
         volume.unlock(parent)

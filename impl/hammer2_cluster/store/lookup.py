@@ -42,8 +42,9 @@ async def _climb(item: ClusterItem, how: int) -> None:
     while (above := chain.parent) is not None:
         volume.ref(above)
         volume.unlock(chain)
-        await volume.lock(above, how | Resolve.NOREF)
+        await volume.lock(above, (how & Resolve.SHARED) | Resolve.NEVER | Resolve.NOREF)
         item.chain = chain = above
+        await volume.load(above)  # only now: a read can time out, and the caller then unlocks the slot
         if _is_live(above):
             return
     raise KernelPanic("indirect_without_parent")
