@@ -78,8 +78,14 @@ def _commit_files(connection: Connection, leader: Ticket) -> list[File]:
         async def change(filesystem: Filesystem) -> None:
             for key in damaged:  # a put would have to read the inode to find it
                 await filesystem.replace_entry(key)
-            for file in files:
-                await filesystem.put(file.name, file.pieces(), file.size)
+            for count, file in enumerate(files):
+                try:
+                    await filesystem.put(file.name, file.pieces(), file.size)
+                except NoSpaceError as error:
+                    if count == 0:
+                        raise
+                    # That error gives the free space in the middle of the batch, which no caller ever sees.
+                    raise NoSpaceError(f"no room for {len(files)} files; only the first {count} would fit") from error
             leader.outcome = Outcome.UNKNOWN
 
         return change
@@ -132,7 +138,10 @@ def commit_rename(old: bytes, new: bytes, connection: Connection) -> None:
             replaced_key = leading(view.find(new)).key
         except NotFoundError:
             replaced_key = None
-        _require_space(connection, 0)
+        try:
+            _require_space(connection, 0)
+        except NoSpaceError as error:
+            raise NoSpaceError("no room for the new name; remove a file or a snapshot") from error
 
         async def change(filesystem: Filesystem) -> None:
             if replaced_key is not None:

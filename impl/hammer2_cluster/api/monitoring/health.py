@@ -30,7 +30,7 @@ from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, PfsType
 
 _ATTEMPTS: Final = 20
 """Looks at a store whose headers keep changing."""
-_FULL: Final = "it is full"
+IS_FULL: Final = "it is full"
 
 
 class NodeHealth(NamedTuple):
@@ -191,7 +191,7 @@ async def obstacle(volume: Volume) -> str:
     """Return why a volume cannot take a new file, as far as reading it shows, or the empty string."""
     try:
         await read_promise(volume.device)
-        return (await generations(volume.device)).doubt or (_FULL if room_on(volume) < EMBEDDED_BYTES else "")
+        return (await generations(volume.device)).doubt or (IS_FULL if room_on(volume) < EMBEDDED_BYTES else "")
     except (BadVolumeError, DeviceError) as error:
         return str(error)
 
@@ -202,7 +202,7 @@ def _generations(members: Members) -> list[tuple[int, bool] | None]:
 
 def _has_read_error(node: NodeStatus, disk: Observation) -> bool:
     is_opened = node.size > 0
-    has_obstacle = disk.faults.get(Problem.UNWRITABLE, "") not in ("", _FULL)
+    has_obstacle = disk.faults.get(Problem.UNWRITABLE, "") not in ("", IS_FULL)
     return not is_opened or has_obstacle or bool(disk.faults.get(Problem.DAMAGED))
 
 

@@ -1,12 +1,15 @@
 """The output of ``hammer2-cluster store status``."""
 
 import json
+from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
+from typing import Any
 
 import click
 
 from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.monitoring.health import Status, assess, look_at
+from hammer2_cluster.api.monitoring.health import IS_FULL, Status, assess, look_at
 from hammer2_cluster.api.storage import notes
 from hammer2_cluster.api.storage.notes import How
 from hammer2_cluster.core import timing
@@ -14,7 +17,7 @@ from hammer2_cluster.filesystem.directory import printable
 from hammer2_cluster.local import NodeStatus, Store
 from hammer2_cluster.store.members import in_one_line
 from hammer2_oracle.cli.store.directory import media_in, name_in_json
-from hammer2_oracle.decision.explanation import access_in_words, explain, quorum_tid, without_source
+from hammer2_oracle.decision.explanation import Explanation, access_in_words, explain, quorum_tid, without_source
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.decision.configuration import ABSENT, Configuration, Slot
@@ -47,7 +50,7 @@ def show(directory: Path, semantics: Semantics, as_json: bool) -> bool:
     missed = media.notes(notes.CAUSES)
     unreadable = media.notes(notes.UNREADABLE)
     failing = notes.injected_failures(directory)
-    _print(findings.nodes, findings.snapshots, health, semantics, as_json, failing, missed, unreadable)
+    _Report(findings.nodes, findings.snapshots, health, semantics, failing, missed, unreadable).print(as_json)
     return health.healthy
 
 
@@ -65,93 +68,132 @@ def report(
     failing: the injected failures. missed: why each node has missed a write. unreadable: each node's read error.
     """
     health = health or assess(store, {n: f"told to fail: {how.value}" for n, how in failing.items()}, unreadable)
-    _print(store.status(), store.snapshots(), health, semantics, as_json, failing, missed, unreadable)
+    _Report(store.status(), store.snapshots(), health, semantics, failing, missed, unreadable).print(as_json)
 
 
-def _print(
-    nodes: list[NodeStatus],
-    snapshots: list[bytes],
-    health: Status,
-    semantics: Semantics,
-    as_json: bool,
-    failing: dict[int, How],
-    missed: dict[int, str],
-    unreadable: dict[int, str],
-) -> None:
-    configuration = configuration_of(nodes)
-    explanation = explain(configuration, semantics)
-    verdict, agreed, needed, parts, focus_why = explanation[:5]
-    rows = [
-        {
-            "node": n,
-            "type": PfsType(node.root.inode.pfs_type).name.lower() if node.root else None,
-            "tid": node.root.mirror_tid if node.root else None,
-            "counted": parts[n].counted,
-            "state": node.trouble or parts[n].why,
-            "failing": failing[n].value if n in failing else None,
-            "generation": node.generation,
-            "size": node.size,
-            "free": node.free,
-            "problem": health.nodes[n].problem or None,
+@dataclass(frozen=True)
+class _Report:
+    """The findings about a store, in both forms of output. The dictionaries are those of ``report``."""
+
+    nodes: list[NodeStatus]
+    snapshots: list[bytes]
+    health: Status
+    semantics: Semantics
+    failing: dict[int, How]
+    missed: dict[int, str]
+    unreadable: dict[int, str]
+
+    @cached_property
+    def _vote(self) -> Explanation:
+        return explain(configuration_of(self.nodes), self.semantics)
+
+    def print(self, as_json: bool) -> None:
+        if as_json:
+            click.echo(json.dumps(self._as_json()))
+        else:
+            self._print_text(Screen())
+
+    def _rows(self) -> list[dict[str, Any]]:
+        return [
+            {
+                "node": index,
+                "type": PfsType(node.root.inode.pfs_type).name.lower() if node.root else None,
+                "tid": node.root.mirror_tid if node.root else None,
+                "counted": self._vote.parts[index].counted,
+                "state": node.trouble or self._vote.parts[index].why,
+                "failing": self.failing[index].value if index in self.failing else None,
+                "generation": node.generation,
+                "size": node.size,
+                "free": node.free,
+                "problem": self.health.nodes[index].problem or None,
+            }
+            for index, node in enumerate(self.nodes)
+        ]
+
+    def _queue(self) -> dict[int, str]:
+        """Return the nodes that need a resync, each with the reason."""
+        rows = self._rows()
+        agreed = self._vote.agreed
+        wanted_tid = agreed.tid if agreed.reached else max((row["tid"] or 0 for row in rows), default=0)
+        return {
+            index: self.missed.get(index) or self.unreadable.get(index) or row["state"]
+            for index, row in enumerate(rows)
+            if row["tid"] != wanted_tid or index in self.unreadable
         }
-        for n, node in enumerate(nodes)
-    ]
-    newest = max((row["tid"] or 0 for row in rows), default=0)
-    queue = [
-        {"node": n, "point": "/", "why": missed.get(n) or unreadable.get(n) or row["state"]}
-        for n, row in enumerate(rows)
-        if nodes[n].root is None or row["tid"] != (agreed.tid if agreed.reached else newest) or n in unreadable
-    ]
-    if as_json:
-        report = {
+
+    def _as_json(self) -> dict[str, Any]:
+        vote = self._vote
+        return {
             "command": "store status",
-            "nodes": rows,
-            "snapshots": [name_in_json(label) for label in snapshots],
+            "nodes": self._rows(),
+            "snapshots": [name_in_json(label) for label in self.snapshots],
             "quorum": {
-                "reached": agreed.reached,
-                "tid": quorum_tid(agreed, semantics),
-                "votes": agreed.nmasters,
-                "needed": needed,
+                "reached": vote.agreed.reached,
+                "tid": quorum_tid(vote.agreed, self.semantics),
+                "votes": vote.agreed.nmasters,
+                "needed": vote.needed,
             },
-            "focus": verdict.focus,
-            "focus_why": focus_why,
-            "error": verdict.error,
-            "queue": queue,
-            "readable": health.readable,
-            "writable": health.writable,
-            "healthy": health.healthy,
-            "conflict": health.conflict or None,
+            "focus": vote.verdict.focus,
+            "focus_why": vote.focus_why,
+            "error": vote.verdict.error,
+            "queue": [{"node": index, "point": "/", "why": why} for index, why in self._queue().items()],
+            "readable": self.health.readable,
+            "writable": self.health.writable,
+            "healthy": self.health.healthy,
+            "conflict": self.health.conflict or None,
         }
-        click.echo(json.dumps(report))
-        return
-    screen = Screen()
-    width = max(6, *(len(str(row["tid"])) for row in rows))
-    for n, node in enumerate(nodes):
-        kind, tid = (rows[n]["type"] or "-", "-" if node.root is None else str(node.root.mirror_tid))
-        space = f"{node.free / 2**20:.1f} of {node.size / 2**20:.1f} MiB free" if node.size else ""
-        told = f" (told to fail: {failing[n].value})" if n in failing else ""
-        state = node.trouble or without_source(parts[n].why)
-        line = f"node {n}  {kind:<8} tid {tid:<{width}} {space:<24} {state}{told}"
-        screen.line(line, "" if parts[n].counted else "dim")
-    screen.line(f"quorum    {explanation.quorum_why}")
-    screen.line(f"focus     {format_focus(verdict.focus)}: {without_source(focus_why)}", "bold")
-    access = access_in_words(explanation)
-    if not health.readable:
-        access = "none" if verdict.flags & CLUSTER_RDOK else access
-    elif not health.writable:
-        access = "read only: too few masters can write"
-    elif not verdict.flags & CLUSTER_WROK:
-        access = "read and write, after the next command has copied the last version to a majority"
-    screen.line(f"access    {access}")
-    waiting = ", ".join(f"node {entry['node']}" for entry in queue)
-    screen.line(f"queue     {f'{waiting}, from the root' if waiting else 'nothing to resynchronize'}")
-    for entry in queue:
-        what = "has missed a write" if entry["node"] in missed else "could not read everything"
-        if entry["node"] in missed | unreadable:
-            screen.line(f"          node {entry['node']} {what}: {entry['why']}")
-    if snapshots:
-        screen.line(f"snapshots {', '.join(printable(label) for label in snapshots)}")
-    problems = "; ".join(f"node {node.node}: {node.problem}" for node in health.nodes if node.problem)
-    screen.line(f"health    {health.conflict or problems or 'ok'}")
-    if unreadable:
-        screen.line("          a read error is shown until 'store resync' has checked the node")
+
+    def _print_text(self, screen: Screen) -> None:
+        vote = self._vote
+        self._print_nodes(screen)
+        screen.line(f"quorum    {vote.quorum_why}")
+        screen.line(f"focus     {format_focus(vote.verdict.focus)}: {without_source(vote.focus_why)}", "bold")
+        screen.line(f"access    {self._access()}")
+        self._print_queue(screen)
+        if self.snapshots:
+            screen.line(f"snapshots {', '.join(printable(label) for label in self.snapshots)}")
+        problems = "; ".join(f"node {node.node}: {node.problem}" for node in self.health.nodes if node.problem)
+        screen.line(f"health    {self.health.conflict or problems or 'ok'}")
+        if self.unreadable:
+            screen.line("          a read error is shown until 'store resync' has checked the node")
+
+    def _print_nodes(self, screen: Screen) -> None:
+        rows = self._rows()
+        width = max(6, *(len(str(row["tid"])) for row in rows))
+        for node, row in zip(self.nodes, rows, strict=True):
+            kind = row["type"] or "-"
+            tid = "-" if row["tid"] is None else row["tid"]
+            space = f"{node.free / 2**20:.1f} of {node.size / 2**20:.1f} MiB free" if node.size else ""
+            state = node.trouble or without_source(row["state"])
+            if row["failing"]:
+                state += f" (told to fail: {row['failing']})"
+            line = f"node {row['node']}  {kind:<8} tid {tid:<{width}} {space:<24} {state}"
+            screen.line(line, "" if row["counted"] else "dim")
+
+    def _access(self) -> str:
+        """Describe the access. The vote sees only tids, so the health overrules it."""
+        flags = self._vote.verdict.flags
+        if not self.health.readable:
+            return "none" if flags & CLUSTER_RDOK else access_in_words(self._vote)
+        if not self.health.writable:
+            if self._can_remove():
+                return "read and remove: too few masters have space for a new file"
+            return "read only: too few masters can write"
+        if not flags & CLUSTER_WROK:
+            return "read and write, after the next command has copied the last version to a majority"
+        return access_in_words(self._vote)
+
+    def _can_remove(self) -> bool:
+        """Return whether a quorum has no other problem than being full. A removal can use the reserve."""
+        usable = [row for row in self._rows() if row["type"] == "master" and row["problem"] in (None, IS_FULL)]
+        return len(usable) >= self._vote.needed
+
+    def _print_queue(self, screen: Screen) -> None:
+        queue = self._queue()
+        waiting = ", ".join(f"node {index}" for index in queue)
+        screen.line(f"queue     {waiting}, from the root" if queue else "queue     nothing to resynchronize")
+        for index, why in queue.items():
+            if index in self.missed:
+                screen.line(f"          node {index} has missed a write: {why}")
+            elif index in self.unreadable:
+                screen.line(f"          node {index} could not read everything: {why}")
