@@ -2,7 +2,10 @@
 
 
 class FilesystemError(Exception):
-    """An operation failed, and the message gives the cause. Nothing was changed, unless the outcome is unknown."""
+    """An operation failed, and the message gives the cause.
+
+    After the subclass UnknownOutcomeError, the change may still take effect. After any other, it never will.
+    """
 
 
 class NotFoundError(FilesystemError):

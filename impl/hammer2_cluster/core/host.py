@@ -32,7 +32,7 @@ class Event(Protocol):
 
 
 class _Event:
-    """Unlike ``threading.Event``, it has no lock that Ctrl-C could leave held."""
+    """An event that, unlike ``threading.Event``, has no lock that Ctrl-C could leave held."""
 
     def __init__(self) -> None:
         self._is_set = False
@@ -121,7 +121,8 @@ class Host:
                     raise
             else:
                 return
-        (getattr(os, "fdatasync", os.fsync) if data_only else os.fsync)(file)
+        sync = getattr(os, "fdatasync", os.fsync) if data_only else os.fsync
+        sync(file)
 
     def link(self, address: str, seconds: float, real: Callable[[], Link]) -> Link:  # noqa: ARG002 - for the simulation
         """Return a link to an address, which fails once its peer has been silent for so many seconds."""
@@ -147,5 +148,6 @@ def now() -> float:
 
 def substitute(host: Host) -> Host:
     """Give the calling thread another host, and return the one that it had."""
-    before, _CURRENT.host = _CURRENT.host, host
+    before = _CURRENT.host
+    _CURRENT.host = host
     return before

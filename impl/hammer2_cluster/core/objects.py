@@ -118,15 +118,22 @@ class Cluster:
 
     def members(self) -> Iterator[tuple[int, Chain]]:
         """Yield the slots that hold a chain and have no outstanding reply, in slot order."""
-        for i in range(self.nchains):
-            item = self.array[i]
+        for slot in range(self.nchains):
+            item = self.array[slot]
             if item.chain is not None and not item.owes:
-                yield i, item.chain
+                yield slot, item.chain
 
     def late(self) -> list[int]:
         """Return the slots with outstanding replies."""
-        return [i for i, item in enumerate(self.array) if item.owes]
+        return [slot for slot, item in enumerate(self.array) if item.owes]
 
     def slot_of(self, chain: Chain | None) -> int | None:
-        """Return the first member slot that holds this chain."""
-        return next((i for i, member in self.members() if member is chain), None)
+        """Return the first member slot that holds this chain.
+
+        Args:
+            chain: the chain, which is compared by identity.
+
+        Returns:
+            The slot, or None if the chain is no member or its node is late.
+        """
+        return next((slot for slot, member in self.members() if member is chain), None)

@@ -33,7 +33,7 @@ def quoted(word: str) -> str:
     """Quote a word for a POSIX shell, using printable characters only."""
     if word.isprintable():
         return shlex.quote(word)
-    escapes = (chr(it) if 32 <= it < 127 and it not in b"'\\" else f"\\{it:03o}" for it in os.fsencode(word))
+    escapes = (chr(byte) if 32 <= byte < 127 and byte not in b"'\\" else f"\\{byte:03o}" for byte in os.fsencode(word))
     return f"$'{''.join(escapes)}'"
 
 
@@ -44,7 +44,7 @@ def from_here(path: str) -> str:
     if path == shutil.which(Path(path).name):
         return Path(path).name
     try:
-        nearer = Path(path).relative_to(Path.cwd())
+        relative = Path(path).relative_to(Path.cwd())
     except (ValueError, OSError):  # OSError: the current directory was deleted
         return path
-    return str(nearer) if nearer.parent != Path() else f"./{nearer}"
+    return str(relative) if relative.parent != Path() else f"./{relative}"

@@ -24,7 +24,11 @@ FAIL: Final = RetryPolicy(again=False)
 
 
 def fail_after(ticks: int) -> RetryPolicy:
-    """Return a policy that retries for at most ``ticks`` ticks."""
+    """Return a policy that retries for at most ``ticks`` ticks.
+
+    Args:
+        ticks: the timeout, counted from the start of the operation. A tick of a ``Service`` is 10 ms.
+    """
     return RetryPolicy(again=True, ticks=ticks)
 
 

@@ -36,7 +36,7 @@ Result = TypeVar("Result")
 LONGEST_PAUSE: Final = 64
 """The most ticks between two attempts of an operation."""
 
-_TELLING: Final = ChainFlag.DELETED | ChainFlag.MODIFIED
+_COMMON_FLAGS: Final = ChainFlag.DELETED | ChainFlag.MODIFIED
 """Flags that all members of a locked cluster have in common."""
 
 
@@ -69,7 +69,11 @@ class _Question(Generic[Answer]):
 
 
 class FrontEnd:
-    """One client's runner, and the owner of that client's locks."""
+    """One client's runner, and the owner of that client's locks.
+
+    ``owes`` of a slot counts the sent steps that may still change it. Each answer lowers the count, and a Gone message
+    clears it. Decisions read only the slots at zero, so the client needs no lock against the nodes.
+    """
 
     def __init__(
         self,
@@ -150,14 +154,14 @@ class FrontEnd:
         pmp = cluster.pmp
         if pmp is None or SOFT_AND_SUPROOT.intersection(pmp.pfs_types):
             return None
-        masters = [(i, item) for i, item in enumerate(cluster.array) if pmp.pfs_types[i] == PfsType.MASTER]
+        masters = [(slot, item) for slot, item in enumerate(cluster.array) if pmp.pfs_types[slot] == PfsType.MASTER]
         needed = majority(nmasters_of(self, cluster))
 
         def enough(_answered: Collection[int]) -> bool:
-            chains = [item.chain for i, item in masters if not item.owes and i not in without]
+            chains = [item.chain for slot, item in masters if not item.owes and slot not in without]
             tids = [tid_of(self, chain) for chain in chains if chain is not None and not chain.error]
-            most = max(map(tids.count, tids), default=0)
-            return most >= needed or most + sum(item.owes > 0 for _, item in masters) < needed
+            top_votes = max(map(tids.count, tids), default=0)
+            return top_votes >= needed or top_votes + sum(item.owes > 0 for _, item in masters) < needed
 
         return enough
 
@@ -173,20 +177,23 @@ class FrontEnd:
     def decided(self, cluster: Cluster) -> None:
         """Let late members compare themselves with the focus. One that differs or is unreadable leaves (L1388-1391)."""
         focus = cluster.focus
-        doubtful = sorted({*cluster.late(), *(i for i, chain in cluster.members() if chain.error)})
+        doubtful = sorted({*cluster.late(), *(slot for slot, chain in cluster.members() if chain.error)})
         if focus is None or focus.error:
-            unreadable = [i for i, chain in cluster.members() if chain.error]
+            unreadable = [slot for slot, chain in cluster.members() if chain.error]
             self._send(cluster, partial(self._report_unreadable, cluster), unreadable, False, (), None)
             return
         if not doubtful:
             return
-        what, tid, flags = identity_of(focus), tid_of(self, focus), focus.flags & _TELLING
-        locked, refs = cluster.flags & ClusterFlag.LOCKED != 0, cluster.refs
+        what = identity_of(focus)
+        tid = tid_of(self, focus)
+        flags = focus.flags & _COMMON_FLAGS
+        locked = cluster.flags & ClusterFlag.LOCKED != 0
+        refs = cluster.refs
 
-        async def compare(i: int) -> None:
-            item = cluster.array[i]
+        async def compare(slot: int) -> None:
+            item = cluster.array[slot]
             chain = deref(item.chain)
-            in_sync = chain.error == 0 and tid_of(self, chain) == tid and chain.flags & _TELLING == flags
+            in_sync = chain.error == 0 and tid_of(self, chain) == tid and chain.flags & _COMMON_FLAGS == flags
             if not in_sync or identity_of(chain) != what:
                 release(self, item, locked, refs)
 
@@ -224,7 +231,8 @@ class FrontEnd:
         try:
             while True:
                 self.join(range(len(self._nodes.nodes)))
-                before, seen = self.held(), self._nodes.seen()
+                before = self.held()
+                seen = self._nodes.seen()
                 try:
                     return await operation()
                 except lost:
@@ -243,7 +251,9 @@ class FrontEnd:
 
     def held(self) -> dict[int, tuple[int, bool]]:
         """Return the reference count and the lock state of each cluster that the client holds."""
-        return {n: (known.refs, is_locked(known)) for n, known in self._known.items() if known.refs > 0}
+        return {
+            cluster_id: (known.refs, is_locked(known)) for cluster_id, known in self._known.items() if known.refs > 0
+        }
 
     def release_since(self, before: dict[int, tuple[int, bool]]) -> None:
         """Release everything acquired since ``held`` returned ``before``. The release queues behind all sent steps."""
@@ -257,22 +267,22 @@ class FrontEnd:
 
     def _let_go(self, cluster: Cluster, unlocks: int, drops: int) -> None:
         cluster.refs -= unlocks + drops
-        last = cluster.refs == 0
+        is_last_reference = cluster.refs == 0
 
-        async def let_go(i: int) -> None:
-            chain = deref(cluster.array[i].chain)
+        async def let_go(slot: int) -> None:
+            chain = deref(cluster.array[slot].chain)
             for _ in range(unlocks):
                 self.chains.unlock(chain)
             for _ in range(drops):
                 self.chains.drop(chain)
-            if last:
-                cluster.array[i].chain = None
+            if is_last_reference:
+                cluster.array[slot].chain = None
 
         self._send(cluster, let_go, range(len(cluster.array)), False, (), None)
         if unlocks:
             cluster.flags &= ~ClusterFlag.LOCKED
             forget_decision(self, cluster)
-        if last:
+        if is_last_reference:
             self.chains.kfree(cluster)
 
     # ---- sending and receiving
@@ -303,34 +313,41 @@ class FrontEnd:
         uncertain: tuple[Cluster, ...],
         question: _Question[Any] | None,
     ) -> None:
+        """Queue a step at the node of each slot, and count its answer as outstanding in the ``uncertain`` clusters."""
         self._remember(cluster, *uncertain)
         overrun = []
         with self._nodes.mutex:
-            for i in slots:
-                item = cluster.array[i]
+            for slot in slots:
+                item = cluster.array[slot]
                 if item.chain is None and not item.owes and not even_empty:
                     continue
-                n = _node_of(cluster, i)
-                errand = Errand(self.me, n, i, step, cluster, even_empty, uncertain, question, self._times_lost[n])
-                node = self._nodes.nodes[n]
-                accepted, is_news = node.accept(errand), node.times_lost != self._times_lost[n]
-                if not accepted and not node.connected and not is_news:
+                number = _node_of(cluster, slot)
+                errand = Errand(
+                    self.me, number, slot, step, cluster, even_empty, uncertain, question, self._times_lost[number]
+                )
+                node = self._nodes.nodes[number]
+                accepted = node.accept(errand)
+                has_unseen_disconnect = node.times_lost != self._times_lost[number]
+                if not accepted and not node.connected and not has_unseen_disconnect:
                     continue
                 for owing in uncertain:  # a rejected step stays outstanding until the Gone message arrives
-                    owing.array[i].owes += 1
+                    owing.array[slot].owes += 1
                 if not accepted:
-                    overrun += [] if is_news else [n]
+                    if not has_unseen_disconnect:
+                        overrun.append(number)
                     continue
                 if not errand.is_silent:
-                    self.owed[n] += 1
+                    self.owed[number] += 1
                 if question is not None:
-                    question.outstanding[i] = n
-        for n in overrun:
-            self._nodes.overrun(n)
+                    question.outstanding[slot] = number
+        for number in overrun:
+            self._nodes.overrun(number)
 
     def _remember(self, *clusters: Cluster) -> None:
         if len(self._known) > 32:
-            self._known = {n: known for n, known in self._known.items() if known.refs > 0 or known.late()}
+            self._known = {
+                cluster_id: known for cluster_id, known in self._known.items() if known.refs > 0 or known.late()
+            }
         for cluster in clusters:
             self._known[cluster.id] = cluster
 
@@ -342,7 +359,8 @@ class FrontEnd:
 
         await suspended(Suspended(go_on, why, self._deadline))
         if self._raised is not None:
-            raised, self._raised = self._raised, None
+            raised = self._raised
+            self._raised = None
             raise raised
         if self._cancelled:
             raise Cancelled
@@ -360,15 +378,15 @@ class FrontEnd:
             if self.longest_step is None:
                 await self.wait(ready, why)
                 return
-            before = {n: self._nodes.pulse(n) for n in late()}
+            before = {node: self._nodes.pulse(node) for node in late()}
             with self.at_most(self.longest_step):
                 await self.wait(ready, why)
             if ready() or self.is_past_deadline():
                 return
-            for n in late():
-                is_held_up = self._nodes.nodes[n].waits_for_a_lock(self.me)
-                if not is_held_up and before.get(n) == self._nodes.pulse(n):
-                    self._nodes.overrun(n)
+            for node in late():
+                is_held_up = self._nodes.nodes[node].waits_for_a_lock(self.me)
+                if not is_held_up and before.get(node) == self._nodes.pulse(node):
+                    self._nodes.overrun(node)
 
     @contextmanager
     def at_most(self, ticks: int | None) -> Iterator[None]:
@@ -411,7 +429,8 @@ class FrontEnd:
             return
         if mail.times_lost != self._times_lost[mail.node]:
             return  # sent before a disconnect, which has cleared the node's outstanding answers
-        self.owed[mail.node] -= not mail.is_silent
+        if not mail.is_silent:
+            self.owed[mail.node] -= 1
         for cluster in mail.uncertain:
             cluster.array[mail.slot].owes -= 1
         question = mail.question
@@ -444,44 +463,46 @@ class FrontEnd:
         """Add these nodes' roots to the kept clusters that lack them. A locked cluster is left unchanged."""
         for root in self._kept:
             if not is_locked(root):
-                missing = [n for n in nodes if root.array[n].chain is None and not root.array[n].owes]
+                missing = [node for node in nodes if root.array[node].chain is None and not root.array[node].owes]
                 self._send(root, partial(self._take_root, root, root.refs), missing, True, (root,), None)
 
-    async def _take_root(self, root: Cluster, refs: int, i: int) -> None:
-        chain = self._nodes.root_of(i)
-        if root.array[i].chain is None and chain is not None:
+    async def _take_root(self, root: Cluster, refs: int, slot: int) -> None:
+        chain = self._nodes.root_of(slot)
+        if root.array[slot].chain is None and chain is not None:
             for _ in range(refs):
                 self.chains.ref(chain)
-            root.array[i].chain = chain
+            root.array[slot].chain = chain
 
-    async def _report_unreadable(self, cluster: Cluster, i: int) -> None:
-        self._nodes.cannot_read(deref(cluster.array[i].chain))
+    async def _report_unreadable(self, cluster: Cluster, slot: int) -> None:
+        self._nodes.cannot_read(deref(cluster.array[slot].chain))
 
     def left(self, chain: Chain) -> None:
         """See ``Runner.left``."""
         self._nodes.report(self.me, chain)
 
-    def _forget_node(self, n: int) -> None:
+    def _forget_node(self, number: int) -> None:
         """Empty a disconnected node's slots. A cluster whose focus was there has none until it is resolved again."""
-        self.owed[n] = 0
+        self.owed[number] = 0
         if self._question is not None:
             outstanding = self._question.outstanding  # changed in place, because ``hear`` watches it
-            for slot in [slot for slot, node in outstanding.items() if node == n]:
+            for slot in [slot for slot, node in outstanding.items() if node == number]:
                 del outstanding[slot]
         for cluster in list(self._known.values()):
-            for i in range(len(cluster.array)) if cluster.pmp is None else (n,):
-                item = cluster.array[i]
-                if (item.chain is not None or item.owes) and _node_of(cluster, i) == n:
+            slots = range(len(cluster.array)) if cluster.pmp is None else (number,)
+            for slot in slots:
+                item = cluster.array[slot]
+                if (item.chain is not None or item.owes) and _node_of(cluster, slot) == number:
                     if cluster.focus is item.chain:
                         cluster.focus = None
-                    item.chain, item.owes = None, 0
+                    item.chain = None
+                    item.owes = 0
 
 
 def _late_nodes(cluster: Cluster) -> list[int]:
-    return [_node_of(cluster, i) for i in cluster.late()]
+    return [_node_of(cluster, slot) for slot in cluster.late()]
 
 
-def _node_of(cluster: Cluster, i: int) -> int:
+def _node_of(cluster: Cluster, slot: int) -> int:
     """Return the node that serves a slot. A super-root cluster has one member, which may be on any node."""
-    chain = cluster.array[i].chain
-    return i if cluster.pmp is not None or chain is None or chain.hmp is None else chain.hmp
+    chain = cluster.array[slot].chain
+    return slot if cluster.pmp is not None or chain is None or chain.hmp is None else chain.hmp

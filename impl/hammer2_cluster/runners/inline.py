@@ -52,7 +52,7 @@ class Inline(Simulation):
         return result
 
     def _waited(self, me: Hashable) -> bool:
-        """Let real time pass if the client waits for the media, so that the virtual clock does not run out."""
+        """Let real time pass if the client waits for the disks, so that the virtual clock does not run out."""
         waits = self._clients[me].waits
         if waits is None or not isinstance(waits.why, RealWait):
             return False

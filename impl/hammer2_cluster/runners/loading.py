@@ -16,14 +16,14 @@ async def load_first(on: Runner, cluster: Cluster, callback: Callable[[Iocb], No
     The caller must hold the cluster's lock.
     """
     slots = members_to_load(on, cluster)
-    ready = [i for i in slots if is_resolved(on, deref(cluster.array[i].chain))]
+    ready = [slot for slot in slots if is_resolved(on, deref(cluster.array[slot].chain))]
     if ready:
         callback(_block(cluster, callback, ptr, ready[0]))
         return
     delivered: list[int] = []
 
-    async def read(i: int) -> int:
-        chain = deref(cluster.array[i].chain)
+    async def read(slot: int) -> int:
+        chain = deref(cluster.array[slot].chain)
         on.chains.adjreadcounter(chain)
         # A recursive lock keeps the data while the cluster is locked. It is shared, because the cluster's may be.
         await on.chains.lock(chain, Resolve.ALWAYS | Resolve.SHARED)
@@ -33,19 +33,19 @@ async def load_first(on: Runner, cluster: Cluster, callback: Callable[[Iocb], No
     def is_delivered(_answered: Collection[int]) -> bool:
         return bool(delivered)
 
-    async for i, error in on.ask(cluster, read, slots=sorted(slots), until=is_delivered):
+    async for slot, error in on.ask(cluster, read, slots=sorted(slots), until=is_delivered):
         if not error and not delivered:
-            delivered.append(i)
-            callback(_block(cluster, callback, ptr, i))
+            delivered.append(slot)
+            callback(_block(cluster, callback, ptr, slot))
     if not delivered:
-        nothing = Iocb(callback, cluster, None, ptr, 0, error=cluster.error or Error.IO)
-        cluster.iocb = nothing
-        callback(nothing)
+        failure = Iocb(callback, cluster, None, ptr, 0, error=cluster.error or Error.IO)
+        cluster.iocb = failure
+        callback(failure)
 
 
-def _block(cluster: Cluster, callback: Callable[[Iocb], None], ptr: object, i: int) -> Iocb:
+def _block(cluster: Cluster, callback: Callable[[Iocb], None], ptr: object, slot: int) -> Iocb:
     """Return the I/O control block of a loaded member. An unwritten block reads as zeros (L1331-1342)."""
-    chain = deref(cluster.array[i].chain)
-    iocb = Iocb(callback, cluster, chain, ptr, i, dio=bytes(chain.bytes) if chain.data is None else None)
+    chain = deref(cluster.array[slot].chain)
+    iocb = Iocb(callback, cluster, chain, ptr, slot, dio=bytes(chain.bytes) if chain.data is None else None)
     cluster.iocb = iocb
     return iocb

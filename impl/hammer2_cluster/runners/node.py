@@ -61,15 +61,15 @@ def within(
     end = clock() + ticks
     while True:
         try:
-            why = operation.send(None)
+            wait = operation.send(None)
         except StopIteration as stop:
             result: Result = stop.value
             return result
-        while not why.ready() and (why.wakes is None or clock() < why.wakes):
+        while not wait.ready() and (wait.wakes is None or clock() < wait.wakes):
             if clock() >= end:
                 operation.close()
-                raise TooLate(f"timed out waiting for {why.why}")
-            yield Suspended(why.ready, why.why, end if why.wakes is None else min(end, why.wakes))
+                raise TooLate(f"timed out waiting for {wait.why}")
+            yield Suspended(wait.ready, wait.why, end if wait.wakes is None else min(end, wait.wakes))
 
 
 @dataclass(slots=True, eq=False)
@@ -173,7 +173,8 @@ class Node:
             self.connected = False
             self.times_lost += 1
             self._queue.clear()
-            waiting, self._waiting = self._waiting, []
+            waiting = self._waiting
+            self._waiting = []
         for begun in waiting:
             self._abandon(begun)
 
@@ -197,7 +198,8 @@ class Node:
             begun = self._next()
             if begun is None:
                 return False
-            self._running, times_lost = begun.errand, self.times_lost
+            self._running = begun.errand
+            times_lost = self.times_lost
         errand = begun.errand
         try:
             begun.waits = with_deadline(begun.context).run(begun.coroutine.send, None)

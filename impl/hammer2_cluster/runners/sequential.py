@@ -64,9 +64,9 @@ class Sequential:
         fills: Cluster | None = None,  # noqa: ARG002 - as in ask
     ) -> None:
         """Perform all steps now."""
-        for i in range(cluster.nchains) if slots is None else slots:
-            if cluster.array[i].chain is not None:
-                await step(i)
+        for slot in range(cluster.nchains) if slots is None else slots:
+            if cluster.array[slot].chain is not None:
+                await step(slot)
 
     def quorum_of(self, cluster: Cluster, without: Collection[int] = ()) -> Until | None:  # noqa: ARG002 - see below
         """Return None: every answer is awaited."""

@@ -85,7 +85,7 @@ class Simulation:
     _clients: dict[Hashable, _Client] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.nodes = [Node(n, self._reply, self._clock, self.limit) for n in range(self.count)]
+        self.nodes = [Node(node, self._reply, self._clock, self.limit) for node in range(self.count)]
         self.shared = Nodes(self.nodes, self.disconnect, self.reconnect, self._clock)
 
     def _clock(self) -> int:
@@ -104,7 +104,9 @@ class Simulation:
         client = self._clients[me]
         if client.operation is not None:
             raise ValueError(f"client {me} is busy")
-        client.operation, client.result, client.raised = operation, None, None
+        client.operation = operation
+        client.result = None
+        client.raised = None
         client.on.begin()
         self._go_on(client)
 
@@ -133,10 +135,14 @@ class Simulation:
 
     def exhaust(self, pick: Pick = first) -> None:
         """Run until no event is possible, or only ticks have happened MOST_IDLE_TICKS times."""
-        idle = 0
-        while idle <= MOST_IDLE_TICKS and (events := self.events()):
-            self.take(event := pick(events))
-            idle = 0 if event.what == "step" else idle + (event.what == "tick")
+        idle_ticks = 0
+        while idle_ticks <= MOST_IDLE_TICKS and (events := self.events()):
+            event = pick(events)
+            self.take(event)
+            if event.what == "step":
+                idle_ticks = 0
+            elif event.what == "tick":
+                idle_ticks += 1
 
     def settle(self, pick: Pick = first) -> None:
         """Run as ``exhaust`` does. Raises Stuck if a client still waits, or the error of a background client."""
@@ -152,13 +158,15 @@ class Simulation:
     def events(self) -> list[Event]:
         """Return the possible next events. A tick is possible only if nothing else is."""
         events = [
-            _event("step", n) for n, node in enumerate(self.nodes) if n not in self.stalled and node.can_carry_on()
+            _event("step", number)
+            for number, node in enumerate(self.nodes)
+            if number not in self.stalled and node.can_carry_on()
         ]
         for me, client in self._clients.items():
             if me in self.paused:
                 continue
             if any(client.mail):
-                events += [_event("answer", n, me) for n, mail in enumerate(client.mail) if mail]
+                events += [_event("answer", number, me) for number, mail in enumerate(client.mail) if mail]
             if self._can_go_on(client):
                 events.append(Event("client", client=me))
         if not events and self._next_tick() is not None:
@@ -186,16 +194,16 @@ class Simulation:
         return waits is not None and self._is_over(waits)
 
     def _can_go_on(self, client: _Client) -> bool:
-        why = client.waits
-        return why is not None and (why.ready() or self._is_over(why))
+        wait = client.waits
+        return wait is not None and (wait.ready() or self._is_over(wait))
 
     def _next_tick(self) -> int | None:
         """Return the earliest tick at which a sleeper wakes."""
         waits = [client.waits for me, client in self._clients.items() if client.waits and me not in self.paused]
-        for n, node in enumerate(self.nodes):
-            if n not in self.stalled:
-                waits += [why for _, why in node.waits()]
-        return min((why.wakes for why in waits if why.wakes is not None and why.wakes > self.now), default=None)
+        for number, node in enumerate(self.nodes):
+            if number not in self.stalled:
+                waits += [wait for _, wait in node.waits()]
+        return min((wait.wakes for wait in waits if wait.wakes is not None and wait.wakes > self.now), default=None)
 
     def happen(self, pick: Pick = first) -> None:
         """Take one chosen event. Raises Stuck if there is none."""
@@ -234,12 +242,16 @@ class Simulation:
             try:
                 client.waits = with_deadline(client.context).run(client.operation.send, None)
             except StopIteration as stop:
-                client.operation, client.waits, client.result = None, None, stop.value
+                client.operation = None
+                client.waits = None
+                client.result = stop.value
             except ordinary(Exception) as error:  # result() raises it
-                client.operation, client.waits, client.raised = None, None, error
+                client.operation = None
+                client.waits = None
+                client.raised = error
 
-    def _is_over(self, why: Suspended) -> bool:
-        return why.wakes is not None and why.wakes <= self.now
+    def _is_over(self, wait: Suspended) -> bool:
+        return wait.wakes is not None and wait.wakes <= self.now
 
     @property
     def has_sleepers(self) -> bool:
@@ -263,8 +275,8 @@ class Simulation:
             for me, client in self._clients.items()
             if client.operation is not None and client.waits is not None
         ]
-        for n, node in enumerate(self.nodes):
-            waits += [f"client {me} waits at node {n} for {why.why}" for me, why in node.waits()]
+        for number, node in enumerate(self.nodes):
+            waits += [f"client {me} waits at node {number} for {wait.why}" for me, wait in node.waits()]
         return "; ".join(waits) or "no client waits"
 
     who_waits = describe_waits  # the released name

@@ -50,7 +50,11 @@ class _Worker(threading.Thread):
 
 
 class Threads:
-    """Nodes with a worker each, and the clients' mailboxes. Must be closed."""
+    """Nodes with a worker each, and the clients' mailboxes. Must be closed.
+
+    A client sleeps on its mailbox, where None only wakes it. It publishes its condition before it tests it, so a change
+    by another thread is either seen by that test or followed by a wake-up.
+    """
 
     def __init__(self, count: int, *, limit: int = QUEUE_LIMIT) -> None:
         """Start ``count`` nodes, each with at most ``limit`` outstanding steps."""
@@ -64,7 +68,7 @@ class Threads:
         """The present wait of each client."""
         self._news: Final = threading.RLock()
         """Serializes disconnects and reconnects, so that all clients see them in one order."""
-        self._workers: Final = [_Worker(self, n, limit) for n in range(count)]
+        self._workers: Final = [_Worker(self, node, limit) for node in range(count)]
         self.nodes: Final = [worker.node for worker in self._workers]
         self.shared: Final = Nodes(self.nodes, self.disconnect, self.reconnect, self.clock, threading.Lock())
         for worker in self._workers:
@@ -76,7 +80,7 @@ class Threads:
 
     def seconds_until(self, waits: list[Suspended]) -> float | None:
         """Return the seconds until the first deadline of these waits, or None if none has one."""
-        wakes = min((why.wakes for why in waits if why.wakes is not None), default=None)
+        wakes = min((wait.wakes for wait in waits if wait.wakes is not None), default=None)
         return None if wakes is None else max(0.0, wakes * TICK_SECONDS - (time.monotonic() - self._start)) + 0.001
 
     def client(self, me: Hashable, chains: ChainLayer, semantics: Semantics = REPAIRED_2) -> FrontEnd:
@@ -96,17 +100,18 @@ class Threads:
             return self._run(me, operation)
 
     def _run(self, me: Hashable, operation: Coroutine[Any, Any, Result]) -> Result:
-        box, on = self._boxes[me], self._ons[me]
+        mailbox = self._boxes[me]
+        on = self._ons[me]
         while True:
             try:
-                why: Suspended = operation.send(None)
+                wait: Suspended = operation.send(None)
             except StopIteration as stop:
                 result: Result = stop.value
                 return result
-            self._waits[me] = why  # published before the check, so that no wake-up is lost
-            while not why.ready() and (why.wakes is None or self.clock() < why.wakes):
+            self._waits[me] = wait  # published before the check, so that no wake-up is lost
+            while not wait.ready() and (wait.wakes is None or self.clock() < wait.wakes):
                 try:
-                    mail = box.get(timeout=self.seconds_until([why]))
+                    mail = mailbox.get(timeout=self.seconds_until([wait]))
                 except queue.Empty:
                     continue
                 if mail is not None:
@@ -121,8 +126,8 @@ class Threads:
 
     def wake(self) -> None:
         """Wake the clients whose condition now holds."""
-        for me, why in list(self._waits.items()):
-            if why.ready():
+        for me, wait in list(self._waits.items()):
+            if wait.ready():
                 self._boxes[me].put(None)
 
     def drain(self, me: Hashable) -> None:
