@@ -85,9 +85,19 @@ class Store:
         indirect_radixes: Sequence[int] | None = None,
         semantics: Semantics = REPAIRED_2,
     ) -> "Store":
-        """Format the devices, and create an empty PFS. Raises ValueError, DeviceError, FilesystemError.
+        """Format the devices, and create an empty PFS.
 
-        types: each node's PfsType. indirect_radixes: each node's size of indirect blocks, if not the default.
+        Args:
+            devices: the device of each node. Its content is destroyed.
+            types: each node's PfsType.
+            ids: returns 16 unique bytes at each call.
+            indirect_radixes: each node's size of indirect blocks, if not the default.
+            semantics: the repairs to enable.
+
+        Raises:
+            ValueError: the number of devices or types, a size or a radix is invalid.
+            DeviceError: a device cannot be formatted.
+            FilesystemError: the PFS cannot be created.
         """
         if not 1 <= len(devices) <= MAXCLUSTER or len(devices) != len(types):
             raise ValueError(f"a cluster has 1 to {MAXCLUSTER} nodes and a type for each, not {len(devices)}")
@@ -151,10 +161,10 @@ class Store:
         return store
 
     def _leave_old_media_out(self) -> None:
-        """Exclude any medium that a present node records as replaced (P11)."""
+        """Exclude any disk that a present node records as replaced (P11)."""
         successors = Successors()
         volumes = [volume for volume in self.volumes if volume is not None]
-        new = []  # a medium has no root until it is recorded, so the record may still name its predecessor
+        new = []  # a disk has no root until it is recorded, so the record may still name its predecessor
         for volume in volumes:
             with suppress(DeviceError, UnavailableError):
                 root = self.run(find_root(self.on, self.chains, volume, LABEL))
@@ -165,23 +175,38 @@ class Store:
                     chain = at_once(root_chain(self.chains, volume, root, Pfs(0, [0] * MAXCLUSTER, 0)))
                     successors.learn(root.mirror_tid, at_once(recorded(chain)))
                     self.chains.drop(chain)  # the mount reloads it as part of its cluster
-        for n in (volume.hmp for volume in volumes if volume not in new and successors.has_replaced(volume)):
-            self.volumes[n] = self.chains.volumes[n] = None
-            self.trouble[n] = OLD_MEDIUM
-            self._roots.pop(n, None)
+        for node in (volume.hmp for volume in volumes if volume not in new and successors.has_replaced(volume)):
+            self.volumes[node] = self.chains.volumes[node] = None
+            self.trouble[node] = OLD_MEDIUM
+            self._roots.pop(node, None)
         for volume in volumes:
             if (root := self._roots.get(volume.hmp)) is not None:
-                is_master, receipt = root.inode.pfs_type == PfsType.MASTER, at_once(read_receipt(volume))
+                is_master = root.inode.pfs_type == PfsType.MASTER
+                receipt = at_once(read_receipt(volume))
                 self._histories[volume.hmp] = History(root.mirror_tid, is_master, volume.header.lineage, receipt)
 
     def run(self, operation: Coroutine[Any, Any, Result]) -> Result:
-        """Run an operation, and return its result."""
+        """Run an operation, and return its result.
+
+        Args:
+            operation: a coroutine of the filesystem or of the cluster operations. Its errors pass through.
+
+        Raises:
+            RuntimeError: the operation would have to wait.
+        """
         return self.on.run(operation)
 
     def mount(self, label: bytes = LABEL) -> Filesystem:
-        """Mount a PFS on the nodes in sync; a flush commits its changes. Raises NotFoundError, UnavailableError.
+        """Mount a PFS on the nodes in sync; a flush commits its changes.
 
         This is the interface of 0.1.0. New programs use ``hammer2_cluster.open``.
+
+        Args:
+            label: the live PFS, or a snapshot.
+
+        Raises:
+            NotFoundError: no node has this PFS.
+            UnavailableError: there is no quorum, or an image was restored from a backup.
         """
         evidence = self.evidence()
         if label != LABEL and self._roots and label not in self.snapshots():  # a lagging node may still hold it
@@ -194,7 +219,7 @@ class Store:
 
     def view(self) -> View:
         """Return the newest flushed version on any node. Raises DamagedError if no node has one."""
-        return View({n: volume for n, volume in enumerate(self.volumes) if volume is not None})
+        return View({node: volume for node, volume in enumerate(self.volumes) if volume is not None})
 
     def snapshots(self) -> list[bytes]:
         """Return the labels of all PFSs except the live one."""
@@ -205,20 +230,25 @@ class Store:
         return labels_in(view)
 
     def status(self, label: bytes = LABEL) -> list[NodeStatus]:
-        """Return the state of every node."""
+        """Return the state of every node.
+
+        Args:
+            label: the PFS whose root is reported.
+        """
         nodes = []
         for volume, trouble in zip(self.volumes, self.trouble, strict=True):
             if volume is None:
                 nodes.append(NodeStatus(None, 0, 0, 0, trouble))
                 continue
-            root, why = None, str(volume.failed or "")
+            root = None
+            cause = str(volume.failed or "")
             try:
                 root = self.run(find_root(self.on, self.chains, volume, label))
-                why = why or ("" if root else f"has no {shown(label)}")
+                cause = cause or ("" if root else f"has no {shown(label)}")
             except UnavailableError as error:
-                why = about(volume.name, error)
+                cause = about(volume.name, error)
             header = volume.header
-            nodes.append(NodeStatus(root, header.generation, header.size, volume.freemap.free_bytes, why))
+            nodes.append(NodeStatus(root, header.generation, header.size, volume.freemap.free_bytes, cause))
         return nodes
 
     def close(self) -> None:

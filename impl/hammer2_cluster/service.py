@@ -23,7 +23,20 @@ __all__ = ["GRACE_TICKS", "Client", "Result", "Served", "Service"]
 
 
 class Service(Engine[Threads]):
-    """An engine on threads. Must be closed."""
+    """An engine on threads. Must be closed.
+
+    Args:
+        devices: each node's formatted device, masters first; None for an absent node.
+        clients: the number of concurrent clients.
+        grace: the ticks of 10 ms that a node may take to answer.
+        faults: the faults to inject into each device from the start.
+        trouble: why a node has no device, if known.
+        label: the PFS.
+
+    Raises:
+        NotFoundError: no node has the PFS.
+        UnavailableError: no node can be opened, or the nodes hold two histories.
+    """
 
     def __init__(
         self,
@@ -40,7 +53,7 @@ class Service(Engine[Threads]):
         super().__init__(
             self.threads, devices, clients=clients, grace=grace, faults=faults, trouble=trouble, label=label
         )
-        self.soft: Final = {n: SoftMember(self, n) for n in self.soft_types}
+        self.soft: Final = {node: SoftMember(self, node) for node in self.soft_types}
         """The soft masters and soft slaves, by node."""
 
     def _port(self, device: Device, node: Node) -> FaultyDevice:
@@ -50,7 +63,21 @@ class Service(Engine[Threads]):
         return port
 
     def write(self, c: int, change: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
-        """Commit a change, as ``Engine.write`` does. If it deletes a snapshot, a second write frees that space."""
+        """Commit a change, as ``Engine.write`` does. If it deletes a snapshot, a second write frees that space.
+
+        Args:
+            c: the client's number.
+            change: changes the client's filesystem. It may be called again after a lost quorum.
+            patience: the retry policy; by default the write fails once no quorum can be reached.
+
+        Returns:
+            The result of ``change``.
+
+        Raises:
+            UnavailableError: there is no quorum, or the time has run out. The change has no effect.
+            Unwritten: the write was not acknowledged, and may still take effect.
+            Cancelled: the operation was cancelled, or the service was closed.
+        """
         result = super().write(c, change, patience)
         filesystem = self.clients[c].filesystem
         if keys := filesystem.undropped:
@@ -60,13 +87,20 @@ class Service(Engine[Threads]):
         return result
 
     def wait_for_nodes(self, seconds: float, progress: Callable[[], None] = lambda: None) -> list[int]:
-        """Wait until all reachable nodes are in sync, which needs a session. Return the nodes that are not."""
+        """Wait until all reachable nodes are in sync, which needs a session. Return the nodes that are not.
+
+        Args:
+            seconds: the longest wait.
+            progress: called about once in each tick.
+        """
         end = time.monotonic() + seconds
         while True:
             progress()
             self.failures.evict_failed_queues()
-            behind = [n for n in range(len(self.devices)) if not (self.is_in_sync(n) and self._has_flushed(n))]
-            if time.monotonic() >= end or not [n for n in behind if n not in self.failures.away]:
+            behind = [
+                node for node in range(len(self.devices)) if not (self.is_in_sync(node) and self._has_flushed(node))
+            ]
+            if time.monotonic() >= end or not [node for node in behind if node not in self.failures.away]:
                 return behind
             time.sleep(TICK_SECONDS)
 
@@ -77,10 +111,10 @@ class Service(Engine[Threads]):
             queue.drain()
             queue.stop()
 
-    def _has_flushed(self, n: int) -> bool:
-        """Return whether a node's medium has the last version, or its predecessor during a write."""
-        if n in self.queues and (self.queues[n].backlog or self.queues[n].problem):
+    def _has_flushed(self, node: int) -> bool:
+        """Return whether a node's disk has the last version, or its predecessor during a write."""
+        if node in self.queues and (self.queues[node].backlog or self.queues[node].problem):
             return False
         state = self.control.state
-        latest = [state.clients[c] for c in sessions_by_epoch(self.control)[:1]]
-        return all(state.nodes[n].durable_tid in (client.tid, target_tid(client)) for client in latest)
+        latest = [state.clients[number] for number in sessions_by_epoch(self.control)[:1]]
+        return all(state.nodes[node].durable_tid in (client.tid, target_tid(client)) for client in latest)

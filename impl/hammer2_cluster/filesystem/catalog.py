@@ -60,61 +60,73 @@ class Catalog(NamedTuple):
 
     def key_of(self, label: bytes) -> int | None:
         """Return the key of a snapshot, or None if it does not exist."""
-        return next((key for key, it in self.snapshots.items() if it.label == label), None)
+        return next((key for key, snapshot in self.snapshots.items() if snapshot.label == label), None)
 
     def record(self, key: int, label: bytes, clid: bytes) -> InodeData | None:
         """Return the record to store for a snapshot, or None if a deletion needs no tombstone."""
         if clid == DELETED and key not in self.uncataloged:
             return None
-        size = _CATALOGED * (key in self.uncataloged)
+        size = _CATALOGED if key in self.uncataloged else 0
         return InodeData(type=REGULAR_FILE, op_flags=OpFlag.DIRECTDATA, size=size, pfs_clid=clid, name=label)
 
 
 async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Copies]) -> Catalog:
-    """Match the records of a live tree with the nodes' PFS roots. An unreadable record deletes nothing."""
+    """Match the records of a live tree with the nodes' PFS roots. An unreadable record deletes nothing.
+
+    For each key, one inode decides whether the snapshot exists, and with which cluster id:
+
+    - If the record is readable, it decides.
+    - If a record may exist but is unreadable, or no root is readable, the newest root or a stand-in decides.
+    - If there is no record, only a root from before the catalog keeps the snapshot.
+
+    An empty ``InodeData`` has the cluster id DELETED. Roots with another id than the deciding one are obsolete.
+    """
     records, gaps = await replicas.children(live, *RECORDS)
     catalog = Catalog({}, {}, set(), set())
-    current = {n for n, root in live.items() if root.mirror_tid == leading(live).mirror_tid}
+    current_nodes = {node for node, root in live.items() if root.mirror_tid == leading(live).mirror_tid}
     for key in sorted({*roots, *(key | DIRHASH_VISIBLE for key in records)} - {leading(live).key}):
-        hidden, held = key & ~DIRHASH_VISIBLE, roots.get(key, {})
-        inodes = await _inodes(replicas, held)
+        record_key = key & ~DIRHASH_VISIBLE
+        held_roots = roots.get(key, {})
+        inodes = await _inodes(replicas, held_roots)
         if any(inode.pfs_subtype != PfsSubtype.SNAPSHOT for inode in inodes.values()):
             catalog.foreign.add(key)
             continue
-        old = [inode for inode in inodes.values() if inode.size != _CATALOGED]
-        if content := await replicas.content(records.get(hidden, {})):
+        uncataloged_inodes = [inode for inode in inodes.values() if inode.size != _CATALOGED]
+        if content := await replicas.content(records.get(record_key, {})):
             deciding = InodeData.read(content)
-        elif hidden in records or any(first <= hidden <= last for first, last in gaps) or not inodes:
-            unknown = InodeData(name=await replicas.name(records.get(hidden, held)), pfs_clid=b"unknown")
+        elif record_key in records or any(first <= record_key <= last for first, last in gaps) or not inodes:
+            unknown = InodeData(name=await replicas.name(records.get(record_key, held_roots)), pfs_clid=b"unknown")
             deciding = next(iter(inodes.values()), unknown)
-            if not inodes and hidden not in records and not gaps:
-                damaged_roots = await _raw(replicas, held)
+            if not inodes and record_key not in records and not gaps:
+                damaged_roots = await _raw(replicas, held_roots)
                 if _needs_record(damaged_roots):
                     deciding = InodeData()
-                elif not any(damaged_roots) and current - held.keys():  # its holders fail, and so count as absent
+                elif (
+                    not any(damaged_roots) and current_nodes - held_roots.keys()
+                ):  # its holders fail, and so count as absent
                     catalog.uncataloged.add(key)
                     continue
         else:
-            deciding = old[0] if old else InodeData()
-        if old or deciding.size == _CATALOGED or not inodes:
+            deciding = uncataloged_inodes[0] if uncataloged_inodes else InodeData()
+        if uncataloged_inodes or deciding.size == _CATALOGED or not inodes:
             catalog.uncataloged.add(key)
         if deciding.pfs_clid == DELETED:
-            catalog.obsolete[key] = held
+            catalog.obsolete[key] = held_roots
         else:
-            copies = {n: held[n] for n, inode in inodes.items() if inode.pfs_clid == deciding.pfs_clid}
+            copies = {node: held_roots[node] for node, inode in inodes.items() if inode.pfs_clid == deciding.pfs_clid}
             catalog.snapshots[key] = Snapshot(deciding.name, copies)
-            catalog.obsolete[key] = {n: held[n] for n in inodes if n not in copies}
+            catalog.obsolete[key] = {node: held_roots[node] for node in inodes if node not in copies}
     return catalog
 
 
 async def _inodes(replicas: Replicas, held: Copies) -> dict[int, InodeData]:
     newest_first = sorted(held.items(), key=lambda item: -item[1].mirror_tid)
-    blocks = {n: await replicas.read(n, entry) for n, entry in newest_first}
-    return {n: InodeData.read(block.data) for n, block in blocks.items() if block.is_good}
+    blocks = {node: await replicas.read(node, entry) for node, entry in newest_first}
+    return {node: InodeData.read(block.data) for node, block in blocks.items() if block.is_good}
 
 
 async def _raw(replicas: Replicas, held: Copies) -> list[bytes]:
-    return [(await replicas.read(n, entry)).data for n, entry in held.items()]
+    return [(await replicas.read(node, entry)).data for node, entry in held.items()]
 
 
 def _needs_record(damaged_roots: list[bytes]) -> bool:
@@ -152,7 +164,8 @@ async def make_copy(root: StoredChain, label: bytes, semantics: Semantics) -> by
     cparent = await super_root(on, chains, volume)
     made = deref((await find(on, cparent, label))[0])
     inode = inode_of(made)
-    inode.pfs_nmasters, inode.size = deref(root.pmp).pfs_nmasters, _CATALOGED
+    inode.pfs_nmasters = deref(root.pmp).pfs_nmasters
+    inode.size = _CATALOGED
     await edit_inode(on, made, inode)
     await unlock(on, made)
     await unlock(on, cparent)

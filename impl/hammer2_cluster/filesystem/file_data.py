@@ -55,15 +55,15 @@ def blocks_of(content: Iterable[bytes]) -> Iterable[bytes]:
     """Regroup pieces of any length into blocks of BLOCK_BYTES. The last one may be shorter."""
     waiting = bytearray()
     for piece in content:
-        begun = -len(waiting) % BLOCK_BYTES  # the bytes that complete the waiting block
-        waiting += piece[:begun]
+        position = -len(waiting) % BLOCK_BYTES  # the bytes that complete the waiting block
+        waiting += piece[:position]
         if len(waiting) == BLOCK_BYTES:
             yield bytes(waiting)
             waiting.clear()
-        while begun + BLOCK_BYTES <= len(piece):
-            yield bytes(piece[begun : begun + BLOCK_BYTES])
-            begun += BLOCK_BYTES
-        waiting += piece[begun:]
+        while position + BLOCK_BYTES <= len(piece):
+            yield bytes(piece[position : position + BLOCK_BYTES])
+            position += BLOCK_BYTES
+        waiting += piece[position:]
     if waiting:
         yield bytes(waiting)
 
@@ -97,11 +97,12 @@ def space_to_write(offset: int, length: int, size: int) -> int:
 
 def must_fit(volume: Volume, size: int) -> None:
     """Raise NoSpaceError unless a file of ``size`` bytes fits on the volume."""
-    room, free = room_on(volume), volume.freemap.free_bytes
+    room = room_on(volume)
+    free = volume.freemap.free_bytes
     radix = radix_for(min(max(size, 1), BLOCK_BYTES))
     if room < size:
-        why = f"{max(0, room)} of the {free} free bytes can hold files, the rest is kept for tables and for deleting"
-        raise NoSpaceError(f"{volume.name}: no room for {size} bytes: {why}")
+        cause = f"{max(0, room)} of the {free} free bytes can hold files, the rest is kept for tables and for deleting"
+        raise NoSpaceError(f"{volume.name}: no room for {size} bytes: {cause}")
     if not volume.freemap.has_extents(radix, -(-size >> radix)):
         raise NoSpaceError(f"{volume.name}: no room for {size} bytes in blocks of {1 << radix}")
     if room_for_tables(volume) - size < TABLE_RESERVE_BYTES:
@@ -136,7 +137,8 @@ async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable
     if inode.op_flags & OpFlag.DIRECTDATA:
         await edit_inode(on, cluster, inode, b"".join(content))
         return
-    blocks, offset = iter(blocks_of(content)), 0
+    blocks = iter(blocks_of(content))
+    offset = 0
     while run := tuple(islice(blocks, RUN_BLOCKS)):
         await _append(on, cluster, offset, run)
         offset += RUN_BLOCKS * BLOCK_BYTES
@@ -145,15 +147,16 @@ async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable
 async def _append(on: Runner, cluster: Cluster, offset: int, run: Sequence[bytes]) -> None:
     """Add blocks behind a file's last one, in one step at each node. Nothing is read, so no vote is needed."""
 
-    async def at_node(i: int) -> bool:
-        return await _append_at(on.chains, deref(cluster.array[i].chain), offset, run)
+    async def at_node(slot: int) -> bool:
+        return await _append_at(on.chains, deref(cluster.array[slot].chain), offset, run)
 
     await on.known(cluster)
     failed: list[int] = []
-    granted, slots = write_access(cluster), writable(on, cluster)
-    async for i, is_done in on.ask(cluster, at_node, slots=slots, until=on.quorum_of(cluster, failed)):
+    granted = write_access(cluster)
+    slots = writable(on, cluster)
+    async for slot, is_done in on.ask(cluster, at_node, slots=slots, until=on.quorum_of(cluster, failed)):
         if not is_done:
-            failed.append(i)
+            failed.append(slot)
     check(await settle_write(on, failed, granted, cluster), cluster)
 
 
@@ -162,10 +165,11 @@ async def _append_at(chains: ChainLayer, inode: Chain, offset: int, run: Sequenc
     parent = ClusterItem(inode)
     await chains.lock(inode, Resolve.ALWAYS)
     try:
-        for n, block in enumerate(run):
-            key = offset + n * BLOCK_BYTES
+        for index, block in enumerate(run):
+            key = offset + index * BLOCK_BYTES
             await chains.lookup(parent, 0, key, key, Lookup.NODATA)  # moves the slot to the table for this key
-            item, size = ClusterItem(), 1 << radix_for(len(block))
+            item = ClusterItem()
+            size = 1 << radix_for(len(block))
             if await chains.create(parent, item, inode.pmp, key, BLOCK_RADIX, BrefType.DATA, size, 0):
                 return False
             chain = deref(item.chain)
@@ -184,7 +188,8 @@ async def overwrite(on: Runner, cluster: Cluster, offset: int, piece: bytes) -> 
     """Overwrite part of a file, extending it if needed. Raises NoSpaceError or UnavailableError."""
     inode = inode_of(cluster)
     old = deref(rdata(cluster).data)[TABLE_AT : TABLE_AT + min(inode.size, EMBEDDED_BYTES)]
-    direct, inode.size = bool(inode.op_flags & OpFlag.DIRECTDATA), max(inode.size, offset + len(piece))
+    direct = bool(inode.op_flags & OpFlag.DIRECTDATA)
+    inode.size = max(inode.size, offset + len(piece))
     if direct and inode.size <= EMBEDDED_BYTES:
         old = old.ljust(inode.size, b"\0")
         old[offset : offset + len(piece)] = piece
@@ -211,8 +216,9 @@ async def _write_pieces(on: Runner, cluster: Cluster, size: int, offset: int, pi
     fparent = await lock_again(on, cluster, 0)
     done = 0
     while done < len(piece):
-        at = offset + done
-        block, start = at - at % BLOCK_BYTES, at % BLOCK_BYTES
+        position = offset + done
+        block = position - position % BLOCK_BYTES
+        start = position % BLOCK_BYTES
         part = piece[done : done + BLOCK_BYTES - start]
         await _write_block(on, fparent, block, start, part, min(BLOCK_BYTES, size - block))
         done += len(part)

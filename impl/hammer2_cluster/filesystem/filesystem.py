@@ -157,16 +157,17 @@ class Filesystem:
     async def remove_lost_table(self, first: int, last: int) -> None:
         """Give up the entries in a range of keys whose directory block no node can read. Raises UnavailableError."""
 
-        async def at_node(i: int) -> bool:
-            root = own(deref(self._root.array[i].chain))
+        async def at_node(slot: int) -> bool:
+            root = own(deref(self._root.array[slot].chain))
             async with root.volume.locked(root):
                 await self._on.chains.modify(root, 0)
                 if not (is_done := await delete_table(root, first, last)):  # its tables are laid out differently
                     self._on.left(root)
                 return is_done
 
-        slots = [i for i in range(self._root.nchains) if self.pmp.pfs_types[i] in WRITABLE_TYPES]
-        if not self._are_enough([i async for i, is_done in self._on.ask(self._root, at_node, slots=slots) if is_done]):
+        slots = [slot for slot in range(self._root.nchains) if self.pmp.pfs_types[slot] in WRITABLE_TYPES]
+        done = [slot async for slot, is_done in self._on.ask(self._root, at_node, slots=slots) if is_done]
+        if not self._are_enough(done):
             raise QuorumLostError("too few masters could drop the directory block")
 
     async def rename(self, old: bytes, new: bytes) -> None:
@@ -261,18 +262,18 @@ class Filesystem:
         fits: list[int] = []
         refused: list[NoSpaceError] = []
 
-        async def look(i: int) -> None:
+        async def look(slot: int) -> None:
             try:
-                file_data.must_fit(own(deref(locked.array[i].chain)).volume, size)
-                fits.append(i)
+                file_data.must_fit(own(deref(locked.array[slot].chain)).volume, size)
+                fits.append(slot)
             except NoSpaceError as error:
                 refused.append(error)
 
         def is_enough(_answered: Collection[int] = ()) -> bool:
             return self._are_enough(fits)
 
-        for i, _ in locked.members():
-            await look(i)
+        for slot, _ in locked.members():
+            await look(slot)
         if refused and not is_enough():
             async for _ in self._on.ask(locked, look, slots=locked.late(), until=is_enough):
                 pass
@@ -282,8 +283,8 @@ class Filesystem:
     def _begin(self) -> None:
         """Start new digests, now that all members are in sync."""
         if self._journal is not None:
-            for i, _ in self._root.members():
-                self._journal.begin(i, 0)
+            for slot, _ in self._root.members():
+                self._journal.begin(slot, 0)
 
     def _fail_diverged_members(self) -> None:
         """Fail the members whose changes differ from the masters' majority, so that they do not get the new tid.
@@ -292,20 +293,24 @@ class Filesystem:
         """
         if self._journal is None:
             return
-        did = {i: self._journal.digest(i) for i, chain in self._root.members() if own(chain).volume.failed is None}
-        votes = Counter(digest for i, digest in did.items() if self.pmp.pfs_types[i] == PfsType.MASTER)
+        digests = {
+            slot: self._journal.digest(slot) for slot, chain in self._root.members() if own(chain).volume.failed is None
+        }
+        votes = Counter(digest for slot, digest in digests.items() if self.pmp.pfs_types[slot] == PfsType.MASTER)
         decided = max(votes, key=votes.__getitem__, default=NOTHING)
-        for i, digest in did.items():
-            waits = digest == NOTHING and self.pmp.pfs_types[i] not in WRITABLE_TYPES  # it will be resynchronized
-            if digest != decided and not waits:
-                volume = own(deref(self._root.array[i].chain)).volume
-                why = volume.unreadable or "it has not done the same as the other nodes"
-                volume.fail(volume.refused or ReadError(why))
+        for slot, digest in digests.items():
+            awaits_resync = (
+                digest == NOTHING and self.pmp.pfs_types[slot] not in WRITABLE_TYPES
+            )  # it will be resynchronized
+            if digest != decided and not awaits_resync:
+                volume = own(deref(self._root.array[slot].chain)).volume
+                cause = volume.unreadable or "it has not done the same as the other nodes"
+                volume.fail(volume.refused or ReadError(cause))
         self._must_be_written(self._root)
 
     def _are_enough(self, nodes: Iterable[int]) -> bool:
         """Return whether the nodes include a majority of the masters."""
-        return sum(self.pmp.pfs_types[i] == PfsType.MASTER for i in nodes) > self.pmp.pfs_nmasters // 2
+        return sum(self.pmp.pfs_types[slot] == PfsType.MASTER for slot in nodes) > self.pmp.pfs_nmasters // 2
 
     async def flush(self) -> None:
         """Make all changes durable under one new tid. Raises UnavailableError if too few masters did."""
@@ -313,7 +318,8 @@ class Filesystem:
         if self._commit is None:
             await self._sync_members()
         elif any(chain.flags & CHAIN_FLUSH_MASK for chain in self._members() if not chain.volume.failed):
-            self.tid, self._has_committed = self._commit(), True
+            self.tid = self._commit()
+            self._has_committed = True
         self._begin()
 
     async def _sync_members(self) -> None:
@@ -322,23 +328,23 @@ class Filesystem:
         self._chains.flush_tid = self.tid
         root = self._root
 
-        async def sync_member(i: int) -> bool:
-            chain = own(deref(root.array[i].chain))
+        async def sync_member(slot: int) -> bool:
+            chain = own(deref(root.array[slot].chain))
             async with to_be_flushed(chain):
                 await self._chains.flush(chain)
             await self._chains.sync(chain)
             return chain.volume.failed is None
 
         failed: list[int] = []
-        async for i, wrote in self._on.ask(root, sync_member, until=self._on.quorum_of(root, failed)):
+        async for slot, wrote in self._on.ask(root, sync_member, until=self._on.quorum_of(root, failed)):
             if not wrote:
-                failed.append(i)
+                failed.append(slot)
         self._must_be_written(root, "perhaps not written")
 
     def _must_be_written(self, cluster: Cluster, what: str = "not written") -> None:
         """Stop all writing and raise UnavailableError, unless a majority of the masters can write."""
-        volumes = {i: own(chain).volume for i, chain in cluster.members()}
-        wrote = [i for i, volume in volumes.items() if volume.failed is None]
+        volumes = {slot: own(chain).volume for slot, chain in cluster.members()}
+        wrote = [slot for slot, volume in volumes.items() if volume.failed is None]
         if self._are_enough(wrote):
             return
         failed = "; ".join(with_name(volume.name, volume.failed) for volume in volumes.values() if volume.failed)
@@ -352,7 +358,8 @@ class Filesystem:
         """Create a snapshot as a separate PFS. Raises ExistsError, NoSpaceError or UnavailableError."""
         check_name(label)
         async with self._own_write():
-            known, key = await self.read_catalog(), dirhash(label)
+            known = await self.read_catalog()
+            key = dirhash(label)
             if key == dirhash(self.label) or key in known.snapshots or key in known.foreign:
                 raise ExistsError(f"the label {shown(label)} is taken; delete that snapshot or choose another label")
             if len(known.snapshots) + len(known.deleted) >= MOST_SNAPSHOTS:
@@ -401,45 +408,48 @@ class Filesystem:
         if self._commit is not None and not self._has_committed:
             # Opening the session later would sync the super-root ahead of the commit.
             self._fail_diverged_members()
-            self.tid, self._has_committed = self._commit(), True
+            self.tid = self._commit()
+            self._has_committed = True
         await self.flush()
         yield
         await self.flush()
 
     async def read_catalog(self) -> catalog.Catalog:
         """Return the snapshots of the flushed version. Raises UnavailableError."""
-        on, root = self._on, self._root
+        on = self._on
+        root = self._root
 
-        async def tops(i: int) -> tuple[Entry, bool]:
-            chain = own(deref(root.array[i].chain))
+        async def tops(slot: int) -> tuple[Entry, bool]:
+            chain = own(deref(root.array[slot].chain))
             return super_root_entry(chain.volume), bool(chain.flags & CHAIN_FLUSH_MASK) and not chain.volume.failed
 
-        async def read(n: int, entry: Entry) -> Block:
-            async def at_node(i: int) -> Block:
-                return await Replicas.of({i: own(deref(root.array[i].chain)).volume}).read(i, entry)
+        async def read(node: int, entry: Entry) -> Block:
+            async def at_node(slot: int) -> Block:
+                return await Replicas.of({slot: own(deref(root.array[slot].chain)).volume}).read(slot, entry)
 
-            answers = [block async for _, block in on.ask(root, at_node, slots=[n])]
+            answers = [block async for _, block in on.ask(root, at_node, slots=[node])]
             return answers[0] if answers else Block(b"", False)
 
-        answers = {i: answer async for i, answer in on.ask(root, tops, until=on.quorum_of(root))}
+        answers = {slot: answer async for slot, answer in on.ask(root, tops, until=on.quorum_of(root))}
         if any(is_dirty for _, is_dirty in answers.values()):
             raise FilesystemError("a snapshot is created or deleted in a write of its own")
         replicas = Replicas(read)
-        roots = await replicas.roots({i: top for i, (top, _) in sorted(answers.items())})
+        roots = await replicas.roots({slot: top for slot, (top, _) in sorted(answers.items())})
         live = sorted(roots.get(dirhash(self.label), {}).items(), key=lambda item: -item[1].mirror_tid)
         if not live:
             raise QuorumLostError(wrong_with(root))
         known = await catalog.read_catalog(replicas, dict(live), roots)
-        if any(root.array[i].chain is None for i in answers):
+        if any(root.array[slot].chain is None for slot in answers):
             raise QuorumLostError("a node went away while the snapshots were listed")
         return known
 
     async def _change_copies(self, change: Callable[[StoredChain], Awaitable[bytes]], purpose: str) -> bytes:
         """Create or remove snapshot PFSs on every writable node, and return the cluster id that ``change`` gives."""
-        on, root = self._on, self._root
+        on = self._on
+        root = self._root
 
-        async def at_node(i: int) -> bytes | None:
-            chain = own(deref(root.array[i].chain))
+        async def at_node(slot: int) -> bytes | None:
+            chain = own(deref(root.array[slot].chain))
             if chain.volume.failed:
                 return None
             async with to_be_flushed(chain):
@@ -452,11 +462,11 @@ class Filesystem:
                 on.left(chain)
                 return None
 
-        slots = [i for i in range(root.nchains) if self.pmp.pfs_types[i] in WRITABLE_TYPES]
+        slots = [slot for slot in range(root.nchains) if self.pmp.pfs_types[slot] in WRITABLE_TYPES]
         done: dict[int, bytes] = {}
-        async for i, clid in on.ask(root, at_node, slots=slots, until=lambda _: self._are_enough(done)):
+        async for slot, clid in on.ask(root, at_node, slots=slots, until=lambda _: self._are_enough(done)):
             if clid is not None:
-                done[i] = clid  # noqa: PERF403 - `until` watches it grow
+                done[slot] = clid  # noqa: PERF403 - `until` watches it grow
         if not self._are_enough(done):
             raise QuorumLostError(f"too few masters could {purpose}")
         return done[min(done)]
@@ -464,9 +474,9 @@ class Filesystem:
     async def unmount(self) -> None:
         """Release the root, discarding unflushed changes."""
         self._on.chains.kfree(self._root)
-        for i, chain in list(self._root.members()):
+        for slot, chain in list(self._root.members()):
             self._chains.drop(chain)
-            self._root.array[i].chain = None
+            self._root.array[slot].chain = None
 
 
 async def mount(on: Runner, chains: StoredChains, label: bytes, journal: Journal | None = None) -> Filesystem:

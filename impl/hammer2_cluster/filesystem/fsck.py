@@ -100,9 +100,9 @@ class _Walk:
         if not is_an_extent(entry.data_off, self.header.size):
             text = f"{use}: of type {entry.type}, in block {entry.data_off:#x}, which is none"
             return False, [Problem(Kind.BAD_ENTRY, entry.offset, text)]
-        first = entry.data_off not in self.references
+        is_first = entry.data_off not in self.references
         self.references[entry.data_off] = self.references.get(entry.data_off, 0) + 1
-        if not first:
+        if not is_first:
             return False, []
         units = units_of(entry.data_off)
         other = next((self.owner[unit] for unit in range(units.start, units.stop) if unit in self.owner), None)
@@ -142,8 +142,8 @@ async def _walk(device: Device, walk: _Walk) -> AsyncIterator[Progress]:
     blocks = size = 0
     while waiting:
         use = waiting.pop()
-        first, problems = walk.refer(use)
-        if first:
+        is_first, problems = walk.refer(use)
+        if is_first:
             blocks += 1
             size += use.entry.length
             try:
@@ -176,7 +176,8 @@ def _runs(numbers: list[int]) -> list[tuple[int, int]]:
     runs: list[tuple[int, int]] = []
     for number in numbers:
         if runs and sum(runs[-1]) == number:
-            runs[-1] = (runs[-1][0], runs[-1][1] + 1)
+            first, length = runs[-1]
+            runs[-1] = (first, length + 1)
         else:
             runs.append((number, 1))
     return runs
@@ -189,16 +190,16 @@ def _compare(walk: _Walk, counts: bytearray) -> list[Problem]:
     for data_off, references in sorted(walk.references.items()):
         units = units_of(data_off)
         expected[units] = bytes((min(references, RESERVED),)) * (units.stop - units.start)
-        said = set(counts[units])
-        if said != {references}:
-            kind = Kind.DOUBLE_USE if 0 in said else Kind.COUNT
-            text = f"{references} references, but the freemap says {' and '.join(map(str, sorted(said)))}"
+        stored_counts = set(counts[units])
+        if stored_counts != {references}:
+            kind = Kind.DOUBLE_USE if 0 in stored_counts else Kind.COUNT
+            text = f"{references} references, but the freemap says {' and '.join(map(str, sorted(stored_counts)))}"
             problems.append(Problem(kind, data_off & OFF_MASK, text))
     wrong = [
         unit
-        for zone in range(0, len(counts), LEAF_BYTES)
-        if counts[zone : zone + LEAF_BYTES] != expected[zone : zone + LEAF_BYTES]
-        for unit in range(zone, zone + LEAF_BYTES)
+        for zone_start in range(0, len(counts), LEAF_BYTES)
+        if counts[zone_start : zone_start + LEAF_BYTES] != expected[zone_start : zone_start + LEAF_BYTES]
+        for unit in range(zone_start, zone_start + LEAF_BYTES)
         if counts[unit] != expected[unit] and unit not in walk.owner
     ]
     for first, length in _runs([unit for unit in wrong if 0 < counts[unit] < RESERVED and not expected[unit]]):

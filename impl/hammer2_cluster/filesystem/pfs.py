@@ -158,33 +158,36 @@ async def assemble(on: Runner, chains: StoredChains, label: bytes) -> tuple[Clus
     roots: list[Root | None] = []
     left_out = [""] * len(chains.volumes)
     unreadable = False
-    for i, volume in enumerate(chains.volumes):
+    for slot, volume in enumerate(chains.volumes):
         try:
             roots.append(None if volume is None else await find_root(on, chains, volume, label))
             if roots[-1] is None:
-                left_out[i] = "not there" if volume is None else f"has no {shown(label)}"
+                left_out[slot] = "not there" if volume is None else f"has no {shown(label)}"
         except UnavailableError as error:
             roots.append(None)
-            left_out[i] = str(error) if volume is None else about(volume.name, error)
+            left_out[slot] = str(error) if volume is None else about(volume.name, error)
             unreadable = True
     known = [root for root in roots if root is not None]
     if not known:
         kind = UnavailableError if unreadable else NotFoundError
         raise kind(f"no node has a PFS {shown(label)}: {'; '.join(filter(None, left_out))}")
     newest = max(known, key=lambda root: root.mirror_tid).inode
-    for i, root in enumerate(roots):
+    for slot, root in enumerate(roots):
         if root is not None and root.inode.pfs_clid != newest.pfs_clid:  # left from a deleted snapshot
-            roots[i], left_out[i] = None, f"has an older {shown(label)}"
+            roots[slot] = None
+            left_out[slot] = f"has an older {shown(label)}"
     types = [PfsType.NONE if root is None else root.inode.pfs_type for root in roots]
     pmp = Pfs(0, types + [0] * (MAXCLUSTER - len(types)), newest.pfs_nmasters)
     cluster = chains.kmalloc()
-    cluster.pmp, cluster.refs, cluster.nchains = pmp, 1, len(roots)
-    for i, (volume, root) in enumerate(zip(chains.volumes, roots, strict=True)):
+    cluster.pmp = pmp
+    cluster.refs = 1
+    cluster.nchains = len(roots)
+    for slot, (volume, root) in enumerate(zip(chains.volumes, roots, strict=True)):
         if volume is not None and root is not None:
             try:
-                cluster.array[i].chain = await root_chain(chains, volume, root, pmp)
+                cluster.array[slot].chain = await root_chain(chains, volume, root, pmp)
             except UnavailableError as error:
-                left_out[i] = str(error)
+                left_out[slot] = str(error)
     await _leave_out(on, chains, cluster, left_out)
     return cluster, left_out
 
@@ -206,19 +209,24 @@ async def root_chain(chains: StoredChains, volume: Volume, root: Root, pmp: Pfs)
 async def _leave_out(on: Runner, chains: StoredChains, cluster: Cluster, left_out: list[str]) -> None:
     """Keep the members that agree with the quorum. Raises UnavailableError without one."""
     if await lock(on, cluster, Resolve.ALWAYS):
-        tids = {i: f"at tid {chain.bref.mirror_tid}" for i, chain in cluster.members() if not chain.error}
-        there = [(i, tids.get(i, left_out[i])) for i, volume in enumerate(chains.volumes) if volume is not None]
-        why, pmp = [wrong_with(cluster), *(f"node {i}: {why}" for i, why in there if why)], deref(cluster.pmp)
-        if sum(pmp.pfs_types[i] == PfsType.MASTER for i in tids) >= majority(pmp.pfs_nmasters):
-            why.append("a resynchronization settles which version counts")
-        raise UnavailableError("; ".join(why))
+        tids = {slot: f"at tid {chain.bref.mirror_tid}" for slot, chain in cluster.members() if not chain.error}
+        present = [
+            (slot, tids.get(slot, left_out[slot])) for slot, volume in enumerate(chains.volumes) if volume is not None
+        ]
+        causes = [wrong_with(cluster), *(f"node {slot}: {cause}" for slot, cause in present if cause)]
+        pmp = deref(cluster.pmp)
+        if sum(pmp.pfs_types[slot] == PfsType.MASTER for slot in tids) >= majority(pmp.pfs_nmasters):
+            causes.append("a resynchronization settles which version counts")
+        raise UnavailableError("; ".join(causes))
     tid = rdata(trusted(cluster)).bref.mirror_tid
-    members, slots, good = list(cluster.members()), slots_of(on, cluster), membership.believed(on, cluster)
+    members = list(cluster.members())
+    slots = slots_of(on, cluster)
+    good = membership.believed(on, cluster)
     await unlock(on, cluster)
-    for i, chain in members:
-        if i not in good:
-            behind = f"at tid {slots[i].tid}, not {tid}"
-            error = Error(slots[i].error)
-            left_out[i] = f"{own(chain).place}: {error.name} error" if error else behind
-            cluster.array[i].chain = None
+    for slot, chain in members:
+        if slot not in good:
+            behind = f"at tid {slots[slot].tid}, not {tid}"
+            error = Error(slots[slot].error)
+            left_out[slot] = f"{own(chain).place}: {error.name} error" if error else behind
+            cluster.array[slot].chain = None
             chains.drop(chain)

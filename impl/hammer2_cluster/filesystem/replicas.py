@@ -1,6 +1,6 @@
-"""Read a flushed tree from the media of several nodes, taking each block from any copy that passes its check code.
+"""Read a flushed tree from the disks of several nodes, taking each block from any copy that passes its check code.
 
-Block tables differ between nodes, so copies are matched by key and tid, never by their place on the medium.
+Block tables differ between nodes, so copies are matched by key and tid, never by their place on the disk.
 A rename or a partial write makes a new version of a file, whose other data blocks keep their identity. So a data block
 may also have a copy in another file, version or snapshot.
 """
@@ -50,7 +50,7 @@ def leading(copies: Copies) -> Entry:
 
 def with_lenders(directory: Copies, others: Copies) -> Copies:
     """Add other directories, on nodes that lack this one, as sources of the files that they share with it."""
-    return directory | {n: entry for n, entry in others.items() if n not in directory}
+    return directory | {node: entry for node, entry in others.items() if node not in directory}
 
 
 def identity(entry: Entry) -> tuple[object, ...]:
@@ -124,9 +124,9 @@ class Replicas:
     def of(cls, volumes: Mapping[int, Volume], poll: Callable[[], None] = lambda: None) -> "Replicas":
         """Read these volumes directly, noting damage in ``Volume.unreadable``. Nothing may write to them meanwhile."""
 
-        async def read(n: int, entry: Entry) -> Block:
+        async def read(node: int, entry: Entry) -> Block:
             poll()
-            volume = volumes[n]
+            volume = volumes[node]
             try:
                 data, error = await volume.read(entry)
             except ReadError as failure:
@@ -137,7 +137,7 @@ class Replicas:
             return Block(bytes(data), not error)
 
         def super_roots() -> dict[int, Entry]:
-            return {n: super_root_entry(volume) for n, volume in volumes.items()}
+            return {node: super_root_entry(volume) for node, volume in volumes.items()}
 
         return cls(read, BlockSearch(read, super_roots))
 
@@ -153,7 +153,7 @@ class Replicas:
     async def _choose(self, copies: Copies) -> bytes | None:
         """Return the first good one of the given copies. All are read, so that damage is noticed early."""
         wanted = identity(leading(copies))
-        blocks = [await self.read(n, entry) for n, entry in copies.items() if identity(entry) == wanted]
+        blocks = [await self.read(node, entry) for node, entry in copies.items() if identity(entry) == wanted]
         return next((block.data for block in blocks if block.is_good), None)
 
     async def movable_blocks(self, node: int, root: Entry, files: Mapping[int, Copies]) -> dict[Hashable, Entry]:
@@ -173,40 +173,49 @@ class Replicas:
         return {identity(entry): entry for entry in blocks if counts[identity(entry)] == 1}
 
     async def children(self, copies: Copies, first: int = 0, last: int = KEY_MAX) -> Children:
-        """Merge the nodes' tables below an inode, within a range of keys."""
+        """Merge the nodes' tables below an inode, within a range of keys.
+
+        Only the copies at the leading version say which elements exist, so they are read first. Other versions add
+        copies of those elements. A range is a gap only if no copy at the leading version can read it.
+        """
         tid = leading(copies).mirror_tid
         found: dict[int, Copies] = {}
         gaps = [(first, last)]
-        for n, top in sorted(copies.items(), key=lambda item: item[1].mirror_tid != tid):
-            entries, unread = await self._below(n, top, first, last)
+        for node, top in sorted(copies.items(), key=lambda item: item[1].mirror_tid != tid):
+            entries, unread = await self._below(node, top, first, last)
             if top.mirror_tid == tid:
-                gaps = [(max(a, c), min(b, d)) for a, b in gaps for c, d in unread if a <= d and c <= b]
-                found = {entry.key: {n: entry} for entry in entries} | found
+                gaps = _intersection(gaps, unread)
+                found = {entry.key: {node: entry} for entry in entries} | found
             for entry in entries:
                 if entry.key in found and identity(leading(found[entry.key])) == identity(entry):
-                    found[entry.key][n] = entry
+                    found[entry.key][node] = entry
         return Children(dict(sorted(found.items())), gaps)
 
-    async def _below(self, n: int, top: Entry, first: int, last: int) -> tuple[list[Entry], list[Range]]:
+    async def _below(self, node: int, top: Entry, first: int, last: int) -> tuple[list[Entry], list[Range]]:
+        """Return one node's elements below an inode, and the ranges of keys whose table it cannot read."""
         entries: list[Entry] = []
         unread: list[Range] = []
         tables = [top]
         while tables:
             table = tables.pop()
-            block = await self.read(n, table)
+            block = await self.read(node, table)
             if not block.is_good:
                 unread.append((first, last) if table is top else (table.key, table.last))
                 continue
             for entry in table_of(table.type, block.data).between(first, last):
-                (tables if entry.type == BrefType.INDIRECT else entries).append(entry)
+                if entry.type == BrefType.INDIRECT:
+                    tables.append(entry)
+                else:
+                    entries.append(entry)
         return entries, unread
 
     async def roots(self, super_roots: Mapping[int, Entry]) -> dict[int, Copies]:
         """Return every node's PFS roots by key, whatever their versions."""
         roots: dict[int, Copies] = {}
-        for n, top in super_roots.items():
-            for entry in (await self._below(n, top, DIRHASH_VISIBLE, KEY_MAX))[0]:
-                roots.setdefault(entry.key, {})[n] = entry
+        for node, top in super_roots.items():
+            entries, _ = await self._below(node, top, DIRHASH_VISIBLE, KEY_MAX)
+            for entry in entries:
+                roots.setdefault(entry.key, {})[node] = entry
         return roots
 
     async def name(self, copies: Copies) -> bytes:
@@ -214,8 +223,8 @@ class Replicas:
         if (content := await self.content(copies)) is not None:
             return InodeData.read(content).name
         key = leading(copies).key
-        for n, entry in copies.items():
-            if data := (await self.read(n, entry)).data:
+        for node, entry in copies.items():
+            if data := (await self.read(node, entry)).data:
                 for name in _near(InodeData.read(data).name):
                     if dirhash(name) | DIRHASH_LOMASK == key | DIRHASH_VISIBLE | DIRHASH_LOMASK:
                         return name
@@ -263,6 +272,15 @@ class Replicas:
             yield data[:length].ljust(length, b"\0")
 
 
+def _intersection(ranges: list[Range], others: list[Range]) -> list[Range]:
+    return [
+        (max(first, other_first), min(last, other_last))
+        for first, last in ranges
+        for other_first, other_last in others
+        if first <= other_last and other_first <= last
+    ]
+
+
 def _place_of(entry: Entry) -> str:
     return f"{BrefType(entry.type).name.lower()} {entry.key:#x} at block {entry.offset:#x}"
 
@@ -277,5 +295,5 @@ def _damaged(name: bytes, part: str) -> DamagedError:
 def _near(name: bytes) -> Iterator[bytes]:
     """Yield the name, then all names that differ from it in one byte."""
     yield name
-    for at in range(len(name)):
-        yield from (name[:at] + bytes([byte]) + name[at + 1 :] for byte in range(1, 256))
+    for index in range(len(name)):
+        yield from (name[:index] + bytes([byte]) + name[index + 1 :] for byte in range(1, 256))

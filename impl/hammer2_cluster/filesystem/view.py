@@ -98,7 +98,7 @@ class View:
 
     def is_intact(self, file: Copies) -> bool:
         """Return whether every copy of an inode can be read."""
-        return all(at_once(self.replicas.content({n: entry})) is not None for n, entry in file.items())
+        return all(at_once(self.replicas.content({node: entry})) is not None for node, entry in file.items())
 
     def lost_range(self, name: bytes) -> Range | None:
         """Return the keys of the lost directory block that the listing shows under this name, if any."""
@@ -132,7 +132,8 @@ class View:
     def listing(self, label: bytes | None = None) -> Listing:
         """List the live files, or those of a snapshot. Raises NotFoundError, DamagedError."""
         files, gaps = at_once(self.replicas.children(self._directory(label)))
-        sizes, damaged = {}, [*map(_name_of_gap, gaps)]
+        sizes = {}
+        damaged = [*map(_name_of_gap, gaps)]
         visible = (file for key, file in files.items() if key & DIRHASH_VISIBLE)
         for file in sorted(visible, key=lambda copies: leading(copies).data_off):  # in media order, for read-ahead
             if (content := at_once(self.replicas.content(file))) is None:

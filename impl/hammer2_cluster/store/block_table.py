@@ -51,7 +51,8 @@ class BlockTable:
 
     def first_from(self, key: int) -> int:
         """Return the index of the first entry that ends at or after ``key``, or len(self)."""
-        low, high = 0, len(self)
+        low = 0
+        high = len(self)
         while low < high:
             middle = (low + high) // 2
             keybits, begin = _RANGE.unpack_from(self._data, self._start + middle * BLOCKREF_BYTES)
@@ -73,7 +74,8 @@ class BlockTable:
 
     def insert(self, entry: Entry) -> None:
         """Insert an entry in key order. Raises ValueError if the table is full or the entry overlaps another."""
-        count, index = len(self), self.first_from(entry.key)
+        count = len(self)
+        index = self.first_from(entry.key)
         if count == self.capacity:
             raise ValueError(f"a block table of {count} entries is full")
         if index < count and self[index].key <= entry.last:
@@ -81,24 +83,26 @@ class BlockTable:
                 f"keys {entry.key:#x}..{entry.last:#x} overlap {self[index].key:#x}..{self[index].last:#x}"
             )
         data = self._writable()
-        at, end = self._at(index), self._at(count)
-        data[at : end + BLOCKREF_BYTES] = pack(entry) + data[at:end]
+        offset = self._at(index)
+        end = self._at(count)
+        data[offset : end + BLOCKREF_BYTES] = pack(entry) + data[offset:end]
 
     def update(self, entry: Entry) -> bool:
         """Replace the entry that covers exactly the same keys, and return whether there is one."""
         index = self.first_from(entry.key)
-        at = self._at(index)
-        if index == len(self) or _RANGE.unpack_from(self._data, at) != (entry.keybits, entry.key):
+        offset = self._at(index)
+        if index == len(self) or _RANGE.unpack_from(self._data, offset) != (entry.keybits, entry.key):
             return False
-        self._writable()[at : at + BLOCKREF_BYTES] = pack(entry)
+        self._writable()[offset : offset + BLOCKREF_BYTES] = pack(entry)
         return True
 
     def remove(self, index: int) -> Entry:
         """Remove and return an entry."""
         entry = self[index]
         data = self._writable()
-        at, end = self._at(index), self._at(len(self))
-        data[at:end] = data[at + BLOCKREF_BYTES : end] + bytes(BLOCKREF_BYTES)
+        offset = self._at(index)
+        end = self._at(len(self))
+        data[offset:end] = data[offset + BLOCKREF_BYTES : end] + bytes(BLOCKREF_BYTES)
         return entry
 
 

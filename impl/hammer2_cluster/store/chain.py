@@ -45,17 +45,17 @@ class Children:
 
     def first_from(self, key: int) -> "StoredChain | None":
         """Return the first child that ends at or after ``key``."""
-        at = bisect_left(self._keys, key)
-        if at and self._by_key[self._keys[at - 1]].last >= key:
-            at -= 1
-        return self._by_key[self._keys[at]] if at < len(self._keys) else None
+        index = bisect_left(self._keys, key)
+        if index and self._by_key[self._keys[index - 1]].last >= key:
+            index -= 1
+        return self._by_key[self._keys[index]] if index < len(self._keys) else None
 
     def add(self, child: "StoredChain") -> None:
         """Add a child. Raises ValueError if it overlaps another."""
         key = child.bref.key
-        near = self.first_from(key)
-        if near is not None and near.bref.key <= child.last:
-            raise ValueError(f"a chain at {key:#x} overlaps one at {near.bref.key:#x}")
+        neighbor = self.first_from(key)
+        if neighbor is not None and neighbor.bref.key <= child.last:
+            raise ValueError(f"a chain at {key:#x} overlaps one at {neighbor.bref.key:#x}")
         self._by_key[key] = child
         insort(self._keys, key)
 

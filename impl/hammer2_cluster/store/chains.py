@@ -90,7 +90,8 @@ class StoredChains:
 
     def kprintf_parent_mismatch(self, chain: Chain, against: Chain | None) -> None:
         """Log a delete under the wrong parent."""
-        parent, other = (None if one is None else one.id for one in (chain.parent, against))
+        parent = None if chain.parent is None else chain.parent.id
+        other = None if against is None else against.id
         self.messages.append(
             f"hammer2_cluster_delete: parent mismatch chain={chain.id} parent={parent} against={other}"
         )

@@ -214,7 +214,8 @@ async def confirm(volume: Volume) -> None:
     if volume.failed:
         return
     async with volume.locked(volume.vchain):
-        block, volume.prepared = volume.prepared, None
+        block = volume.prepared
+        volume.prepared = None
         if volume.failed or block is None:
             return
         try:
@@ -232,14 +233,15 @@ async def _write_header(volume: Volume, tid: int) -> None:
 
     The tree is synced before the header, because another node may already have confirmed this tid or a later one.
     """
-    header, device = volume.header, volume.device
+    header = volume.header
+    device = volume.device
     table = volume.vchain.data
     assert table is not None  # noqa: S101 - a volume's table is always in memory
     if table == header.sroot and not volume.dying and not volume.freemap.dirty():
         return
-    before = list(BlockTable(bytes(header.sroot), 0, SET_COUNT))
+    old_entries = list(BlockTable(bytes(header.sroot), 0, SET_COUNT))
     header.sroot[:] = table
-    await _count(volume, before)
+    await _count(volume, old_entries)
     header.generation += 1
     header.mirror_tid = max(header.mirror_tid, tid, volume.flushed_tid)  # a later version may have been flushed
     volume.highest_tid = max(volume.highest_tid, header.mirror_tid)
@@ -251,18 +253,21 @@ async def _write_header(volume: Volume, tid: int) -> None:
     volume.prepared = block
 
 
-async def _count(volume: Volume, before: list[Entry]) -> None:
-    """Add the new header's references, remove the old header's, and free what is no longer referenced."""
+async def _count(volume: Volume, old_entries: list[Entry]) -> None:
+    """Add the new header's references, remove the old header's, and free what is no longer referenced.
+
+    The new references come first. Otherwise a block that both trees share would reach zero, and be freed.
+    """
     freemap = volume.freemap
     for entry in BlockTable(volume.header.sroot, 0, SET_COUNT):
         freemap.hold(entry.data_off)
-    dead = [entry for entry in before if freemap.release(entry.data_off)]
+    dead = [entry for entry in old_entries if freemap.release(entry.data_off)]
     for entry in volume.dying:
         freemap.give_back(entry.data_off)
         dead.append(entry)
     while dead:
         table = await _table_below(volume, dead.pop())
-        dead += [table[i] for i, data_off in enumerate(table.references()) if freemap.release(data_off)]
+        dead += [table[index] for index, data_off in enumerate(table.references()) if freemap.release(data_off)]
     volume.tables.clear()
     volume.holding.clear()
     volume.dying.clear()

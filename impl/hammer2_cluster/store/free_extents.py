@@ -44,18 +44,18 @@ class FreeExtents:
 
     def take(self, radix: int, start: int = 0) -> int | None:
         """Allocate 2^radix bytes, and return their offset or None. Among equal extents, search from ``start`` on."""
-        for found in range(radix, MAX_RADIX + 1):
-            if self._totals[found]:
+        for extent_radix in range(radix, MAX_RADIX + 1):
+            if self._totals[extent_radix]:
                 break
         else:
             return None
-        index = self._is_free[found].find(1, start >> found)
+        index = self._is_free[extent_radix].find(1, start >> extent_radix)
         if index < 0:
-            index = self._is_free[found].index(1)
-        offset = index << found
-        self._remove(offset, found)
-        for rest in range(radix, found):
-            self._add(offset + (1 << rest), rest)
+            index = self._is_free[extent_radix].index(1)
+        offset = index << extent_radix
+        self._remove(offset, extent_radix)
+        for buddy_radix in range(radix, extent_radix):
+            self._add(offset + (1 << buddy_radix), buddy_radix)
         return offset
 
     def give_back(self, offset: int, radix: int) -> None:

@@ -72,7 +72,8 @@ def units_of(data_off: int) -> slice:
 )
 def is_an_extent(data_off: int, size: int) -> bool:
     """Return whether a media offset is a valid extent on a volume of ``size`` bytes."""
-    offset, radix = offset_of(data_off), data_off & OFF_MASK_RADIX
+    offset = offset_of(data_off)
+    radix = data_off & OFF_MASK_RADIX
     if not MIN_RADIX <= radix <= MAX_RADIX or offset % (1 << radix) or offset + (1 << radix) > size:
         return False
     return offset % ZONE_BYTES >= RESERVED_BYTES
@@ -86,7 +87,7 @@ def empty_leaf(zone: int, size: int) -> bytearray:
     return bytearray(counts.ljust(LEAF_BYTES, bytes((RESERVED,))))
 
 
-def _in(zone: int) -> slice:
+def _zone_units(zone: int) -> slice:
     """Return the units of a zone."""
     return slice(zone * LEAF_BYTES, (zone + 1) * LEAF_BYTES)
 
@@ -107,7 +108,9 @@ class Freemap:
         self.size: Final = size
         self.counts: Final = bytearray(b"".join(empty_leaf(zone, size) for zone in range(zones(size))))
         self._taken: Final = bytearray()
+        """One byte for each unit: 1 if it cannot be allocated. A new or just freed extent is taken at count 0."""
         self._come_free: list[int] = []
+        """Freed extents that the durable header may still lead to."""
         self._kept: list[int] = []
         """Freed extents that a reader's virtual snapshot still contains."""
         self._excess: Final[dict[int, int]] = {}
@@ -142,7 +145,8 @@ class Freemap:
         return self.counts[data_off // UNIT_BYTES]
 
     def _set(self, data_off: int, count: int) -> None:
-        first, units = data_off // UNIT_BYTES, 1 << (data_off & OFF_MASK_RADIX) - _RADIX_OF_UNIT
+        first = data_off // UNIT_BYTES
+        units = 1 << (data_off & OFF_MASK_RADIX) - _RADIX_OF_UNIT
         if units == 1:  # an inode: every flush counts all those of a directory block
             self.counts[first] = count
         else:
@@ -213,8 +217,10 @@ class Freemap:
 
     def commit(self, snapshots: Collection[bytes] = ()) -> None:
         """Make freed extents reusable now that the header is durable, unless one of ``snapshots`` contains them."""
-        come_free, self._come_free, self._kept = self._kept + self._come_free, [], []
-        for data_off in come_free:
+        freed = self._kept + self._come_free
+        self._come_free = []
+        self._kept = []
+        for data_off in freed:
             if any(snapshot[offset_of(data_off) // UNIT_BYTES] for snapshot in snapshots):
                 self._kept.append(data_off)
             else:
@@ -230,14 +236,16 @@ class Freemap:
 
     def dirty(self) -> list[int]:
         """Return the zones whose counts differ from those on the device."""
-        return sorted(zone for zone in self._touched if self.counts[_in(zone)] != self._on_medium[_in(zone)])
+        return sorted(
+            zone for zone in self._touched if self.counts[_zone_units(zone)] != self._on_medium[_zone_units(zone)]
+        )
 
     # ---- device
 
     async def load(self, device: Device, header: VolumeHeader) -> None:
         """Read a header's freemap. Raises ReadError, or BadVolumeError if it is damaged."""
         async for zone, leaf in leaves(device, header):
-            self.counts[_in(zone)] = leaf
+            self.counts[_zone_units(zone)] = leaf
         self._on_medium[:] = self.counts
         self._touched.clear()
         self._survey()
@@ -256,8 +264,8 @@ class Freemap:
             node = await self._node(device, top, number)
             table = BlockTable(node, 0, NODE_BYTES // BLOCKREF_BYTES)
             for zone in (zone for zone in dirty if zone // ZONES_PER_NODE == number):
-                leaf = bytes(self.counts[_in(zone)])
-                self._on_medium[_in(zone)] = leaf
+                leaf = bytes(self.counts[_zone_units(zone)])
+                self._on_medium[_zone_units(zone)] = leaf
                 places = [leaf_offset(zone, copy) for copy in (0, 1)]
                 await _replace(device, table, BrefType.FREEMAP_LEAF, zone * ZONE_BYTES, _ZONE_KEYBITS, leaf, places)
             places = [node_offset(number, copy) for copy in (0, 1)]
@@ -267,7 +275,7 @@ class Freemap:
 
     async def _node(self, device: Device, top: BlockTable, number: int) -> bytearray:
         index = top.find(number << _NODE_KEYBITS)
-        return bytearray(NODE_BYTES) if index is None else bytearray(await _believed(device, top[index]))
+        return bytearray(NODE_BYTES) if index is None else bytearray(await _read_verified(device, top[index]))
 
 
 async def _replace(
@@ -283,7 +291,7 @@ async def _replace(
     table.insert(Entry(kind, methods, 0, keybits, 0, 0, key, 0, 0, data_off, check_code(methods, data)))
 
 
-async def _believed(device: Device, entry: Entry) -> bytes:
+async def _read_verified(device: Device, entry: Entry) -> bytes:
     """Read and verify a freemap block. Raises ReadError or BadFreemapError."""
     data = await device.read(entry.offset, entry.length)
     if not matches(entry.methods, entry.check, data) or entry.check == NO_CHECK:
@@ -301,9 +309,9 @@ async def leaves(device: Device, header: VolumeHeader) -> AsyncIterator[tuple[in
         number = top.key >> _NODE_KEYBITS
         if not _is_sound(top, BrefType.FREEMAP_NODE, NODE_BYTES, (node_offset(number, 0), node_offset(number, 1))):
             raise BadVolumeError(f"freemap node {number} is said to be at {top.offset:#x}")
-        for entry in BlockTable(await _believed(device, top), 0, NODE_BYTES // BLOCKREF_BYTES):
+        for entry in BlockTable(await _read_verified(device, top), 0, NODE_BYTES // BLOCKREF_BYTES):
             zone = entry.key // ZONE_BYTES
             places = (leaf_offset(zone, 0), leaf_offset(zone, 1))
             if zone >= zones(header.size) or not _is_sound(entry, BrefType.FREEMAP_LEAF, LEAF_BYTES, places):
                 raise BadVolumeError(f"freemap leaf {zone} is said to be at {entry.offset:#x}")
-            yield zone, await _believed(device, entry)
+            yield zone, await _read_verified(device, entry)

@@ -67,13 +67,13 @@ def range_to_move(entries: Sequence[Range], new: Range, capacity: int, room_abov
     """
     lowest = min(new.key, *(entry.key for entry in entries))
     highest = max(last_key(*new), *(last_key(*entry) for entry in entries))
-    whole = (lowest ^ highest).bit_length()
-    smallest = min(new.keybits, *(entry.keybits for entry in entries))
-    if smallest > 0:
-        keybits = smallest + capacity.bit_length() - 1
+    span_bits = (lowest ^ highest).bit_length()
+    smallest_keybits = min(new.keybits, *(entry.keybits for entry in entries))
+    if smallest_keybits > 0:
+        keybits = smallest_keybits + capacity.bit_length() - 1
     else:
-        keybits = whole - (room_above.bit_length() - 2)
-    keybits = max(smallest + 1, min(keybits, limit))
+        keybits = span_bits - (room_above.bit_length() - 2)
+    keybits = max(smallest_keybits + 1, min(keybits, limit))
     while True:
         buckets = Counter(aligned(entry.key, keybits) for entry in entries if entry.keybits < keybits)
         best = max(sorted(buckets), key=lambda bucket: buckets[bucket])
@@ -116,7 +116,8 @@ async def insert_indirect(item: ClusterItem, new: Range) -> None:
 def _move_entries(parent: StoredChain, indirect: StoredChain, span: Range) -> None:
     """Move the table entries and in-memory chains of a range below the indirect block."""
     volume = parent.volume
-    above, below = parent.table(), indirect.table()
+    above = parent.table()
+    below = indirect.table()
     index = above.first_from(span.key)
     while index < len(above) and above[index].key in span:
         below.insert(above.remove(index))

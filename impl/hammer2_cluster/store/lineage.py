@@ -1,4 +1,4 @@
-"""Evidence on each medium that exposes an image restored from a backup.
+"""Evidence on each disk that exposes an image restored from a backup.
 
 The protocol assumes that a node never forgets. A restored node does, so a majority can miss an acknowledged write and
 start a second history. Each volume header therefore says which writes every master took part in, and a receipt beside
@@ -42,12 +42,14 @@ def extend_run(first: int, last: int, previous: int, tid: int) -> tuple[int, int
 
 def after_write(lineage: bytes, tid: int, nodes: Collection[int]) -> bytes:
     """Return the lineage after a write that was sent to these nodes."""
-    runs = [run if any(lineage) else (tid, tid - 1) for run in _RUN.iter_unpack(lineage)]
+    runs = list(_RUN.iter_unpack(lineage))
+    if not any(lineage):  # the history is unknown, so every node starts with an empty run
+        runs = [(tid, tid - 1)] * len(runs)
     previous = max(last for _, last in runs)
-    return b"".join(
-        _RUN.pack(*(extend_run(first, last, previous, tid) if n in nodes else (first, last)))
-        for n, (first, last) in enumerate(runs)
-    )
+    for node, (first, last) in enumerate(runs):
+        if node in nodes:
+            runs[node] = extend_run(first, last, previous, tid)
+    return b"".join(_RUN.pack(*run) for run in runs)
 
 
 def last_write(lineage: bytes) -> int:
@@ -57,10 +59,15 @@ def last_write(lineage: bytes) -> int:
 
 def contradicts(lineage: bytes, receipt: Receipt) -> bool:
     """Return whether a version at or after the receipt's belongs to another history."""
-    return any(lineage) and any(
-        last < receipt.write if receipt.nodes >> n & 1 else first <= receipt.write <= last
-        for n, (first, last) in enumerate(_RUN.iter_unpack(lineage))
-    )
+    if not any(lineage):
+        return False
+    for node, (first, last) in enumerate(_RUN.iter_unpack(lineage)):
+        was_sent_the_write = receipt.nodes >> node & 1
+        if was_sent_the_write and last < receipt.write:
+            return True
+        if not was_sent_the_write and first <= receipt.write <= last:
+            return True
+    return False
 
 
 async def write_receipt(volume: Volume, tid: int) -> None:
@@ -68,7 +75,7 @@ async def write_receipt(volume: Volume, tid: int) -> None:
     if volume.failed or volume.header.mirror_tid != tid:
         return
     lasts = [last for _, last in _RUN.iter_unpack(volume.header.lineage)]
-    fields = _RECEIPT.pack(tid, max(lasts), sum(1 << n for n, last in enumerate(lasts) if last == max(lasts)))
+    fields = _RECEIPT.pack(tid, max(lasts), sum(1 << node for node, last in enumerate(lasts) if last == max(lasts)))
     with suppress(DeviceError):
         await volume.device.write(RECEIPT_OFFSET, _sealed(fields))
 

@@ -8,7 +8,11 @@ from hammer2_cluster.core.waiting import Waiting
 
 
 class ChainLock:
-    """A lock that each caller may hold several times. Holds are released in reverse order."""
+    """A lock that each caller may hold several times. Holds are released in reverse order.
+
+    A new caller never overtakes the queue, so readers cannot starve a writer. A holder does overtake it, because the
+    callers in the queue may be waiting for that holder.
+    """
 
     __slots__ = ("_holders", "_queue")
 

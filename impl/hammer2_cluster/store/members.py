@@ -14,7 +14,7 @@ def in_one_line(trouble: Sequence[str]) -> str:
     """Say why none of the nodes takes part."""
     if len({*trouble}) == 1:
         return f"all nodes: {trouble[0]}"
-    return "; ".join(f"node {n}: {why.removeprefix(f'node {n}: ')}" for n, why in enumerate(trouble))
+    return "; ".join(f"node {node}: {cause.removeprefix(f'node {node}: ')}" for node, cause in enumerate(trouble))
 
 
 class Members(NamedTuple):
@@ -29,7 +29,7 @@ class Members(NamedTuple):
     @property
     def confirmed_tid(self) -> int:
         """The highest tid that any member has confirmed."""
-        return confirmed_tid(one for one in self.found if one is not None)
+        return confirmed_tid(found for found in self.found if found is not None)
 
 
 async def members_of(devices: Sequence[Device | None]) -> Members:
@@ -47,8 +47,8 @@ async def members_of(devices: Sequence[Device | None]) -> Members:
             members.found.append(None)
             members.trouble.append(str(error))
     _leave_out_strangers(members)
-    made = max((one.newest.nodes for one in members.found if one is not None), default=0)
-    for _ in range(len(devices), made):
+    formatted_nodes = max((found.newest.nodes for found in members.found if found is not None), default=0)
+    for _ in range(len(devices), formatted_nodes):
         members.devices.append(None)
         members.found.append(None)
         members.trouble.append(NOT_THERE)
@@ -56,18 +56,22 @@ async def members_of(devices: Sequence[Device | None]) -> Members:
 
 
 def _leave_out_strangers(members: Members) -> None:
-    headers = [None if one is None else one.newest for one in members.found]
+    """Exclude the volumes of other stores and those in the wrong slot. A tie between two stores excludes all."""
+    headers = [None if found is None else found.newest for found in members.found]
     votes = Counter(header.clid for slot, header in enumerate(headers) if header is not None and header.slot == slot)
-    (store, most), (_, second) = [*votes.most_common(2), (b"", 0), (b"", 0)][:2]
+    ranking = [*votes.most_common(2), (b"", 0), (b"", 0)]  # padded, in case there are fewer than two stores
+    store, top_votes = ranking[0]
+    _, runner_up_votes = ranking[1]
     for slot, header in enumerate(headers):
         if header is None:
             continue
-        if most > second and header.clid != store:
-            why = "it was made for another store"
+        if top_votes > runner_up_votes and header.clid != store:
+            cause = "it was made for another store"
         elif header.slot != slot:
-            why = f"it is node {header.slot}, or a copy of it"
-        elif most == second:
-            why = "it was not made together with the others, and no store has more images here than another"
+            cause = f"it is node {header.slot}, or a copy of it"
+        elif top_votes == runner_up_votes:
+            cause = "it was not made together with the others, and no store has more images here than another"
         else:
             continue
-        members.found[slot], members.trouble[slot] = None, why
+        members.found[slot] = None
+        members.trouble[slot] = cause

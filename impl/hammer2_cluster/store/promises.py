@@ -29,19 +29,22 @@ async def read_promise(device: Device) -> int:
 
 def promised_in(block: bytes) -> int:
     """Return the epoch in a promise block, or 0 if it is empty. Raises ReadError if it is damaged."""
-    said, check = block[: len(_MAGIC) + _EPOCH_BYTES], block[len(_MAGIC) + _EPOCH_BYTES :][:4]
-    if not any(said):
+    payload = block[: len(_MAGIC) + _EPOCH_BYTES]
+    check = block[len(_MAGIC) + _EPOCH_BYTES :][:4]
+    if not any(payload):
         return 0
-    if said[: len(_MAGIC)] != _MAGIC or crc32.iscsi(said).to_bytes(4, "little") != check:
+    if payload[: len(_MAGIC)] != _MAGIC or crc32.iscsi(payload).to_bytes(4, "little") != check:
         raise ReadError(f"block {PROMISE_OFFSET:#x}: the promise is damaged")
-    return int.from_bytes(said[len(_MAGIC) :], "little")
+    return int.from_bytes(payload[len(_MAGIC) :], "little")
 
 
 @icontract.require(lambda epoch: epoch > 0, "0 stands for no promise")
 async def write_promise(device: Device, epoch: int) -> None:
     """Write a promise durably. Raises WriteError."""
-    said = _MAGIC + epoch.to_bytes(_EPOCH_BYTES, "little")
-    await device.write(PROMISE_OFFSET, (said + crc32.iscsi(said).to_bytes(4, "little")).ljust(MIN_BLOCK_BYTES, b"\0"))
+    payload = _MAGIC + epoch.to_bytes(_EPOCH_BYTES, "little")
+    await device.write(
+        PROMISE_OFFSET, (payload + crc32.iscsi(payload).to_bytes(4, "little")).ljust(MIN_BLOCK_BYTES, b"\0")
+    )
     await device.sync()
 
 
@@ -51,17 +54,17 @@ async def begin_epoch(volumes: Sequence[Volume | None]) -> int:
     No tid of an earlier session, which an absent node may hold, is ever reused. A volume whose promise cannot be read
     or written is marked failed.
     """
-    there = [volume for volume in volumes if volume is not None and volume.failed is None]
+    present = [volume for volume in volumes if volume is not None and volume.failed is None]
     highest = 0
-    for volume in there:
+    for volume in present:
         try:
             highest = max(highest, await read_promise(volume.device), volume.highest_tid >> EPOCH_BITS)
         except ReadError as error:
             volume.fail(error)
-    for volume in there:
+    for volume in present:
         try:
             if volume.failed is None:
                 await write_promise(volume.device, highest + 1)
         except WriteError as error:
             volume.fail(error)
-    return highest + 1 << EPOCH_BITS
+    return (highest + 1) << EPOCH_BITS

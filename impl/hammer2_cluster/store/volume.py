@@ -38,7 +38,12 @@ WRITE_BEHIND_BYTES: Final = 1 << 23
 
 
 class Volume:
-    """A node's storage, as returned by ``open_volume``."""
+    """A node's storage, as returned by ``open_volume``.
+
+    A chain stays in memory while it has references or children, and an unflushed change holds a reference. A change
+    also reserves space for the copies of its ancestors (``promised``), so that later allocations cannot use up the
+    bytes that the flush needs.
+    """
 
     def __init__(
         self, device: Device, header: VolumeHeader, hmp: int = 0, name: str = "", waiting: Waiting | None = None
@@ -223,7 +228,9 @@ class Volume:
         if chain.data is not None:
             return
         if chain.buffer is not None:
-            chain.data, chain.buffer, chain.error = chain.buffer, None, Error.NONE
+            chain.data = chain.buffer
+            chain.buffer = None
+            chain.error = Error.NONE
             self.buffered.pop(chain.id, None)
             return
         try:
@@ -235,7 +242,8 @@ class Volume:
         if error:
             self.note_unreadable(chain.place)
         if chain.data is None:  # another holder of a shared lock may have loaded it first
-            chain.data, chain.error = data, error
+            chain.data = data
+            chain.error = error
 
     def note_unreadable(self, place: str, failure: ReadError | None = None) -> None:
         """Note a read error, or else a wrong check code. A lost connection, lock or view is no damage."""
@@ -260,7 +268,9 @@ class Volume:
             chain = next(iter(self.buffered.values()))
             del self.buffered[chain.id]
             if chain.buffer is not None:
-                content, chain.buffer, chain.written = chain.buffer, None, True
+                content = chain.buffer
+                chain.buffer = None
+                chain.written = True
                 chain.check = check_code(chain.bref.methods, content)
                 try:
                     await self.device.write(chain.entry().offset, content)

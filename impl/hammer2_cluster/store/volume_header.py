@@ -106,7 +106,7 @@ class VolumeHeader:
         _, version, slot, nodes, radix, check, size, generation, tid, volume_id, clid = _FIELDS.unpack_from(block)
         if version != FORMAT_VERSION:
             raise BadVolumeError(f"format version {version}, expected {FORMAT_VERSION}: made by another release")
-        sroot, freemap = (bytearray(block[at : at + _SET_BYTES]) for at in (SROOT_AT, FREEMAP_AT))
+        sroot, freemap = (bytearray(block[offset : offset + _SET_BYTES]) for offset in (SROOT_AT, FREEMAP_AT))
         return cls(
             size, generation, tid, radix, check, volume_id, clid, slot, nodes, sroot, freemap, bytes(block[_LINEAGE])
         )
@@ -147,10 +147,13 @@ async def read_headers(device: Device) -> Places:
     """Read the four header slots: at once, or one by one if any is bad, so that it cannot hide the others."""
     with suppress(ReadError):
         area = await device.read(header_offset(0), HEADER_COUNT * HEADER_BYTES)
-        headers = [VolumeHeader.unpack(area[at : at + HEADER_BYTES]) for at in range(0, len(area), HEADER_BYTES)]
+        headers = [
+            VolumeHeader.unpack(area[offset : offset + HEADER_BYTES]) for offset in range(0, len(area), HEADER_BYTES)
+        ]
         if all(headers):
             return Places(headers, [])
-    headers, errors = [], {}
+    headers = []
+    errors = {}
     for place in range(HEADER_COUNT):
         try:
             headers.append(VolumeHeader.unpack(await device.read(header_offset(place), HEADER_BYTES)))
@@ -165,6 +168,13 @@ SECOND_COPIES: Final = (1, 3)
 """The slots of confirming copies."""
 
 
+def _generation_in(header: VolumeHeader | None, *, is_unreadable: bool) -> int:
+    """Return a header slot as ``hammer2_spec.mounting`` represents it."""
+    if header is not None:
+        return header.generation
+    return mounting.UNREADABLE if is_unreadable else mounting.INVALID
+
+
 class Generations:
     """The generations in a volume's header slots. Raises BadVolumeError if none is valid or consistent."""
 
@@ -173,10 +183,9 @@ class Generations:
         self.bad: Final = [place for place, header in enumerate(headers) if header is None]
         """The slots without a valid header."""
         self.slots: Final[mounting.Slots] = tuple(
-            header.generation if header else mounting.UNREADABLE if place in unreadable else mounting.INVALID
-            for place, header in enumerate(headers)
+            _generation_in(header, is_unreadable=place in unreadable) for place, header in enumerate(headers)
         )
-        why = f", {len(errors)} cannot be read: {errors[0]}" if errors else ""
+        read_errors = f", {len(errors)} cannot be read: {errors[0]}" if errors else ""
         self.headers: Final[dict[int, VolumeHeader]] = {}
         """The valid headers by generation."""
         for place, header in enumerate(headers):
@@ -185,13 +194,17 @@ class Generations:
         if not self.headers:
             if errors and isinstance(errors[0], DisconnectedError):
                 raise BadVolumeError(f"the volume headers cannot be read: {errors[0]}")
-            raise BadVolumeError(f"none of the four volume headers is valid{why or ': not a volume, or destroyed'}")
+            raise BadVolumeError(
+                f"none of the four volume headers is valid{read_errors or ': not a volume, or destroyed'}"
+            )
         self.newest: Final = self.headers[max(self.slots)]
         self.before: Final = self.headers.get(mounting.previous(self.slots))
         """The previous generation, if it still exists."""
         self.is_confirmed: Final = mounting.is_confirmed(self.slots)
         lost = mounting.is_in_doubt(self.slots)
-        self.doubt: Final = f"both copies of a volume header are bad, perhaps of the newest one{why}" if lost else ""
+        self.doubt: Final = (
+            f"both copies of a volume header are bad, perhaps of the newest one{read_errors}" if lost else ""
+        )
         """Why a newer generation may have been lost; empty if none can have been."""
         self.highest_tid: Final = max(header.mirror_tid for header in self.headers.values())
         if self.newest.size != size:

@@ -54,9 +54,9 @@ class Journal:
 
     def _fence(self, chain: Chain) -> None:
         """Raise Fenced unless the chain's node may be changed."""
-        n = deref(chain.hmp)
-        if not self.may_change(n, self._begun_in.get(n, 0)):
-            raise Fenced(f"node {n}: another session has begun")
+        node = deref(chain.hmp)
+        if not self.may_change(node, self._begun_in.get(node, 0)):
+            raise Fenced(f"node {node}: another session has begun")
 
     def _fence_content(self, chain: Chain) -> None:
         """Raise Fenced unless the chain may be edited, and set its error so that modsync skips it."""
@@ -67,13 +67,13 @@ class Journal:
             raise
 
     def _note(self, chain: Chain, what: Callable[..., object]) -> None:
-        n = deref(chain.hmp)
-        before = self._digests.get(n, NOTHING)
+        node = deref(chain.hmp)
+        before = self._digests.get(node, NOTHING)
         if before is not SPOILED:
             # The key of a PFS root differs between nodes.
             key = None if chain.bref.flags & BrefFlag.PFSROOT else chain.bref.key
             entry = (what.__name__, int(chain.bref.type), key, chain.bref.keybits, chain.bytes)
-            self._digests[n] = blake2b(before + repr(entry).encode(), digest_size=16).digest()
+            self._digests[node] = blake2b(before + repr(entry).encode(), digest_size=16).digest()
 
     async def create(
         self,
