@@ -131,7 +131,14 @@ class ReferenceCluster:
             self._engine.disks[node].fails_during = phase_named(during)
 
     def reconnect(self, node: int) -> None:
-        """Restart a failed node from its disk. It is out of sync until ``resync`` or a new session admits it."""
+        """Restart a failed node from its disk. It is out of sync until ``resync`` or a new session admits it.
+
+        Args:
+            node: a node that has failed.
+
+        Raises:
+            ValueError: the node is up.
+        """
         if self._state_of(node) is not NodeState.FAILED:
             raise ValueError(f"node {node} has not failed")
         self._engine.disks[node].has_power = True

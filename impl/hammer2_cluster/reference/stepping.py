@@ -100,11 +100,14 @@ class SteppedEngine(Engine[Inline]):
         self.failures.unreadable.pop(node, None)
 
     def _disconnect_a_failed_node(self) -> bool:
-        """So far, the engine has seen at most the errors of its disk."""
+        """Disconnect one node that has lost power, and return whether there was one still in service."""
         return any(self.failures.disconnected(node) for node in sorted(self.failures.away))
 
     def _end_a_lost_session(self) -> bool:
-        """An idle client would notice only at its next call. Until a timeout, a resync could wait for that session."""
+        """End one idle client's lost session, and return whether there was one.
+
+        The client itself would notice only at its next call. Until then, a resync could wait for that session.
+        """
         idle_clients = filter(self.runner.has_ended, range(len(self.clients)))
         return any(self.control.attempt(Action.GIVE_UP, client) for client in idle_clients)
 

@@ -55,7 +55,7 @@ class BufferedWriter:
 
     def _members(self, *, masters: bool) -> list[StoredChain]:
         types = self._pmp.pfs_types
-        return [own(chain) for i, chain in self._root.members() if (types[i] == PfsType.MASTER) == masters]
+        return [own(chain) for slot, chain in self._root.members() if (types[slot] == PfsType.MASTER) == masters]
 
     def _connect(self, masters: list[StoredChain]) -> None:
         count = max(self._pmp.pfs_nmasters, len(masters))
@@ -66,13 +66,16 @@ class BufferedWriter:
         promised = [0] * count
         are_first = all(chain.volume.hmp < count for chain in masters)  # the protocol numbers the masters from 0
         for rank, chain in enumerate(masters):
-            volume, n = chain.volume, chain.volume.hmp if are_first else rank
+            volume = chain.volume
+            node = chain.volume.hmp if are_first else rank
             try:
-                promised[n] = max(at_once(read_promise(volume.device)), volume.highest_tid >> EPOCH_BITS)
+                promised[node] = max(at_once(read_promise(volume.device)), volume.highest_tid >> EPOCH_BITS)
             except ReadError as error:
                 volume.fail(error)
             else:
-                chains.volumes[n], root.array[n].chain, tids[n] = volume, chain, chain.bref.mirror_tid
+                chains.volumes[node] = volume
+                root.array[node].chain = chain
+                tids[node] = chain.bref.mirror_tid
         control = Control(tids, count, 1, promised=promised)
         journal = Journal(cast("ChainLayer", chains))
         self._chains = chains
@@ -85,9 +88,9 @@ class BufferedWriter:
         masters = [chain for chain in self._members(masters=True) if not chain.volume.failed]
         if any(chain.bref.mirror_tid != self._tid for chain in masters):  # the first commit, or another mount wrote
             self._connect(masters)
-        for n, volume in enumerate(self._chains.volumes):
+        for node, volume in enumerate(self._chains.volumes):
             if volume is not None and volume.failed:
-                self._failures.disconnected(n)
+                self._failures.disconnected(node)
         try:
             self._runner.run(0, self._write())
         except Unwritten as error:

@@ -14,7 +14,11 @@ from hammer2_spec.protocol.state import State, majority
 
 
 class Barrier:
-    """One wait for a majority. A node without a queue is durable as soon as the control state says so."""
+    """One wait for a majority. A node without a queue is durable as soon as the control state says so.
+
+    The control state counts a flush as soon as it is queued. Without this wait, a write could be acknowledged while it
+    is only in the client's memory.
+    """
 
     def __init__(self, control: Control, failures: Failures, counts: Callable[[State, int], bool]) -> None:
         """Wait for masters for which ``counts`` holds, each up to its last sync at the time it first holds."""
@@ -27,17 +31,17 @@ class Barrier:
     def _votes(self) -> tuple[int, int]:
         """Return how many masters are durable, and how many are still syncing."""
         durable = pending = 0
-        for n, queue in enumerate(self._queues):
-            if not self._counts(self._control.state, n):
-                self._syncs.pop(n, None)
+        for node, queue in enumerate(self._queues):
+            if not self._counts(self._control.state, node):
+                self._syncs.pop(node, None)
             elif queue is None:
                 durable += 1
             else:
-                if (sync := self._syncs.get(n)) is None:
-                    sync = self._syncs[n] = queue.watch_last_sync()
+                if (sync := self._syncs.get(node)) is None:
+                    sync = self._syncs[node] = queue.watch_last_sync()
                 if not sync.done():
                     pending += 1
-                elif sync.exception() is None and self._counts(self._control.state, n):  # it may have been remounted
+                elif sync.exception() is None and self._counts(self._control.state, node):  # it may have been remounted
                     durable += 1
         return durable, pending
 
@@ -45,15 +49,17 @@ class Barrier:
         """Return whether a majority became durable within so many ticks. Raises Cancelled."""
         if not any(self._queues):
             return True
-        needed, masters = majority(self._control.setup), self._control.setup.masters
+        needed = majority(self._control.setup)
+        masters = self._control.setup.masters
 
         def is_decided() -> bool:
             durable, pending = self._votes()
-            return durable >= needed or durable + pending + sum(n < masters for n in root.late()) < needed
+            return durable >= needed or durable + pending + sum(node < masters for node in root.late()) < needed
 
         if not is_decided():
             with on.at_most(ticks):
                 await on.wait(is_decided, MEDIA)
-        is_reached = self._votes()[0] >= needed
+        durable, _ = self._votes()
+        is_reached = durable >= needed
         self._failures.evict_failed_queues()
         return is_reached

@@ -22,7 +22,7 @@ from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefType, Chai
 
 _TABLE: Final = slice(TABLE_AT, INODE_BYTES)
 NAME: Final = b"resynchronization under way"
-"""Only for readers of the medium."""
+"""Only for readers of the disk."""
 
 
 def _key(root: StoredChain) -> int:
@@ -63,8 +63,8 @@ async def take_up(root: StoredChain) -> None:
             return
         await volume.lock(root, Resolve.ALWAYS)
         try:
-            is_beside = not saved.error and saved.bref.mirror_tid == root.bref.mirror_tid
-            if is_beside and is_as_mounted(root):
+            is_valid = not saved.error and saved.bref.mirror_tid == root.bref.mirror_tid
+            if is_valid and is_as_mounted(root):
                 await modify(root)
                 if volume.failed is not None:
                     raise volume.failed
@@ -79,14 +79,15 @@ async def is_outdated(volume: Volume, root_key: int) -> bool:
 
     A repair leaves one if it is cut short, and the damage is then rewritten in place.
     """
-    n = volume.hmp
-    roots, _ = await Replicas.of({n: volume}).children({n: super_root_entry(volume)})
-    root, saved = roots.get(root_key), roots.get(root_key & ~DIRHASH_VISIBLE)
-    return root is not None and saved is not None and saved[n].mirror_tid != root[n].mirror_tid
+    node = volume.hmp
+    roots, _ = await Replicas.of({node: volume}).children({node: super_root_entry(volume)})
+    root = roots.get(root_key)
+    saved = roots.get(root_key & ~DIRHASH_VISIBLE)
+    return root is not None and saved is not None and saved[node].mirror_tid != root[node].mirror_tid
 
 
 def is_as_mounted(root: StoredChain) -> bool:
-    """Return whether a locked root is unchanged since its mount. A new medium's root is modified, but empty."""
+    """Return whether a locked root is unchanged since its mount. A new disk's root is modified, but empty."""
     return not len(root.children) and (not root.flags & ChainFlag.MODIFIED or not len(root.table()))
 
 
@@ -97,7 +98,7 @@ async def remove(root: StoredChain) -> bool:
 
 async def give_up(root: StoredChain) -> bool:
     """Remove the checkpoint durably to free its space, and return whether there was one. Raises DeviceError."""
-    is_there = await remove(root)
-    if is_there:
+    existed = await remove(root)
+    if existed:
         await flush.sync_beside(root.volume)
-    return is_there
+    return existed

@@ -1,4 +1,4 @@
-"""Compare the media of synchronized nodes file by file, without writing.
+"""Compare the disks of synchronized nodes file by file, without writing.
 
 Copies of a PFS at one mirror_tid must have the same elements; only their block tables may differ (L35-38). Data blocks
 are compared by their check codes, which fsck verifies.
@@ -53,7 +53,8 @@ class Files(Mapping[int, File]):
         """Join a table's own files with those below its indirect blocks."""
         self._own: Final = own
         self._parts: Final = parts
-        self.total: Final[int] = sum(int.from_bytes(it.digest) for it in own.values()) + sum(it.total for it in parts)
+        own_total = sum(int.from_bytes(file.digest) for file in own.values())
+        self.total: Final[int] = own_total + sum(part.total for part in parts)
         """The sum of the digests, which does not depend on the layout of the tables."""
 
     @cached_property
@@ -80,7 +81,8 @@ class _Walk:
 
     async def below(self, kind: int, content: bytes) -> Files:
         """Return the readable files below a directory or an indirect block. Raises ReadError for a table."""
-        own, parts = {}, []
+        own = {}
+        parts = []
         for entry in entries_in(kind, content):
             if entry.type == BrefType.INDIRECT:
                 if entry not in self._tables:
@@ -102,15 +104,15 @@ class _Walk:
 
     async def _digest(self, entry: Entry, content: bytes | None = None) -> bytes:
         """Return the digest of an element and everything below it. Raises ReadError."""
-        told = blake2b(repr(element_of(entry)).encode(), digest_size=_DIGEST_BYTES)
+        hasher = blake2b(repr(element_of(entry)).encode(), digest_size=_DIGEST_BYTES)
         if entry.type == BrefType.DATA:
-            told.update(repr((entry.methods, entry.check)).encode())
-            return told.digest()
+            hasher.update(repr((entry.methods, entry.check)).encode())
+            return hasher.digest()
         content = content or await self.read(entry)
-        told.update(content if is_direct(content) else content[:TABLE_AT])
-        for below in await entries_below(self.read, entry.type, content):
-            told.update(await self._digest(below))
-        return told.digest()
+        hasher.update(content if is_direct(content) else content[:TABLE_AT])
+        for child in await entries_below(self.read, entry.type, content):
+            hasher.update(await self._digest(child))
+        return hasher.digest()
 
 
 async def files_on(device: Device, confirmed_tid: int) -> dict[Copy, Mapping[int, File]]:
@@ -124,22 +126,23 @@ async def files_on(device: Device, confirmed_tid: int) -> dict[Copy, Mapping[int
     for super_root in BlockTable(bytes(volume.header.sroot), 0, SET_COUNT):
         for root in await entries_below(walk.read, super_root.type, await walk.read(super_root)):
             if root.key & DIRHASH_VISIBLE:  # not a checkpoint
-                inode = InodeData.read(content := await walk.read(root))
+                content = await walk.read(root)
+                inode = InodeData.read(content)
                 found[Copy(inode.name, inode.pfs_clid, root.mirror_tid)] = await walk.below(root.type, content)
     return found
 
 
 def differences(nodes: Mapping[int, Mapping[Copy, Mapping[int, File]]]) -> Iterable[Difference]:
     """Yield the files that differ between nodes at the same version, given each node's ``files_on``."""
-    for of in sorted({of for copies in nodes.values() for of in copies}):
-        having = {n: copies[of] for n, copies in nodes.items() if of in copies}
-        totals = {files.total if isinstance(files, Files) else None for files in having.values()}
+    for version in sorted({version for copies in nodes.values() for version in copies}):
+        holders = {node: copies[version] for node, copies in nodes.items() if version in copies}
+        totals = {files.total if isinstance(files, Files) else None for files in holders.values()}
         if len(totals) == 1 and None not in totals:
             continue
-        for key in sorted({key for files in having.values() for key in files}):
+        for key in sorted({key for files in holders.values() for key in files}):
             groups: dict[File | None, list[int]] = {}
-            for n, files in having.items():
-                groups.setdefault(files.get(key), []).append(n)
+            for node, files in holders.items():
+                groups.setdefault(files.get(key), []).append(node)
             if len(groups) > 1:
                 name = next(file.name for file in groups if file is not None)
-                yield Difference(of, name, sorted(groups.values(), key=lambda group: (-len(group), group)))
+                yield Difference(version, name, sorted(groups.values(), key=lambda group: (-len(group), group)))

@@ -16,15 +16,17 @@ def is_majority(votes: int, masters: int) -> bool:
 
 
 def is_promised(control: Control, c: int) -> bool:
-    """Return whether a majority has promised a client's epoch or a later one, or has lost its medium."""
-    state, masters = control.state, control.setup.masters
+    """Return whether a majority has promised a client's epoch or a later one, or has lost its disk."""
+    state = control.state
+    masters = control.setup.masters
     votes = sum(node.promised >= state.clients[c].epoch or node.media_lost > 0 for node in state.nodes[:masters])
     return not control.setup.promise or is_majority(votes, masters)  # ablations run without promises
 
 
 def is_durable(control: Control, c: int) -> bool:
-    """Return whether a majority has flushed a client's version or a later one, or has lost its medium."""
-    state, masters = control.state, control.setup.masters
+    """Return whether a majority has flushed a client's version or a later one, or has lost its disk."""
+    state = control.state
+    masters = control.setup.masters
     votes = sum(node.durable_tid >= state.clients[c].tid or node.media_lost > 0 for node in state.nodes[:masters])
     return is_majority(votes, masters)
 

@@ -33,7 +33,11 @@ class Refused(RuntimeError):
 
 
 class Control:
-    """The control state of one cluster."""
+    """The control state of one cluster.
+
+    The state is immutable. An action tests its guard and replaces the state under one mutex, so readers need no lock,
+    and the store can take no step that the protocol model forbids.
+    """
 
     def __init__(
         self,
@@ -50,21 +54,21 @@ class Control:
         """Start with the opened nodes, and with clients that have no session.
 
         Args:
-            media_tids: the tid on each node's medium, masters first; None for an absent node.
+            media_tids: the tid on each node's disk, masters first; None for an absent node.
             masters: the number of masters of the PFS.
             clients: the number of clients.
             promised: the epoch that each node has promised, if known.
             writes: how many writes the ghost content tells apart.
-            replacements: how many media may be replaced.
+            replacements: how many disks may be replaced.
             judged: check the protocol's invariants after every action.
             mutex: held during each action, if there are several threads.
         """
         if min(masters, clients, writes, replacements) < 0:
             raise ValueError("the numbers of masters, clients, writes and replacements cannot be negative")
-        everybody = (1 << len(media_tids)) - 1
+        all_nodes = (1 << len(media_tids)) - 1
         self.setup: Final = Setup(
             masters=masters,
-            views=(everybody,) * clients,
+            views=(all_nodes,) * clients,
             writes=writes,
             elections=UNLIMITED,
             faults=UNLIMITED,
@@ -86,7 +90,7 @@ class Control:
         """Called after every action, to wake waiting clients."""
         self._judged: Final = judged
         self._mutex: Final = nullcontext() if mutex is None else mutex
-        self._unknown: Final = {n for n, tid in enumerate(media_tids) if tid is None}
+        self._unknown: Final = {node for node, tid in enumerate(media_tids) if tid is None}
         promise = max(promised[:masters], default=0)  # raising every promise to the highest is safe, and saves numbers
         self._now = numbering.initial(media_tids, masters, clients, promise)
 
@@ -142,11 +146,11 @@ class Control:
     # ---- disconnected nodes
 
     def knows(self, n: int) -> bool:
-        """Return whether the tid on a node's medium is known."""
+        """Return whether the tid on a node's disk is known."""
         return n not in self._unknown
 
     def forget(self, n: int) -> None:
-        """Discard the replies and the media state of a disconnected node whose queue has lost writes.
+        """Discard the replies and the disk state of a disconnected node whose queue has lost writes.
 
         The barrier never counted those writes, so after ``learn`` the state is that of an earlier disconnect.
         """
@@ -157,9 +161,9 @@ class Control:
             self._unknown.add(n)
 
     def learn(self, n: int, media_tid: int, promised: int) -> None:
-        """Record the tid and the promise on the medium of a disconnected node that was unknown.
+        """Record the tid and the promise on the disk of a disconnected node that was unknown.
 
-        No action depends on a disconnected node's medium, so the result is the state that knowing it from the start
+        No action depends on a disconnected node's disk, so the result is the state that knowing it from the start
         would have given.
         """
         promised = promised if n < self.setup.masters else 0
@@ -169,12 +173,12 @@ class Control:
         self.changed()
 
 
-def _is_half_done(before: Sequence[Client], after: Sequence[Client], was: bool) -> bool:
+def _is_half_done(before: Sequence[Client], after: Sequence[Client], was_half_done: bool) -> bool:
     """Return ``Control.is_half_done`` after an action. A session clears all partial writes before it is ready."""
     serving = [client.epoch for client in before if client.phase in (Phase.READY, Phase.WRITE)]
-    for one, then in zip(before, after, strict=True):
-        if one.phase is Phase.RECOVER and then.phase is Phase.READY:
+    for old, new in zip(before, after, strict=True):
+        if old.phase is Phase.RECOVER and new.phase is Phase.READY:
             return False
-        if one.phase is Phase.WRITE and then.phase is Phase.IDLE and one.epoch == max(serving):
+        if old.phase is Phase.WRITE and new.phase is Phase.IDLE and old.epoch == max(serving):
             return True
-    return was
+    return was_half_done

@@ -98,7 +98,11 @@ class Client(NamedTuple):
 
 
 class Engine(Generic[Scheduler]):
-    """The running nodes of a store. Must be closed."""
+    """The running nodes of a store. Must be closed.
+
+    An engine assumes that no other writes to its devices, because it keeps their trees and freemaps in memory. Closing
+    it acts like a crash: the next engine recovers from the disks alone.
+    """
 
     def __init__(  # noqa: PLR0913 - all but two are optional
         self,
@@ -142,14 +146,16 @@ class Engine(Generic[Scheduler]):
             None if device is None else self._port(device, node)
             for device, node in zip(devices, self.runner.nodes, strict=True)
         ]
-        self.queues: Final = {n: queue for n, queue in enumerate(map(queue_of, self.devices)) if queue is not None}
-        for device, struck in zip(self.devices, faults, strict=False):
+        self.queues: Final = {
+            number: queue for number, queue in enumerate(map(queue_of, self.devices)) if queue is not None
+        }
+        for device, device_faults in zip(self.devices, faults, strict=False):
             if device is not None:
-                device.faults.extend(struck)
+                device.faults.extend(device_faults)
         self.trouble: Final = [NOT_THERE if device is None else "" for device in devices]
         """Why each node could not be opened, or the empty string."""
-        for n, why in enumerate(trouble):
-            self.trouble[n] = why or self.trouble[n]
+        for number, cause in enumerate(trouble):
+            self.trouble[number] = cause or self.trouble[number]
         self.chains: Final = StoredChains([None] * len(devices))
         self.soft_types: Final[dict[int, int]] = {}
         """The type of each soft member. The protocol treats them as slaves."""
@@ -182,21 +188,22 @@ class Engine(Generic[Scheduler]):
         self.failures = Failures(
             self.control, shared, self.chains, root, inode, self._spoil, self.devices, self._successors
         )
-        self.failures.evidence, self.failures.excluded = self._evidence, self.diverged
-        for n, why in enumerate(self.trouble):
-            if why:
-                self.failures.away.add(n)
-            if tids[n] is None and self.failures.is_mounted(n):  # its resync worker will mount it
-                self.runner.disconnect(n)
-        self.clients = [self._client(c, root) for c in range(clients)]
+        self.failures.evidence = self._evidence
+        self.failures.excluded = self.diverged
+        for node, cause in enumerate(self.trouble):
+            if cause:
+                self.failures.away.add(node)
+            if tids[node] is None and self.failures.is_mounted(node):  # its resync worker will mount it
+                self.runner.disconnect(node)
+        self.clients = [self._client(client, root) for client in range(clients)]
         self._connect_queues()
-        self.watchers = [self._watch(n, pmp) for n in range(len(self.devices))]
+        self.watchers = [self._watch(node, pmp) for node in range(len(self.devices))]
 
     def _connect_queues(self) -> None:
         self.failures.resumes_queues = self._manages_queues
         if self._manages_queues:
-            for n, queue in self.queues.items():
-                queue.is_spare = partial(self._is_spare, n)
+            for node, queue in self.queues.items():
+                queue.is_spare = partial(self._is_spare, node)
         if isinstance(self.runner, Inline):
             self.runner.wait_for_devices = self._wait_for_devices
         else:
@@ -221,8 +228,8 @@ class Engine(Generic[Scheduler]):
         # A recovery restamps the nodes in turn, so one that is waiting for its turn is as good as one that is done.
         restamped = {client.prior_tid: client.tid for client in now.clients() if client.phase is Phase.RECOVER}
         members = []
-        for n, state in enumerate(now.nodes()):
-            queue = self.queues.get(n)
+        for number, state in enumerate(now.nodes()):
+            queue = self.queues.get(number)
             is_present = state.connected and not state.blank and not (queue and queue.problem)
             members.append(
                 Member(
@@ -235,71 +242,86 @@ class Engine(Generic[Scheduler]):
 
     async def _mount(self, on: FrontEnd) -> tuple[Cluster, InodeData, list[int]]:
         """Open the nodes, and return the PFS's root cluster, the newest root inode, and each node's promise."""
-        there = [n for n, device in enumerate(self.devices) if device is not None]
-        found = await self._at_nodes(on, there, lambda n: generations(self._device(n)))
+        present = [node for node, device in enumerate(self.devices) if device is not None]
+        found = await self._at_nodes(on, present, lambda node: generations(self._device(node)))
         confirmed = confirmed_tid(found.values())
         sequential = Sequential(self.chains, REPAIRED_2)
 
-        async def open_node(n: int) -> _Opened:
+        async def open_node(node: int) -> _Opened:
             volume = await open_volume(
-                self._device(n), n, waiting=self.runner.nodes[n], confirmed_tid=confirmed, must_settle=self._must_settle
+                self._device(node),
+                node,
+                waiting=self.runner.nodes[node],
+                confirmed_tid=confirmed,
+                must_settle=self._must_settle,
             )
             if not volume.is_settled:
                 volume.fail(WriteError(volume.unreadable or "it is read-only"))
-            self.chains.volumes[n] = volume
+            self.chains.volumes[node] = volume
             root = await find_root(sequential, self.chains, volume, self._label)
-            promised = max(await read_promise(self._device(n)), volume.highest_tid >> EPOCH_BITS)
+            promised = max(await read_promise(self._device(node)), volume.highest_tid >> EPOCH_BITS)
             return _Opened(volume, promised, root, await read_receipt(volume) if self._label == LABEL else None)
 
         opened = await self._at_nodes(on, found, open_node)
         if not opened:
             raise QuorumLostError(in_one_line(self.trouble))
-        roots = {n: one.root for n, one in opened.items() if one.root is not None}
+        roots = {node: result.root for node, result in opened.items() if result.root is not None}
         if not roots and any(self.trouble) and self._label == LABEL:
-            raise QuorumLostError(in_one_line([why or Cause.REPLACED.value for why in self.trouble]))
+            raise QuorumLostError(in_one_line([cause or Cause.REPLACED.value for cause in self.trouble]))
         if not roots:
             raise NotFoundError(f"no node has a PFS {shown(self._label)}")
         inode = max(roots.values(), key=lambda root: root.mirror_tid).inode
         pmp = self._pfs(roots, inode.pfs_nmasters)
         root = self.chains.kmalloc()
-        root.pmp, root.refs, root.nchains = pmp, 1, len(self.devices)
+        root.pmp = pmp
+        root.refs = 1
+        root.nchains = len(self.devices)
 
-        async def take(n: int) -> tuple[Chain, dict[int, bytes]]:
-            chain = await root_chain(self.chains, opened[n].volume, roots[n], pmp)
+        async def take(node: int) -> tuple[Chain, dict[int, bytes]]:
+            chain = await root_chain(self.chains, opened[node].volume, roots[node], pmp)
             return chain, await recorded(chain)
 
-        for n, (chain, media) in (await self._at_nodes(on, roots, take)).items():
-            root.array[n].chain = chain  # a node that answered too late is remounted instead
-            self._successors.learn(roots[n].mirror_tid, media)
-        for n, one in roots.items():
-            if n in self.soft_types and one.mirror_tid & SOFT_WRITE:
-                self.diverged.add(n)
-            if n in self.diverged or self._successors.has_replaced(opened[n].volume):
-                self.trouble[n] = DIVERGED if n in self.diverged else OLD_MEDIUM
-                self.runner.disconnect(n)
-                self.chains.volumes[n] = root.array[n].chain = None
+        for node, (chain, disk_ids) in (await self._at_nodes(on, roots, take)).items():
+            root.array[node].chain = chain  # a node that answered too late is remounted instead
+            self._successors.learn(roots[node].mirror_tid, disk_ids)
+        self._exclude_diverged_and_replaced(root, roots, opened)
         self._evidence = examine(
             {
-                n: History(
-                    chain.bref.mirror_tid, n < pmp.pfs_nmasters, opened[n].volume.header.lineage, opened[n].receipt
+                node: History(
+                    chain.bref.mirror_tid,
+                    node < pmp.pfs_nmasters,
+                    opened[node].volume.header.lineage,
+                    opened[node].receipt,
                 )
-                for n, chain in root.members()
+                for node, chain in root.members()
             }
         )
-        return root, inode, [opened[n].promised if n in opened else 0 for n in range(len(self.devices))]
+        return root, inode, [opened[node].promised if node in opened else 0 for node in range(len(self.devices))]
+
+    def _exclude_diverged_and_replaced(
+        self, cluster: Cluster, roots: dict[int, Root], opened: dict[int, _Opened]
+    ) -> None:
+        """Disconnect the soft masters that have writes of their own, and the disks that have a successor."""
+        for node, root in roots.items():
+            if node in self.soft_types and root.mirror_tid & SOFT_WRITE:
+                self.diverged.add(node)
+            if node in self.diverged or self._successors.has_replaced(opened[node].volume):
+                self.trouble[node] = DIVERGED if node in self.diverged else OLD_MEDIUM
+                self.runner.disconnect(node)
+                self.chains.volumes[node] = cluster.array[node].chain = None
 
     def _pfs(self, roots: dict[int, Root], nmasters: int) -> Pfs:
         """Return the PFS that the newest root describes. Raises UnavailableError unless the masters come first."""
-        types = [PfsType.MASTER if n < nmasters else PfsType.SLAVE for n in range(len(self.devices))]
-        for n, root in roots.items():
-            if n >= nmasters and root.inode.pfs_type in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
-                self.soft_types[n] = root.inode.pfs_type
-            elif root.inode.pfs_type != types[n]:
-                raise QuorumLostError(f"node {n} has the wrong type for its number: masters must come first")
+        types = [PfsType.MASTER if node < nmasters else PfsType.SLAVE for node in range(len(self.devices))]
+        for node, root in roots.items():
+            if node >= nmasters and root.inode.pfs_type in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
+                self.soft_types[node] = root.inode.pfs_type
+            elif root.inode.pfs_type != types[node]:
+                raise QuorumLostError(f"node {node} has the wrong type for its number: masters must come first")
         return Pfs(0, types + [PfsType.NONE] * (MAXCLUSTER - len(types)), nmasters)
 
-    def _device(self, n: int) -> FaultyDevice:
-        return cast("FaultyDevice", self.devices[n])
+    def _device(self, node: int) -> FaultyDevice:
+        return cast("FaultyDevice", self.devices[node])
 
     async def _at_nodes(
         self, on: FrontEnd, nodes: Collection[int], step: Callable[[int], Awaitable[Result]]
@@ -307,53 +329,53 @@ class Engine(Generic[Scheduler]):
         """Run a step at each node, and return the results. Disconnect the nodes that fail or do not answer."""
         handle = self.chains.kmalloc()
         handle.pmp = Pfs(0, [PfsType.MASTER] * MAXCLUSTER, len(self.devices))
-        said: dict[int, Result] = {}
+        results: dict[int, Result] = {}
 
-        async def attempt(n: int) -> tuple[Result | None, str]:
+        async def attempt(node: int) -> tuple[Result | None, str]:
             try:
-                return await step(n), ""
+                return await step(node), ""
             except (BadVolumeError, DeviceError, FilesystemError) as error:
                 return None, str(error)
 
         silent = set(nodes)
         with on.at_most(self.grace):
-            async for n, (answer, why) in on.ask(handle, attempt, slots=sorted(nodes), even_empty=True):
-                silent.remove(n)
-                self.trouble[n] = why
-                if not why:
-                    said[n] = cast("Any", answer)
-        for n in silent:
-            self.trouble[n] = "does not answer"
-        for n in set(nodes) - said.keys():
-            self.runner.disconnect(n)
-        return said
+            async for node, (answer, cause) in on.ask(handle, attempt, slots=sorted(nodes), even_empty=True):
+                silent.remove(node)
+                self.trouble[node] = cause
+                if not cause:
+                    results[node] = cast("Any", answer)
+        for node in silent:
+            self.trouble[node] = "does not answer"
+        for node in set(nodes) - results.keys():
+            self.runner.disconnect(node)
+        return results
 
-    def _client(self, c: int, root: Cluster) -> Client:
-        journal = self._journals[c]
-        on = self.runner.client(c, cast("ChainLayer", journal), self._semantics)
+    def _client(self, number: int, root: Cluster) -> Client:
+        journal = self._journals[number]
+        on = self.runner.client(number, cast("ChainLayer", journal), self._semantics)
         own_root = Sequential(self.chains, REPAIRED_2).run(life_cycle.copy(Sequential(self.chains, REPAIRED_2), root))
         on.keep(own_root)
-        session = Session(on, c, own_root, journal, self.control, self.failures, self.grace)
+        session = Session(on, number, own_root, journal, self.control, self.failures, self.grace)
         return Client(on, session, Served(on, self.chains, self._label, own_root, []), own_root)
 
-    def _watch(self, n: int, pmp: Pfs) -> SynchronizationThread:
-        me = f"synchronization of node {n}"
-        on = self.runner.client(me, self.chains)
-        resync = self._new_resync(on, n, pmp, self.chains, self.control, self.failures, RECOVERIES * self.grace)
+    def _watch(self, node: int, pmp: Pfs) -> SynchronizationThread:
+        name = f"synchronization of node {node}"
+        on = self.runner.client(name, self.chains)
+        resync = self._new_resync(on, node, pmp, self.chains, self.control, self.failures, RECOVERIES * self.grace)
         watcher = SynchronizationThread(resync, rest=2 * self.grace if isinstance(self.runner, Threads) else None)
-        self.runner.serve(me, watcher.run())
+        self.runner.serve(name, watcher.run())
         return watcher
 
     def _new_resync(self, *arguments: Any) -> Resync:  # noqa: ANN401 - those of Resync
         return Resync(*arguments)
 
-    def _pulse(self, n: int) -> Hashable:
-        device = self.devices[n]
+    def _pulse(self, node: int) -> Hashable:
+        device = self.devices[node]
         return None if device is None else device.count.reads + device.count.writes + device.count.syncs
 
-    def _spoil(self, client: Hashable, n: int) -> None:
+    def _spoil(self, client: Hashable, node: int) -> None:
         if isinstance(client, int):
-            self._journals[client].spoil(n)
+            self._journals[client].spoil(node)
 
     # ---- operations
 
@@ -370,14 +392,14 @@ class Engine(Generic[Scheduler]):
         lost: the errors that mean a lost quorum.
         """
         on = self.clients[c].on
-        how = RetryPolicy(again=False, ticks=self.grace * 20) if patience is None else patience
+        policy = RetryPolicy(again=False, ticks=self.grace * 20) if patience is None else patience
         began = on.clock()
         self.failures.evict_failed_queues()
         try:
-            return self.runner.run(c, on.perform(operation, lost, how))
+            return self.runner.run(c, on.perform(operation, lost, policy))
         except QuorumLostError as error:
-            if how.ticks and on.clock() - began >= how.ticks and self.has_quorum():
-                raise TimedOutError(f"timed out after {how.ticks * TICK_SECONDS:g} s; allow more time") from error
+            if policy.ticks and on.clock() - began >= policy.ticks and self.has_quorum():
+                raise TimedOutError(f"timed out after {policy.ticks * TICK_SECONDS:g} s; allow more time") from error
             raise
 
     def leave_protocol(self, n: int) -> None:
@@ -457,11 +479,11 @@ class Engine(Generic[Scheduler]):
         is_current = not (is_out_of_sync(self.control, n) or self._has_missed_a_session(n))
         return self.failures.is_mounted(n) and is_current and is_whole
 
-    def _has_missed_a_session(self, n: int) -> bool:
+    def _has_missed_a_session(self, node: int) -> bool:
         """Return whether a majority is ahead of a node, and no session is left that could notice."""
         nodes = self.control.state.nodes
         setup = self.control.setup
-        ahead = sum(master.durable_tid > nodes[n].durable_tid for master in nodes[: setup.masters])
+        ahead = sum(master.durable_tid > nodes[node].durable_tid for master in nodes[: setup.masters])
         return ahead >= majority(setup) and not sessions_by_epoch(self.control)
 
     in_step = is_in_sync  # the released name

@@ -1,7 +1,7 @@
 """The effect of a failure on its node (L1374-1418).
 
 An unreadable or wrong chain leaves its clusters, and the lowest point that covers all such chains is queued for resync.
-A missed write disables the whole node: its dirty state is discarded, its medium stays unchanged, and it is remounted
+A missed write disables the whole node: its dirty state is discarded, its disk stays unchanged, and it is remounted
 with its root queued.
 """
 
@@ -70,10 +70,10 @@ def point_above(chain: Chain) -> Point:
 def common(one: Point, other: Point) -> Point:
     """Return the lowest point that covers both."""
     keys: list[int] = []
-    for a, b in zip(one, other, strict=False):
-        if a != b:
+    for key, other_key in zip(one, other, strict=False):
+        if key != other_key:
             break
-        keys.append(a)
+        keys.append(key)
     return tuple(keys)
 
 
@@ -83,7 +83,12 @@ def overlap(one: Point, other: Point) -> bool:
 
 
 class Failures:
-    """The failed nodes, their causes, and the points from which they need a resync."""
+    """The failed nodes, their causes, and the points from which they need a resync.
+
+    A node is disabled only after the control state has taken the matching action. Its volume then refuses all flushes,
+    and the node returns only through ``mount_again``. So a partial write in its memory never becomes a version. Further
+    failures only widen a node's queued point, so one resync covers them all.
+    """
 
     def __init__(
         self,
@@ -167,8 +172,8 @@ class Failures:
         if self._control.attempt(action, c, n) or self._control.attempt(Action.DISCONNECT, n):
             self._disable(n, cause)
 
-    def _why_not_written(self, n: int) -> Cause:
-        volume = deref(self._chains.volumes[n])
+    def _why_not_written(self, node: int) -> Cause:
+        volume = deref(self._chains.volumes[node])
         return Cause.FULL if isinstance(volume.failed or volume.refused, FullError) else Cause.WRITE
 
     def left_behind(self, c: int, n: int) -> None:
@@ -195,16 +200,16 @@ class Failures:
 
     def evict_failed_queues(self) -> None:
         """Take out of service the nodes whose writes failed after they were queued, or whose queue overflowed."""
-        for n, queue in enumerate(map(queue_of, self.devices)):
-            if queue is not None and (problem := queue.problem) is not None and self.is_mounted(n):
-                if (volume := self._chains.volumes[n]) is not None:
+        for node, queue in enumerate(map(queue_of, self.devices)):
+            if queue is not None and (problem := queue.problem) is not None and self.is_mounted(node):
+                if (volume := self._chains.volumes[node]) is not None:
                     volume.fail(problem)
-                    self.disconnected(n, self._why_not_written(n) if queue.has_lost_writes else Cause.STALL)
+                    self.disconnected(node, self._why_not_written(node) if queue.has_lost_writes else Cause.STALL)
 
-    def _overrun(self, n: int) -> None:
+    def _overrun(self, node: int) -> None:
         """Evict a node that cannot keep up. Its queued steps are dropped, so it must be remounted."""
-        if not self.disconnected(n, Cause.STALL):
-            self._shared.disconnect(n)
+        if not self.disconnected(node, Cause.STALL):
+            self._shared.disconnect(node)
 
     def is_mounted(self, n: int) -> bool:
         """Return whether a node takes part. An evicted node does not, even if it is reachable."""
@@ -222,9 +227,9 @@ class Failures:
         self._control.changed()
 
     async def mount_again(self, n: int) -> None:
-        """Remount a node from its medium. It is in sync only once a session or a resync says so.
+        """Remount a node from its disk. It is in sync only once a session or a resync says so.
 
-        A flush that completed after the node's eviction is undone. A new medium gets an empty root in memory, which
+        A flush that completed after the node's eviction is undone. A new disk gets an empty root in memory, which
         becomes durable with the copy (P10). Raises BadVolumeError, DeviceError, UnavailableError.
         """
         device = self.devices[n]
@@ -236,18 +241,11 @@ class Failures:
             one_tick = node.clock() + 1
             await suspended(Suspended(lambda: not node.is_busy, "what it began before it was given up", one_tick))
         control = self._control
-        if (queue := queue_of(device)) is not None and queue.problem is not None:
-            if not (self.resumes_queues and queue.may_resume()):
-                raise UnavailableError(str(queue.problem))
-            if queue.has_lost_writes:
-                control.forget(n)
-            queue.resume()
-        elif queue is not None:
-            queue.drop_cache()
+        self._prepare_queue(n, device)
         is_known = control.knows(n)
         states = control.now.nodes()
         tids = [state.durable_tid for state in states]
-        is_certain = is_known and not states[n].blank  # a blank medium may have been replaced again
+        is_certain = is_known and not states[n].blank  # a blank disk may have been replaced again
         volume = await open_volume(
             device,
             n,
@@ -282,21 +280,35 @@ class Failures:
         if not control.state.nodes[n].connected:  # another thread has just evicted it
             self._shared.disconnect(n)
 
-    def _leave_old_media_out(self) -> None:
-        """Evict any replaced medium that was mounted before its successor was known."""
-        for n, volume in enumerate(self._chains.volumes):
-            if volume is not None and self.is_mounted(n) and self.successors.has_replaced(volume):
-                self.disconnected(n, Cause.BEHIND)
+    def _prepare_queue(self, node: int, device: Device) -> None:
+        """Let a mount see the disk behind a node's queue. Raises UnavailableError if a failed queue may not resume."""
+        queue = queue_of(device)
+        if queue is None:
+            return
+        if queue.problem is None:
+            queue.drop_cache()
+            return
+        if not (self.resumes_queues and queue.may_resume()):
+            raise UnavailableError(str(queue.problem))
+        if queue.has_lost_writes:
+            self._control.forget(node)
+        queue.resume()
 
-    async def _new_root(self, on: Sequential, n: int, volume: Volume) -> Root:
+    def _leave_old_media_out(self) -> None:
+        """Evict any replaced disk that was mounted before its successor was known."""
+        for node, volume in enumerate(self._chains.volumes):
+            if volume is not None and self.is_mounted(node) and self.successors.has_replaced(volume):
+                self.disconnected(node, Cause.BEHIND)
+
+    async def _new_root(self, on: Sequential, node: int, volume: Volume) -> Root:
         """Create an empty PFS root with its own identity in a node's memory (L1425-1447).
 
-        Raises UnavailableError if the medium has other PFSs, and so is not new.
+        Raises UnavailableError if the disk has other PFSs, and so is not new.
         """
         if await roots_of(on, self._chains, volume):
-            raise UnavailableError(f"node {n} has no {shown(self._label)}")
-        mine = replace(self._inode, pfs_type=self._pmp.pfs_types[n], pfs_fsid=volume.header.volume_id)
-        await make_root(on, self._chains, volume, mine)
+            raise UnavailableError(f"node {node} has no {shown(self._label)}")
+        inode = replace(self._inode, pfs_type=self._pmp.pfs_types[node], pfs_fsid=volume.header.volume_id)
+        await make_root(on, self._chains, volume, inode)
         return deref(await find_root(on, self._chains, volume, self._label))
 
     @contracts.require(lambda n, new: new.hmp == n, "the medium was opened for this node")
@@ -305,9 +317,9 @@ class Failures:
         lambda self, n: n >= self._control.setup.masters or self._control.state.nodes[n].blank, "and has no vote"
     )
     def _lose_media(self, n: int, new: Volume) -> None:
-        """Mark a node's medium as new. A master cannot vote until the replacement is recorded (P11).
+        """Mark a node's disk as new. A master cannot vote until the replacement is recorded (P11).
 
-        A second replacement before the first is filled is recorded too, since a record names the node's medium.
+        A second replacement before the first is filled is recorded too, since a record names the node's disk.
         """
         if n < self._control.setup.masters:
             before = self._chains.volumes[n]
@@ -336,13 +348,14 @@ class Failures:
 
         mended: the point below which the resync checked every block, if any.
         """
-        left = self.unreadable.get(n)
-        if left == mended:
+        unreadable_point = self.unreadable.get(n)
+        if unreadable_point == mended:
             self.unreadable.pop(n, None)
             self.queue.pop(n, None)
             self.causes.pop(n, None)
-        elif left is not None:  # reported during the resync
-            self.queue[n], self.causes[n] = left, Cause.READ
+        elif unreadable_point is not None:  # reported during the resync
+            self.queue[n] = unreadable_point
+            self.causes[n] = Cause.READ
 
     in_step = mark_in_sync  # the released name
 

@@ -103,7 +103,7 @@ def with_node(now: Moment, index: int, disk_tid: int, promised: int) -> Moment:
     before, epochs, tids = now
     mentioned = list(_numbers(before))
     new_epochs, new_tids = _numbered(
-        [disk_tid, *(tids[tid] for _, its_tids in mentioned for tid in its_tids)],
+        [disk_tid, *(tids[tid] for _, old_tids in mentioned for tid in old_tids)],
         [promised, *(epochs[epoch] for epoch, _ in mentioned)],
     )
     numbers = _Numbers.of(new_epochs, new_tids)
@@ -144,8 +144,8 @@ def compacted(setup: Setup, now: Moment) -> Moment:
     """Replace the state's numbers by their ranks if they are close to the end of their range."""
     state, epochs, tids = now
     near_the_end = any(
-        epoch >= EPOCHS - ROOM or any(sequence_of(tid) >= SEQUENCES - ROOM for tid in its_tids)
-        for epoch, its_tids in _numbers(state)
+        epoch >= EPOCHS - ROOM or any(sequence_of(tid) >= SEQUENCES - ROOM for tid in old_tids)
+        for epoch, old_tids in _numbers(state)
     )
     if not near_the_end:
         return now
@@ -153,9 +153,9 @@ def compacted(setup: Setup, now: Moment) -> Moment:
     if after is None:
         raise RuntimeError("the state is beyond all bounds")
     ranks = Moment(after, {0: epochs[0]}, {0: tids[0]})
-    for (epoch, its_tids), (new_epoch, new_ones) in zip(_numbers(state), _numbers(after), strict=True):
+    for (epoch, old_tids), (new_epoch, new_tids) in zip(_numbers(state), _numbers(after), strict=True):
         ranks.epochs[new_epoch] = epochs[epoch]
-        for tid, new_tid in zip(its_tids, new_ones, strict=True):
+        for tid, new_tid in zip(old_tids, new_tids, strict=True):
             ranks.tids[new_tid] = tids[tid]
             ranks.epochs[epoch_of(new_tid)] = epochs[epoch_of(tid)]
     return ranks
@@ -164,12 +164,13 @@ def compacted(setup: Setup, now: Moment) -> Moment:
 def _numbered(tids: Iterable[int], epochs: Iterable[int]) -> tuple[dict[int, int], dict[int, int]]:
     """Number the epochs and tids of the disks in order, and return the value of each number."""
     known = sorted({0, *tids})
-    numbered = dict(enumerate(sorted({tid >> EPOCH_BITS for tid in known} | {*epochs})))
-    return numbered, {
-        number * SEQUENCES + place: tid
-        for number, epoch in numbered.items()
-        for place, tid in enumerate(tid for tid in known if tid >> EPOCH_BITS == epoch)
-    }
+    numbered_epochs = dict(enumerate(sorted({tid >> EPOCH_BITS for tid in known} | {*epochs})))
+    numbered_tids = {}
+    for number, epoch in numbered_epochs.items():
+        tids_of_epoch = [tid for tid in known if tid >> EPOCH_BITS == epoch]
+        for sequence, tid in enumerate(tids_of_epoch):
+            numbered_tids[number * SEQUENCES + sequence] = tid
+    return numbered_epochs, numbered_tids
 
 
 class _Numbers(NamedTuple):

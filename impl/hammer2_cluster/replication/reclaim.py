@@ -119,9 +119,9 @@ class Reclaimer:
         try:
             present = await steps.at(steps.target, partial(snapshots_on, steps.chains, volume))
             elsewhere = await self._count_copies({root.key for root in present})
-            if (spare := oldest_to_spare(present, elsewhere)) is not None:
-                await steps.at(steps.target, partial(remove_snapshot, steps.chains, volume, spare))
-                self.removed_snapshots.append(spare.inode.name)
+            if (redundant := oldest_to_spare(present, elsewhere)) is not None:
+                await steps.at(steps.target, partial(remove_snapshot, steps.chains, volume, redundant))
+                self.removed_snapshots.append(redundant.inode.name)
         finally:
             self.stop_counting()
 

@@ -1,8 +1,8 @@
-"""The write that records a master's new medium (P11).
+"""The write that records a master's new disk (P11).
 
-It commits without that master. A majority then refuses any session that would fill the new medium with a version that
-contradicts the old medium's acknowledgements. The record is a hidden inode named after the medium's id, so a replaced
-medium that is put back is recognized and takes no part.
+It commits without that master. A majority then refuses any session that would fill the new disk with a version that
+contradicts the old disk's acknowledgements. The record is a hidden inode named after the disk's id, so a replaced
+disk that is put back is recognized and takes no part.
 """
 
 from collections.abc import Mapping
@@ -28,7 +28,7 @@ OLD_MEDIUM: Final = "its medium was replaced by a newer one; put that one back, 
 
 
 class _Record(NamedTuple):
-    """The recorded medium of a node."""
+    """The recorded disk of a node."""
 
     tid: int
     """The tid of the root that holds the record."""
@@ -36,20 +36,20 @@ class _Record(NamedTuple):
 
 
 class Successors:
-    """The replacement media, according to the newest root read so far."""
+    """The replacement disks, according to the newest root read so far."""
 
     def __init__(self) -> None:
         """Start without records."""
         self._known: Final[dict[int, _Record]] = {}
 
     def learn(self, tid: int, media: Mapping[int, bytes]) -> None:
-        """Add the records of a root at this tid: the medium id of each replaced node."""
-        for n, medium in media.items():
-            record = _Record(tid, medium)
-            self._known[n] = max(record, self._known.get(n, record))
+        """Add the records of a root at this tid: the disk id of each replaced node."""
+        for node, disk_id in media.items():
+            record = _Record(tid, disk_id)
+            self._known[node] = max(record, self._known.get(node, record))
 
     def has_replaced(self, volume: Volume) -> bool:
-        """Return whether another medium has replaced this one."""
+        """Return whether another disk has replaced this one."""
         known = self._known.get(volume.hmp)
         return known is not None and known.medium != volume.header.volume_id
 
@@ -58,12 +58,12 @@ async def recorded(root: StoredChain) -> dict[int, bytes]:
     """Return the readable records below one node's PFS root."""
     found: dict[int, bytes] = {}
     async with tree_diff.inode_at(root, ()) as item:
-        for n in range(MAXCLUSTER):
-            chain = await tree_diff.below(item, n, Lookup.ALWAYS)
+        for node in range(MAXCLUSTER):
+            chain = await tree_diff.below(item, node, Lookup.ALWAYS)
             if chain is None:
                 continue
             if not chain.error:
-                found[n] = bytes.fromhex(InodeData.read(deref(chain.data)).name.decode())
+                found[node] = bytes.fromhex(InodeData.read(deref(chain.data)).name.decode())
             root.volume.unlock(chain)
     return found
 
@@ -77,18 +77,20 @@ def is_pending(control: Control, c: int) -> bool:
     lambda control, result: all(n < control.setup.masters for n in result), "only the media of masters are recorded"
 )
 def to_record(client: Client, control: Control) -> list[int]:
-    """Return the nodes whose new media the client's present write records."""
+    """Return the nodes whose new disks the client's present write records."""
     fresh = client.content & ~client.prior_content
-    return [n for n, node in enumerate(control.state.nodes) if replacement(control.setup, node.media_lost) & fresh]
+    return [
+        number for number, node in enumerate(control.state.nodes) if replacement(control.setup, node.media_lost) & fresh
+    ]
 
 
 async def record(on: Runner, root: Cluster, media: Mapping[int, bytes]) -> None:
-    """Store the nodes' medium ids below the PFS root. Raises UnavailableError, NoSpaceError."""
-    for n, volume_id in media.items():
+    """Store the nodes' disk ids below the PFS root. Raises UnavailableError, NoSpaceError."""
+    for node, volume_id in media.items():
         cparent = await lock_again(on, root, 0)
         try:
-            await remove_key(on, cparent, n)
+            await remove_key(on, cparent, node)
             inode = InodeData(type=REGULAR_FILE, name=volume_id.hex().encode(), op_flags=OpFlag.DIRECTDATA)
-            await unlock(on, await create_inode(on, cparent, deref(root.pmp), n, inode))
+            await unlock(on, await create_inode(on, cparent, deref(root.pmp), node, inode))
         finally:
             await lookup_done(on, cparent)

@@ -8,7 +8,7 @@ from hammer2_cluster.store.lineage import Receipt, contradicts
 
 
 class History(NamedTuple):
-    """The version on one node's medium, and the evidence about its origin."""
+    """The version on one node's disk, and the evidence about its origin."""
 
     tid: int
     is_master: bool
@@ -34,17 +34,18 @@ class Evidence(NamedTuple):
 
 def examine(nodes: Mapping[int, History]) -> Evidence:
     """Return the bounds that the nodes prove. Raises DivergedError if they hold two histories."""
-    receipts = {n: node.receipt for n, node in nodes.items() if node.receipt is not None}
-    for n, receipt in receipts.items():
+    receipts = {number: node.receipt for number, node in nodes.items() if node.receipt is not None}
+    for number, receipt in receipts.items():
         for other, node in nodes.items():
             if node.tid >= receipt.tid and contradicts(node.lineage, receipt):
-                raise _refusal(n, f"are not in the history of node {other}")
+                raise _refusal(number, f"are not in the history of node {other}")
     newest = max((node.tid for node in nodes.values() if node.is_master), default=0)
-    return Evidence(newest, *max(((receipt.tid, n) for n, receipt in receipts.items()), default=(0, 0)))
+    committed, witness = max(((receipt.tid, number) for number, receipt in receipts.items()), default=(0, 0))
+    return Evidence(newest, committed, witness)
 
 
-def _refusal(n: int, conflict: str) -> DivergedError:
+def _refusal(node: int, conflict: str) -> DivergedError:
     return DivergedError(
-        f"node {n} holds acknowledged changes that {conflict}: an image was restored from a backup; "
+        f"node {node} holds acknowledged changes that {conflict}: an image was restored from a backup; "
         "save the files with 'store rescue', then move the unwanted image away and replace its node"
     )

@@ -49,8 +49,8 @@ def sessions_by_epoch(control: Control) -> list[int]:
 
 @lru_cache(maxsize=1)  # every resync worker calls this after every step
 def _by_epoch(clients: tuple[Client, ...]) -> tuple[int, ...]:
-    active = [c for c, client in enumerate(clients) if client.phase not in (Phase.IDLE, Phase.ELECT)]
-    return tuple(sorted(active, key=lambda c: -clients[c].epoch))
+    active = [number for number, client in enumerate(clients) if client.phase not in (Phase.IDLE, Phase.ELECT)]
+    return tuple(sorted(active, key=lambda number: -clients[number].epoch))
 
 
 def is_out_of_sync(control: Control, n: int) -> bool:

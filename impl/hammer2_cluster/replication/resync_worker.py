@@ -25,7 +25,11 @@ ATTEMPTS: Final = 3
 
 
 class SynchronizationThread:
-    """The resync worker of one node."""
+    """The resync worker of one node.
+
+    After ATTEMPTS failures in a row it waits for new activity. Otherwise a node that always fails would keep the worker
+    busy, and a runner that waits until all workers are idle would never return.
+    """
 
     def __init__(self, resync: Resync, rest: int | None = None) -> None:
         """Create a worker, which ``run`` starts.
@@ -78,7 +82,7 @@ class SynchronizationThread:
             return
 
     async def _watch(self) -> None:
-        failed = 0
+        failures_in_a_row = 0
         while True:
             self.is_at_work = False
             await self._on.wait(self._may_go_on, f"a failure of node {self._target}")
@@ -86,12 +90,16 @@ class SynchronizationThread:
             removed = len(self._resync.removed_snapshots)
             try:
                 await self._synchronize()
-                self.trouble, failed = "", 0
+                self.trouble = ""
+                failures_in_a_row = 0
             except (DeviceError, BadVolumeError, UnavailableError, TooLate) as error:
-                has_more_room = len(self._resync.removed_snapshots) > removed
-                self.trouble, failed = str(error), 0 if has_more_room else failed + 1
-                if failed >= ATTEMPTS:
-                    before, self.has_given_up, self.is_at_work = self._activity(), True, False
+                has_freed_space = len(self._resync.removed_snapshots) > removed
+                self.trouble = str(error)
+                failures_in_a_row = 0 if has_freed_space else failures_in_a_row + 1
+                if failures_in_a_row >= ATTEMPTS:
+                    before = self._activity()
+                    self.has_given_up = True
+                    self.is_at_work = False
                     with self._on.at_most(self._rest):
                         await self._on.wait(partial(self._is_news, before), f"another chance for node {self._target}")
                     self.has_given_up = False
@@ -120,7 +128,7 @@ class SynchronizationThread:
         """
         setup = self._control.setup
         state = self._control.state
-        if any(state.clients[c].phase is Phase.RECOVER for c in sessions_by_epoch(self._control)[:1]):
+        if any(state.clients[number].phase is Phase.RECOVER for number in sessions_by_epoch(self._control)[:1]):
             return False  # the recovery would restamp it again, and may need its flush
         others = [n for n in range(len(state.nodes)) if n != self._target]
         if any(syncing(state.nodes[n]) for n in others):
@@ -129,10 +137,10 @@ class SynchronizationThread:
         if setup.masters > 2:
             members = tuple(Member(takes_writes=n in in_sync) for n in range(len(state.nodes)))
             return may_go_on_without(members, setup.masters, self._target)
-        is_calm = all(client.phase is not Phase.WRITE for client in state.clients)
+        is_between_writes = all(client.phase is not Phase.WRITE for client in state.clients)
         # An eligible node can still lag. It could not catch up once the only source has left for its repair.
         sources = [n for n in in_sync if state.nodes[n].durable_tid >= state.nodes[self._target].durable_tid]
-        return is_calm and any(map(self._can_repair_from, sources))
+        return is_between_writes and any(map(self._can_repair_from, sources))
 
     def _can_repair_from(self, source: int) -> bool:
         """Return whether a source has no known read errors where this node has."""

@@ -1,4 +1,4 @@
-"""Repair media without changing any version. Nothing else may use the devices meanwhile.
+"""Repair disks without changing any version. Nothing else may use the devices meanwhile.
 
 A damaged block is overwritten only with bytes that pass its own check code. That needs no quorum, keeps the block
 shared between snapshots, and cannot destroy a good copy, even if it is interrupted.
@@ -46,11 +46,15 @@ async def is_damaged(volume: Volume, poll: Callable[[], None], verified: Verifie
 
 
 def _candidates(entry: Entry, damaged: bytes, donor: bytes) -> Iterator[bytes]:
+    """Yield guesses at a block's content: the donor's, then the damaged block with one piece from the donor."""
     yield donor
-    for size in _SPLICES if damaged and entry.type != BrefType.DATA else ():
-        for at in range(0, len(donor), size):
-            if donor[at : at + size] != damaged[at : at + size]:
-                yield damaged[:at] + donor[at : at + size] + damaged[at + size :]
+    if not damaged or entry.type == BrefType.DATA:
+        return
+    for size in _SPLICES:
+        for start in range(0, len(donor), size):
+            end = start + size
+            if donor[start:end] != damaged[start:end]:
+                yield damaged[:start] + donor[start:end] + damaged[end:]
 
 
 async def scrub(
@@ -65,21 +69,22 @@ async def scrub(
     """
     read = Replicas.of(dict(enumerate(volumes))).read
     rewritten: set[tuple[int, int]] = set()
-    before = -1
-    while before < len(rewritten):  # a repaired table reveals more blocks
-        before = len(rewritten)
-        donors, damaged = defaultdict(list), []
-        for n, volume in enumerate(volumes):
-            for entry, is_good in dict.fromkeys(await _walk(volume, poll, verified[n] if verified else None)):
+    rewritten_before = -1
+    while rewritten_before < len(rewritten):  # a repaired table reveals more blocks
+        rewritten_before = len(rewritten)
+        donors = defaultdict(list)
+        damaged = []
+        for index, volume in enumerate(volumes):
+            for entry, is_good in dict.fromkeys(await _walk(volume, poll, verified[index] if verified else None)):
                 if is_good:
-                    donors[identity(entry)].append((n, entry))
-                elif (n, entry.data_off) not in rewritten:
-                    damaged.append((n, entry))
-        for n, entry in damaged:
+                    donors[identity(entry)].append((index, entry))
+                elif (index, entry.data_off) not in rewritten:
+                    damaged.append((index, entry))
+        for index, entry in damaged:
             for donor in donors[identity(entry)]:
-                if await _rewrite(volumes[n], entry, (await read(n, entry)).data, (await read(*donor)).data):
-                    rewritten.add((n, entry.data_off))
-                    count(n)
+                if await _rewrite(volumes[index], entry, (await read(index, entry)).data, (await read(*donor)).data):
+                    rewritten.add((index, entry.data_off))
+                    count(index)
                     break
     return len(rewritten)
 

@@ -55,8 +55,9 @@ class SnapshotCopy:
         if entry.data_off not in self._intact:
             data, is_intact = await self._replicas.read(self._volume.hmp, entry)
             file = entry.key if entry.type == BrefType.INODE else file
-            for below in entries_in(entry.type, data) if is_intact else ():
-                is_intact &= await self.share(below, file)
+            children = entries_in(entry.type, data) if is_intact else []
+            for child in children:
+                is_intact &= await self.share(child, file)
             self._intact[entry.data_off] = is_intact
             if is_intact:
                 self._shared.setdefault((file, identity(entry)), entry)
@@ -70,7 +71,8 @@ class SnapshotCopy:
         if (content := await self._inode(root)) is None:
             self.is_incomplete = True
             raise DamagedError("a snapshot's directory is damaged on every node present")
-        inode, data = InodeData.read(content), bytearray(content)
+        inode = InodeData.read(content)
+        data = bytearray(content)
         inode.pfs_type = pfs_type
         inode.write(data)
         self._roots.append((leading(root), bytes(data)))
@@ -87,12 +89,16 @@ class SnapshotCopy:
         return (content[:TABLE_AT] + await self._table(entries, SET_COUNT)).ljust(INODE_BYTES, b"\0")
 
     async def _element(self, copies: Copies, parent: int) -> Entry:
+        """Return the target's entry for an element: a block that it can share, a new copy, or a placeholder."""
         entry = leading(copies)
         is_inode = entry.type == BrefType.INODE
         name = entry.key if is_inode else parent, identity(entry)
         known = self._shared.get(name)
         if known is None or known.data_off in self._in_snapshot:  # an equal file may have taken this one's block
-            content = await (self._inode if is_inode else self._replicas.content)(copies)
+            if is_inode:
+                content = await self._inode(copies)
+            else:
+                content = await self._replicas.content(copies)
             if content is None:
                 self.is_incomplete = True
                 entry, content = await tree_diff.placeholder(self._replicas, copies)
@@ -130,8 +136,10 @@ class SnapshotCopy:
             return entries[0]
         table = await self._table(entries, _INDIRECT_ENTRIES)
         content = table.ljust(max(UNIT_BYTES, 1 << (len(table) - 1).bit_length()), b"\0")
-        bits, methods = _span(entries), entries[0].methods
-        key, tid = entries[0].key >> bits << bits, max(entry.mirror_tid for entry in entries)
+        bits = _span(entries)
+        methods = entries[0].methods
+        key = entries[0].key >> bits << bits
+        tid = max(entry.mirror_tid for entry in entries)
         entry = Entry(BrefType.INDIRECT, methods, 0, bits, 0, 0, key, tid, 0, 0, NO_CHECK)
         return await self._write(content, entry._replace(check=check_code(methods, content)), content)
 
@@ -190,8 +198,8 @@ def _groups(entries: list[Entry], capacity: int) -> list[list[Entry]]:
     """Split sorted entries into at most ``capacity`` aligned ranges, by halving the fullest."""
     groups = [entries]
     while len(groups) < capacity and (len(groups) == 1 or max(map(len, groups)) > _INDIRECT_ENTRIES):
-        at = groups.index(max(groups, key=len))
-        groups[at : at + 1] = _halves(groups[at])
+        fullest = groups.index(max(groups, key=len))
+        groups[fullest : fullest + 1] = _halves(groups[fullest])
     return groups
 
 

@@ -81,23 +81,25 @@ class SoftMember:
         return self._on_volume(lambda volume: look(View({volume.hmp: volume})))
 
     def _on_volume(self, look: Callable[[Volume], Result]) -> Result:
-        engine, n = self._engine, self._node
+        engine = self._engine
+        node = self._node
 
         async def at_node(_: int) -> Result:
-            return look(deref(engine.chains.volumes[n]))
+            return look(deref(engine.chains.volumes[node]))
 
         async def ask() -> Result:
             handle = engine.chains.kmalloc()
             handle.pmp = engine.clients[0].root.pmp
             with self._on.at_most(engine.grace):
-                async for _, answer in self._on.ask(handle, at_node, slots=[n], even_empty=True):
+                async for _, answer in self._on.ask(handle, at_node, slots=[node], even_empty=True):
                     return answer
-            raise UnavailableError(f"node {n}: {engine.why(n)}")
+            raise UnavailableError(f"node {node}: {engine.why(node)}")
 
         with self._lock:
             if self.follows:
                 return engine.runner.run(self._on.me, ask())
-            return look(self._mounted()[0])
+            volume, _ = self._mounted()
+            return look(volume)
 
     def _write(self, change: Callable[[Filesystem], Awaitable[None]]) -> SoftWrite:
         if self._engine.soft_types[self._node] != PfsType.SOFT_MASTER:
@@ -108,10 +110,11 @@ class SoftMember:
             await files.flush()
 
         with self._lock:
-            own, self._own = self._mounted(), None  # a failed write leaves nothing in memory
-            at_once(write(own[1]))
-            self._own = own
-            return SoftWrite(self._node, own[1].tid)
+            volume, files = self._mounted()
+            self._own = None  # a failed write leaves nothing in memory
+            at_once(write(files))
+            self._own = volume, files
+            return SoftWrite(self._node, files.tid)
 
     def _mounted(self) -> tuple[Volume, Filesystem]:
         if self._own is None:
@@ -124,14 +127,15 @@ class SoftMember:
 
     def _leave(self) -> None:
         """Take the node out of the protocol, and wait until no step of a resync runs on it."""
-        engine, n = self._engine, self._node
-        engine.leave_protocol(n)
+        engine = self._engine
+        node = self._node
+        engine.leave_protocol(node)
         end = time.monotonic() + engine.grace * TICK_SECONDS
-        while engine.runner.nodes[n].is_busy or engine.watchers[n].is_at_work:
+        while engine.runner.nodes[node].is_busy or engine.watchers[node].is_at_work:
             if time.monotonic() > end:
-                raise TimedOutError(f"node {n} is still busy; try again")
+                raise TimedOutError(f"node {node} is still busy; try again")
             time.sleep(TICK_SECONDS)
-        if (queue := engine.queues.get(n)) is not None:
+        if (queue := engine.queues.get(node)) is not None:
             queue.writes_through = True
             queue.resume()
 

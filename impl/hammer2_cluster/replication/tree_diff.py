@@ -71,11 +71,11 @@ async def content_of(volume: Volume, entry: Entry) -> bytes:
 async def entries_below(read: Read, kind: int, content: bytes) -> list[Entry]:
     """Return the elements directly below a block, following indirect blocks. Raises the errors of ``read``."""
     found: list[Entry] = []
-    left = entries_in(kind, content)
-    while left:
-        entry = left.pop()
+    pending = entries_in(kind, content)
+    while pending:
+        entry = pending.pop()
         if entry.type == BrefType.INDIRECT:
-            left.extend(entries_in(entry.type, await read(entry)))
+            pending.extend(entries_in(entry.type, await read(entry)))
         else:
             found.append(entry)
     return sorted(found, key=lambda entry: entry.key)
@@ -187,7 +187,8 @@ async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, b
             if chain.error:
                 raise root.volume.failed or WriteError(f"{root.volume.name}: a copied block cannot be written")
             copy_edited(REPAIRED_2, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
-            chain.bref.methods, chain.check = entry.methods, entry.check
+            chain.bref.methods = entry.methods
+            chain.check = entry.check
             chain.stamp = UNDER_WAY
         finally:
             root.volume.unlock(chain)
@@ -217,7 +218,7 @@ async def placeholder(replicas: Replicas, copies: Copies) -> tuple[Entry, bytes]
     content = bytearray(entry.length)
     if entry.type == BrefType.INODE:
         InodeData(name=await replicas.name(copies)).write(content)
-        # Not the source's check code: a scrub could then fill in a table that points into another medium.
+        # Not the source's check code: a scrub could then fill in a table that points into another disk.
         entry = entry._replace(check=check_code(entry.methods, content[:-1] + b"\1"))
     return entry, bytes(content)
 
@@ -239,15 +240,17 @@ async def put_placeholder(root: StoredChain, path: Path, entry: Entry, content: 
         chain = await new_element(item, root.pmp, bref, entry.length)
         try:
             await write_block(root.volume, chain.entry(), content)
-            chain.check, chain.written, chain.stamp = entry.check, True, entry.mirror_tid
+            chain.check = entry.check
+            chain.written = True
+            chain.stamp = entry.mirror_tid
         finally:
             root.volume.unlock(chain)
 
 
 def _loses_its_blocks(chain: StoredChain, entry: Entry, content: bytes) -> bool:
     """Return whether an inode changes from a block table to embedded data, which leaves no place for its children."""
-    direct_then = entry.type == BrefType.INODE and is_direct(content)
-    return direct_then and chain.data is not None and not is_direct(chain.data)
+    becomes_direct = entry.type == BrefType.INODE and is_direct(content)
+    return becomes_direct and chain.data is not None and not is_direct(chain.data)
 
 
 async def new_element(item: ClusterItem, pmp: Pfs | None, bref: Blockref, size: int) -> StoredChain:
