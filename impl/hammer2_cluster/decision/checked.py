@@ -48,6 +48,10 @@ def decide(configuration: Configuration, semantics: Semantics = REPAIRED) -> Ver
 def resolve(configuration: Configuration, semantics: Semantics = REPAIRED) -> Verdict:
     """Decide as ``decide`` does, but raise a failed KKASSERT (L379-554).
 
+    Args:
+        configuration: the slots and the previous state, as for ``decide``.
+        semantics: the repairs to enable.
+
     Raises:
         ValueError: a field is outside the range of the original's type.
         KernelAssert: a KKASSERT failed. This needs semantics without ranked_soft or without no_pfs_root.

@@ -32,7 +32,7 @@ DECISIONS: Final = {
 
 
 class Vote(NamedTuple):
-    """A function that replaces resolve in current HAMMER2. ``decision.vote`` implements both."""
+    """A function that replaces resolve in upstream HAMMER2. ``decision.vote`` implements both."""
 
     name: str
     function: str

@@ -90,7 +90,12 @@ def choose(
     agreed: Quorum,
     semantics: Semantics,
 ) -> Verdict:
-    """Choose the focus, and compute the error and access flags (the rest of pass 1, and pass 2, L430-553)."""
+    """Choose the focus, and compute the error and access flags (the rest of pass 1, and pass 2, L430-553).
+
+    A soft master is preferred to a soft slave, and either to any other member. Next comes a super-root, then the first
+    master at the quorum's tid, then the first such slave. Without ``fresh_focus``, no master or slave displaces the
+    ``prior`` focus.
+    """
     focus = None if semantics.fresh_focus else prior
     focus_type: int = PfsType.NONE
     focus_tid = 0

@@ -1,4 +1,4 @@
-"""The public entry to the vote of current HAMMER2: check, feed and collect with contracts, and a whole scan."""
+"""The public entry to the vote of upstream HAMMER2: check, feed and collect with contracts, and a whole scan."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
@@ -30,7 +30,7 @@ def _is_consistent(state: Xop) -> bool:
 def _holds_valid_chains(state: Xop) -> bool:
     """Check the range of keys: collect would never get past one above TOP."""
     queued = (entry for taken, queue in zip(state.taken, state.queues, strict=False) for entry in queue[taken:])
-    return all(_fits(it.chain) for it in state.slots) and all(_fits(it.chain) for it in queued)
+    return all(_fits(slot.chain) for slot in state.slots) and all(_fits(entry.chain) for entry in queued)
 
 
 def _meets_the_specification(call: Call, repairs: Repairs, result: Result) -> bool:
@@ -42,7 +42,15 @@ def _meets_the_specification(call: Call, repairs: Repairs, result: Result) -> bo
 @icontract.require(lambda call: 0 <= call.key <= TOP and all(_fits(slot.chain) for slot in call.slots))
 @icontract.ensure(_meets_the_specification)
 def check(call: Call, repairs: Repairs = UPSTREAM) -> Result:
-    """Vote on one key, or on the end of a scan."""
+    """Vote on one key, or on the end of a scan.
+
+    Args:
+        call: the key, the slots and the cluster's fields.
+        repairs: the repairs to enable; by default none.
+
+    Raises:
+        ViolationError: there are more than 8 slots, or a key, a tid or the number of masters is out of range.
+    """
     return cluster_check.check(call, repairs)
 
 
@@ -50,7 +58,19 @@ def check(call: Call, repairs: Repairs = UPSTREAM) -> Result:
 @icontract.require(lambda state, slot, entry: 0 <= slot < len(state.slots) and _fits(entry.chain))
 @icontract.ensure(lambda state, slot, result: result.queues[slot][:-1] == state.queues[slot])
 def feed(state: Xop, slot: int, entry: Entry) -> Xop:
-    """Append a chain or an end mark to a node's queue."""
+    """Append a chain or an end mark to a node's queue.
+
+    Args:
+        state: the operation, which is not changed.
+        slot: the node's number.
+        entry: the chain or end mark.
+
+    Returns:
+        The new state.
+
+    Raises:
+        ViolationError: the state is inconsistent, or the slot, the key or the tid is out of range.
+    """
     return xop.feed(state, slot, entry)
 
 
@@ -61,7 +81,16 @@ def feed(state: Xop, slot: int, entry: Entry) -> Xop:
 @icontract.ensure(lambda state, result: result.cursor >= state.cursor)
 @icontract.ensure(lambda state, result: result.answer.code != OK or result.answer.key >= state.cursor)
 def collect(state: Xop, mode: int = NOWAIT, repairs: Repairs = UPSTREAM) -> Xop:
-    """Collect the next entry. The result is the ``answer`` of the new state."""
+    """Collect the next entry. The result is the ``answer`` of the new state.
+
+    Args:
+        state: the operation, which is not changed.
+        mode: NOWAIT, or NOWAIT | WAITALL to answer EINPROGRESS until all nodes have left.
+        repairs: the repairs to enable; by default none.
+
+    Raises:
+        ViolationError: the state or the mode is invalid.
+    """
     return xop.collect(state, mode, repairs)
 
 
@@ -72,6 +101,12 @@ def scan(
 
     Each feed has ascending keys, and ends normally unless it has an end mark with an error. The last answer is ENOENT,
     the error that ends the scan, or the answer for the largest possible key.
+
+    Args:
+        types: the PFS type of each node.
+        nmasters: the number of configured masters.
+        feeds: the entries of each node.
+        repairs: the repairs to enable; by default none.
     """
     state = start(types, nmasters)
     for slot, entries in enumerate(feeds):

@@ -29,7 +29,12 @@ class Xop(NamedTuple):
 
 
 def start(types: Sequence[int], nmasters: int) -> Xop:
-    """Start an operation on nodes of these types."""
+    """Start an operation on nodes of these types.
+
+    Args:
+        types: the PFS type of each node.
+        nmasters: the number of configured masters.
+    """
     return Xop(nmasters, tuple(map(Slot, types)), ((),) * len(types), (0,) * len(types), (True,) * len(types))
 
 
@@ -39,7 +44,15 @@ def feed(xop: Xop, slot: int, entry: Entry) -> Xop:
 
 
 def done(xop: Xop, slot: int) -> Xop:
-    """Let a node leave the operation."""
+    """Let a node leave the operation.
+
+    Args:
+        xop: the operation, which is not changed.
+        slot: the node's number.
+
+    Returns:
+        The new state.
+    """
     return xop._replace(running=replaced(xop.running, slot, False))
 
 

@@ -40,9 +40,15 @@ def _flags(cluster: Cluster | None, semantics: Semantics) -> list[int]:
 def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED) -> int:
     """Return 1 if any present chain's size differs from ``bytes`` (signed 32-bit), else 0 (L118-133).
 
-    Raises NullDereference for NULL.
-
     The port of hammer2_cluster_need_resize.
+
+    Args:
+        cluster: the cluster.
+        bytes: the size to compare with.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     unsigned = bytes & 0xFFFFFFFF  # C compares the int with a u_int (L129)
     return int(any(chain.bytes != unsigned for chain in _members(deref(cluster), semantics)))
@@ -50,18 +56,30 @@ def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED
 
 @always(lambda cluster, result: result == cluster.focus.bref.type, "the focus tells")
 def type(cluster: Cluster | None) -> int:
-    """Return the focus's BrefType (L135-139). Raises NullDereference without a focus, or for NULL.
+    """Return the focus's BrefType (L135-139).
 
     The port of hammer2_cluster_type.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
     """
     return deref(deref(cluster).focus).bref.type
 
 
 @always(lambda cluster, result: result == cluster.focus.flags & 1, "the lowest of the focus's flags, MODIFIED")
 def modified(cluster: Cluster | None) -> int:
-    """Return 1 if the focus is MODIFIED, else 0 (L141-145). Raises NullDereference without a focus, or for NULL.
+    """Return 1 if the focus is MODIFIED, else 0 (L141-145).
 
     The port of hammer2_cluster_modified.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
     """
     return int(bool(deref(deref(cluster).focus).flags & ChainFlag.MODIFIED))
 
@@ -78,9 +96,13 @@ def modified(cluster: Cluster | None) -> int:
 def bref(cluster: Cluster | None) -> Blockref:
     """Return a copy of the focus's blockref with the size radix but without the per-node media offset (L147-159).
 
-    Raises NullDereference without a focus.
-
     The port of hammer2_cluster_bref.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
     """
     focus = deref(deref(cluster).focus)
     return replace(focus.bref, data_off=focus.bref.data_off & OFF_MASK_RADIX)
@@ -95,9 +117,14 @@ def bref(cluster: Cluster | None) -> Blockref:
 def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     """Return the UNLINKED bit (8) if any present chain has it, else 0 (L161-181). The cluster need not be locked.
 
-    Raises NullDereference for NULL.
-
     The port of hammer2_cluster_isunlinked.
+
+    Args:
+        cluster: the cluster.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     is_unlinked = any(chain.flags & ChainFlag.UNLINKED for chain in _members(deref(cluster), semantics))
     return ChainFlag.UNLINKED if is_unlinked else 0
@@ -109,9 +136,17 @@ def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     "every chain has the flags, and those that it had",
 )
 def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
-    """Set flags (unsigned 32-bit) on every present chain (L183-194). Raises NullDereference for NULL.
+    """Set flags (unsigned 32-bit) on every present chain (L183-194).
 
     The port of hammer2_cluster_set_chainflags.
+
+    Args:
+        cluster: the cluster.
+        flags: ChainFlag bits.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     for chain in _members(deref(cluster), semantics):
         chain.flags |= flags
@@ -123,9 +158,17 @@ def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
     "no chain has the flags, and all keep their others",
 )
 def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
-    """Clear flags (unsigned 32-bit) on every present chain (L196-207). Raises NullDereference for NULL.
+    """Clear flags (unsigned 32-bit) on every present chain (L196-207).
 
     The port of hammer2_cluster_clr_chainflags.
+
+    Args:
+        cluster: the cluster.
+        flags: ChainFlag bits.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     for chain in _members(deref(cluster), semantics):
         chain.flags &= ~flags
@@ -136,6 +179,13 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
     """Schedule every present chain for the next flush (L209-220).
 
     The port of hammer2_cluster_setflush.
+
+    Args:
+        on: the runner.
+        cluster: a referenced cluster.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -159,10 +209,18 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
 def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> None:
     """Set the check algorithm (the low four bits of check_algo) of every present chain (L222-238).
 
-    When repaired, only writable chains are changed. Raises KernelAssert L233 at the first chain that is not MODIFIED,
-    after changing the earlier ones, and NullDereference for NULL.
+    When repaired, only writable chains are changed.
 
     The port of hammer2_cluster_setmethod_check.
+
+    Args:
+        on: the runner.
+        cluster: a modified cluster.
+        check_algo: a value of Check.
+
+    Raises:
+        KernelAssert: L233 at the first chain that is not MODIFIED, after changing the earlier ones.
+        NullDereference: the cluster is NULL.
     """
     for chain in _written(on, deref(cluster)):
         kkassert(chain.flags & ChainFlag.MODIFIED, "L233")

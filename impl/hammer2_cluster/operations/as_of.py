@@ -47,9 +47,9 @@ async def narrowed(
     if not is_enough():
         async for _ in on.ask(cluster, look, slots=late_ones(), until=is_enough):
             pass
-    good = good_ones()
+    candidates = good_ones()
     focus = cluster.slot_of(cluster.focus)
-    chosen = next((i for i in (prefer, focus, *good) if i in good), None)
+    chosen = next((i for i in (prefer, focus, *candidates) if i in candidates), None)
     view = None if chosen is None else await copy(on, cluster)
     await unlock(on, cluster)
     if view is None or chosen is None:

@@ -16,9 +16,13 @@ from hammer2_spec.vocabulary import ChainFlag, Error
 def rdata(cluster: Cluster | None) -> Chain:
     """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
 
-    Raises NullDereference without a focus.
-
     The port of hammer2_cluster_rdata.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
     """
     # The wait of L1260-1262 is not needed: a lock returns with the data loaded, and a late member cannot be the focus.
     return deref(deref(cluster).focus)
@@ -29,9 +33,14 @@ def rdata(cluster: Cluster | None) -> Chain:
 def wdata(cluster: Cluster | None) -> Chain:
     """Return the chain to write data to: the focus (L1271-1276).
 
-    Raises NullDereference without a focus, and KernelAssert L1274 if it is not MODIFIED.
-
     The port of hammer2_cluster_wdata.
+
+    Args:
+        cluster: a modified cluster.
+
+    Raises:
+        KernelAssert: L1274 if the focus is not MODIFIED.
+        NullDereference: the cluster is NULL, or has no focus.
     """
     kkassert(accessors.modified(cluster), "L1274")
     return rdata(cluster)
@@ -65,10 +74,18 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
     """Load the cluster's data and call back exactly once (L1278-1372), immediately if a member already has the data.
 
     This never waits: the I/O layer calls back after a read. When repaired, a failed read is retried on another member;
-    if all fail, the callback gets a control block with an ``error`` and no chain. Raises NullDereference if no member
-    has data and slot 0 is empty.
+    if all fail, the callback gets a control block with an ``error`` and no chain.
 
     The port of hammer2_cluster_load_async.
+
+    Args:
+        on: the runner.
+        cluster: a referenced cluster.
+        callback: gets the control block of the read.
+        ptr: any value, which the callback finds in that block.
+
+    Raises:
+        NullDereference: no member has data, and slot 0 is empty.
     """
     cluster = deref(cluster)
     members = iter(members_to_load(on, cluster))
@@ -95,9 +112,9 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
             on.chains.adjreadcounter(chain)
             on.chains.io_getblk(iocb)
 
-    one = next(members, None)
-    if on.semantics.valid_data and one is None:
+    first = next(members, None)
+    if on.semantics.valid_data and first is None:
         cluster.iocb = Iocb(callback, cluster, None, ptr, error=cluster.error or Error.INCOMPLETE)
         on.chains.callback(cluster.iocb)
     else:
-        load(deref(one))
+        load(deref(first))

@@ -15,9 +15,16 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
     """Wrap one chain in a locked, focused cluster with one reference (L240-269).
 
     The cluster takes over the caller's reference and lock. Its flags claim full access and synchronization without any
-    check. When repaired, a chain's error becomes the cluster's and denies access. Raises NullDereference for NULL.
+    check. When repaired, a chain's error becomes the cluster's and denies access.
 
     The port of hammer2_cluster_from_chain.
+
+    Args:
+        on: the runner.
+        chain: a locked and referenced chain.
+
+    Raises:
+        NullDereference: the chain is NULL.
     """
     # Always slot 0: a chain does not know its slot, and this is only used for super-roots (L260), which have one node.
     cluster = on.chains.kmalloc()
@@ -42,6 +49,13 @@ async def ref(on: Runner, cluster: Cluster | None) -> None:
     """Add a reference to the cluster and to each of its chains, so that it can be locked again (L271-289).
 
     The port of hammer2_cluster_ref.
+
+    Args:
+        on: the runner.
+        cluster: a referenced cluster.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -57,9 +71,14 @@ async def ref(on: Runner, cluster: Cluster | None) -> None:
 async def drop(on: Runner, cluster: Cluster | None) -> None:
     """Drop a reference from the cluster and from each of its chains. The last one frees it (L291-319).
 
-    Raises KernelAssert L305 if there is no reference.
-
     The port of hammer2_cluster_drop.
+
+    Args:
+        on: the runner.
+        cluster: a referenced cluster, which must be unlocked if this is its last reference.
+
+    Raises:
+        KernelAssert: L305 if there is no reference.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -80,9 +99,16 @@ async def drop(on: Runner, cluster: Cluster | None) -> None:
 
 @cluster_must_be(rules.is_referenced)
 def wait(on: Runner, cluster: Cluster | None) -> None:
-    """Sleep for a clock tick, on the focus (L321-325). Raises NullDereference for NULL.
+    """Sleep for a clock tick, on the focus (L321-325).
 
     The port of hammer2_cluster_wait.
+
+    Args:
+        on: the runner.
+        cluster: a referenced cluster.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     on.chains.tsleep(deref(cluster).focus, 1)
 
@@ -93,6 +119,13 @@ async def copy(on: Runner, ocluster: Cluster | None) -> Cluster:
     """Return a referenced, unlocked cluster of the same chains, without a focus (L556-584).
 
     The port of hammer2_cluster_copy.
+
+    Args:
+        on: the runner.
+        ocluster: the referenced cluster to copy.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     old = deref(ocluster)
     new = on.chains.kmalloc()

@@ -80,9 +80,15 @@ def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
 def resolve(on: Runner, cluster: Cluster | None) -> None:
     """Decide which members to trust, and set the focus, the error and the six ZFLAGS (L379-554).
 
-    Raises KernelAssert L408, L510 or L520, leaving the cluster partly updated, and NullDereference for NULL.
-
     The port of hammer2_cluster_resolve.
+
+    Args:
+        on: the runner.
+        cluster: the cluster.
+
+    Raises:
+        KernelAssert: L408, L510 or L520. The cluster is then partly updated.
+        NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
     kept, prior = (None, None) if on.semantics.fresh_focus or cluster.focus is None else (cluster.focus, FOREIGN)
@@ -104,13 +110,17 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
 async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     """Lock and reference the cluster and its chains, then resolve it (L327-377).
 
-    how: Resolve flags. NOREF uses the caller's reference instead of adding one.
-
     Returns 0. When repaired, returns the cluster's error, if any, and then leaves it unlocked with no new reference.
-    Raises KernelAssert L354 for an inode's own cluster, L359 for an unlocked cluster with a focus, and whatever resolve
-    raises.
 
     The port of hammer2_cluster_lock.
+
+    Args:
+        on: the runner.
+        cluster: an unlocked cluster.
+        how: Resolve flags. NOREF uses the caller's reference instead of adding one.
+
+    Raises:
+        KernelAssert: L354 for an inode's own cluster, L359 for an unlocked cluster with a focus, and those of resolve.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -143,9 +153,14 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
 async def unlock(on: Runner, cluster: Cluster | None) -> None:
     """Unlock and dereference the cluster and its chains; the focus is cleared, the last reference frees (L586-618).
 
-    Raises KernelAssert L601 if there is no reference.
-
     The port of hammer2_cluster_unlock.
+
+    Args:
+        on: the runner.
+        cluster: a locked cluster.
+
+    Raises:
+        KernelAssert: L601 if there is no reference.
     """
     cluster = deref(cluster)
     items = cluster.array

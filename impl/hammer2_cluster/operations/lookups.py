@@ -44,6 +44,14 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
     When repaired, returns None and sets the parent's ``error`` if it cannot be locked.
 
     The port of hammer2_cluster_lookup_init.
+
+    Args:
+        on: the runner.
+        cparent: the cluster to search below.
+        flags: Lookup bits.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     cluster = on.chains.kmalloc()
     parent = deref(cparent)
@@ -66,6 +74,10 @@ async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
     """Release the result of lookup_init, which may be NULL (L787-792).
 
     The port of hammer2_cluster_lookup_done.
+
+    Args:
+        on: the runner.
+        cparent: the result of lookup_init.
     """
     if cparent is not None:
         await unlock(on, cparent)
@@ -95,12 +107,12 @@ def identity_of(chain: Chain) -> Element | None:
     return None if inode.bref.flags & BrefFlag.PFSROOT else element(inode)
 
 
-def _winning_answers(on: Runner, cluster: Cluster, said: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
+def _winning_answers(on: Runner, cluster: Cluster, answers: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
     """Return a list of the masters' majority answer, if any. A soft or super-root focus decides alone."""
     if focus_slot is not None and type_of(cluster, focus_slot) in SOFT_AND_SUPROOT:
-        return [said[focus_slot]] if focus_slot in said else []
-    votes = Counter(what for i, what in said.items() if type_of(cluster, i) == PfsType.MASTER)
-    return [what for what, n in votes.items() if n >= majority(nmasters_of(on, cluster))]
+        return [answers[focus_slot]] if focus_slot in answers else []
+    votes = Counter(answer for i, answer in answers.items() if type_of(cluster, i) == PfsType.MASTER)
+    return [answer for answer, count in votes.items() if count >= majority(nmasters_of(on, cluster))]
 
 
 class Answer(NamedTuple):
@@ -150,13 +162,13 @@ class Match:
             cluster.focus = chain
         if cparent.focus is cparent.array[i].chain:
             cluster.focus = chain
-        for n, (expected, got) in enumerate(zip(deref(self._like), element(chain), strict=True)):
-            kkassert(expected == got, f"L{self._line + n}")
+        for field, (expected, got) in enumerate(zip(deref(self._like), element(chain), strict=True)):
+            kkassert(expected == got, f"L{self._line + field}")
 
     def key_next(self) -> int:
         """Return the key to continue at, or 0 at the end of the key space."""
         if self._on.semantics.fresh_key_next:
-            nexts = [self._key_nexts[i] for i, what in self._found_there().items() if what is not None]
+            nexts = [self._key_nexts[i] for i, answer in self._found_there().items() if answer is not None]
             return min([KEY_MAX + 1, *nexts]) & KEY_MAX
         # The original starts from the variable's old value and includes members that found nothing (L814, L869).
         return min([self._key_next, *self._key_nexts.values()])
@@ -168,7 +180,7 @@ class Match:
         if not winners:
             return None
         winner = winners.pop()
-        outvoted = [i for i, what in found.items() if what != winner]
+        outvoted = [i for i, answer in found.items() if answer != winner]
         for i in outvoted:
             self._found[i] = None
         return outvoted + self._unread
@@ -178,7 +190,7 @@ class Match:
         if not self._on.semantics.outvoted_members:
             return self._found
         found = list(self._found.items())  # copy first: other threads may add answers
-        return {i: what for i, what in found if self._cparent.array[i].chain is not None}
+        return {i: answer for i, answer in found if self._cparent.array[i].chain is not None}
 
     def decided(self, _answered: Collection[int]) -> bool:
         """Return whether a quorum of masters has found the same element, or no longer can."""
@@ -192,13 +204,13 @@ class Match:
             chain = cluster.array[i].chain
             if type_of(cparent, i) == PfsType.MASTER and (chain is None or not chain.error):
                 votes[what, None if chain is None else chain.bref.mirror_tid] += 1
-        most = max(votes.values(), default=0)
+        top_votes = max(votes.values(), default=0)
         needed = majority(nmasters_of(self._on, cparent))
-        return most >= needed or most + len(late) < needed
+        return top_votes >= needed or top_votes + len(late) < needed
 
     def holds_something(self) -> bool:
         """Return whether any answer that still counts is an element."""
-        return any(what is not None for what in self._found_there().values())
+        return any(answer is not None for answer in self._found_there().values())
 
 
 def _covers(parent: Chain, beg: int, end: int) -> bool:
@@ -231,11 +243,11 @@ async def _back_to_the_directory(
 
     async def let_go(i: int) -> None:
         item = cparent.array[i]
-        was = deref(item.chain)
-        item.chain = inode_of(was)
+        previous = deref(item.chain)
+        item.chain = inode_of(previous)
         on.chains.ref(item.chain)
-        on.chains.unlock(was)
-        carry(on, was, item.chain, refs)
+        on.chains.unlock(previous)
+        carry(on, previous, item.chain, refs)
 
     async def lock_directory(i: int) -> Chain:
         directory = deref(cparent.array[i].chain)
@@ -268,11 +280,11 @@ async def _back_to_the_directory(
 async def _settle(on: Runner, cparent: Cluster, cluster: Cluster, match: Match) -> Cluster | None:
     """Finish lookup or next (L873-881, L962-969): return the resolved cluster, or free it and return None."""
     cluster.nchains = cparent.nchains
-    holds = await _strike_out(on, cparent, cluster, match) if on.semantics.outvoted_members else True
+    has_winner = await _strike_out(on, cparent, cluster, match) if on.semantics.outvoted_members else True
     resolve(on, cluster)
-    if not holds or not match.holds_something():
+    if not has_winner or not match.holds_something():
         for i in cluster.late():
-            await remove(on, cluster, i, is_known=holds)  # a late member still locks whatever it finds
+            await remove(on, cluster, i, is_known=has_winner)  # a late member still locks whatever it finds
         if on.semantics.carried_references:
             cluster.flags &= ~ClusterFlag.LOCKED  # other references have no chain left to unlock
         await drop(on, cluster)
@@ -314,13 +326,21 @@ async def lookup(
 ) -> tuple[Cluster | None, int]:
     """Return the first element that overlaps key_beg..key_end, or None, and the key to continue at (L794-882).
 
-    key_next: the previous value of the caller's variable.
-    flags: Lookup bits; the result is locked unless NOLOCK is set.
-
-    Raises KernelAssert L863 to L866 if the members found different elements. When repaired, outvoted members are
-    removed from both clusters instead; without a majority the result is None and the parent has an error.
+    When repaired, outvoted members are removed from both clusters. Without a majority, the result is None and the
+    parent has an error.
 
     The port of hammer2_cluster_lookup.
+
+    Args:
+        on: the runner.
+        cparent: the locked parent.
+        key_next: the previous value of the caller's variable.
+        key_beg: the first key of the range.
+        key_end: the last key of the range.
+        flags: Lookup bits; the result is locked unless NOLOCK is set.
+
+    Raises:
+        KernelAssert: L863 to L866 if the members found different elements, unless repaired.
     """
     parent = deref(cparent)
     await on.known(parent)
@@ -335,10 +355,10 @@ async def lookup(
 
     async def find(i: int) -> Answer:
         item, above = cluster.array[i], parent.array[i]
-        was = above.chain
+        previous = above.chain
         item.chain, member_next = await on.chains.lookup(above, key_next, key_beg, key_end, flags)
-        carry(on, was, above.chain, refs)
-        return Answer(was, item.chain, member_next)
+        carry(on, previous, above.chain, refs)
+        return Answer(previous, item.chain, member_next)
 
     slots = readable(on, parent)
     async for i, answer in on.ask(parent, find, slots=slots, fills=cluster, until=match.decided):
@@ -354,10 +374,21 @@ async def next(  # noqa: A001 - the original's name
 ) -> tuple[Cluster | None, int]:
     """Advance the cluster to the next element. Return it, or None, and the key to continue at (L884-970).
 
-    At the end of the scan the cluster is consumed. Arguments and repairs are as for lookup. Raises KernelAssert L953 to
-    L956 if the members found different elements.
+    At the end of the scan the cluster is consumed. Arguments and repairs are as for lookup.
 
     The port of hammer2_cluster_next.
+
+    Args:
+        on: the runner.
+        cparent: the locked parent.
+        cluster: the present element of the scan.
+        key_next: the previous value of the caller's variable.
+        key_beg: the first key of the range.
+        key_end: the last key of the range.
+        flags: the Lookup bits with which the scan began.
+
+    Raises:
+        KernelAssert: L953 to L956 if the members found different elements.
     """
     cluster = deref(cluster)
     cluster.focus = None
@@ -376,8 +407,8 @@ async def next(  # noqa: A001 - the original's name
 
     async def find_next(i: int) -> Answer | None:
         item, above = items[i], parent.array[i]
-        was, chain = above.chain, deref(item.chain)
-        if was is None or i not in asked:
+        previous, chain = above.chain, deref(item.chain)
+        if previous is None or i not in asked:
             (on.chains.drop if flags & Lookup.NOLOCK else on.chains.unlock)(chain)
             if semantics.emptied_slot:  # the original's slot keeps the chain that it released (L920)
                 item.chain = None
@@ -385,8 +416,8 @@ async def next(  # noqa: A001 - the original's name
             return None
         item.chain, member_next = await on.chains.next(above, chain, key_next, key_beg, key_end, flags)
         carry(on, chain, item.chain, refs)
-        carry(on, was, above.chain, parent_refs)
-        return Answer(was, item.chain, member_next)
+        carry(on, previous, above.chain, parent_refs)
+        return Answer(previous, item.chain, member_next)
 
     slots = range(max(parent.nchains, cluster.nchains) if semantics.uneven_clusters else parent.nchains)
     async for i, answer in on.ask(cluster, find_next, slots=slots, fills=parent, until=match.decided):
@@ -399,11 +430,11 @@ async def next(  # noqa: A001 - the original's name
 async def _remove_moved_members(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
     """Remove members whose directory differs from the majority's from both clusters. Return False without one."""
     directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
-    holds = _winning_answers(on, child, directories, focus_slot)
-    for i in [i for i, directory in directories.items() if holds and directory not in holds]:
+    winners = _winning_answers(on, child, directories, focus_slot)
+    for i in [i for i, directory in directories.items() if winners and directory not in winners]:
         await remove(on, cparent, i)
         await remove(on, child, i)
-    return bool(holds)
+    return bool(winners)
 
 
 def _is_above_its_pfs(cparent: Cluster) -> bool:
@@ -419,6 +450,13 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
     Both end up locked exclusively. When repaired, the caller must check the ``error`` of both.
 
     The port of hammer2_cluster_parent.
+
+    Args:
+        on: the runner.
+        cluster: a locked cluster.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     semantics = on.semantics
     child = deref(cluster)

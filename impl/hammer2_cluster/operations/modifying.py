@@ -52,10 +52,20 @@ async def resize(
 ) -> int:
     """Resize every present chain to 2^nradix bytes, under its own parent (L620-644). Data chains may lose buffers.
 
-    Returns 0 or, when repaired, an Error if too few members were resized. Raises KernelAssert L632 or L633 if the two
-    clusters differ in PFS or size, and L638 for a member without a parent.
+    Returns 0 or, when repaired, an Error if too few members were resized.
 
     The port of hammer2_cluster_resize.
+
+    Args:
+        on: the runner.
+        ip: the inode, which is passed on to the chain layer.
+        cparent: the locked parent.
+        cluster: a locked cluster.
+        nradix: the base-2 logarithm of the new size.
+        flags: Modify bits.
+
+    Raises:
+        KernelAssert: L632 or L633 if the two clusters differ in PFS or size, and L638 for a member without a parent.
     """
     parents = deref(cparent)
     cluster = deref(cluster)
@@ -97,11 +107,19 @@ async def resize(
 )
 @returns_zero_without_repairs
 async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
-    """Make the chains writable, and resolve again if the focus fails (L668-697). flags: Modify bits.
+    """Make the chains writable, and resolve again if the focus fails (L668-697).
 
     Returns 0 or, when repaired, an Error if too few members were modified. The caller must not edit the data then.
 
     The port of hammer2_cluster_modify.
+
+    Args:
+        on: the runner.
+        cluster: a locked cluster.
+        flags: Modify bits.
+
+    Raises:
+        NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -139,10 +157,19 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags: int) -> Chain | None:
     """Mark the inode modified, modify its cluster, and repoint the inode to it (L646-666).
 
-    Returns the focus, whose data is now writable, or, when repaired, None if modify fails. Raises NullDereference
-    without a focus, and KernelAssert L1274 if it is not MODIFIED.
+    Returns the focus, whose data is now writable, or, when repaired, None if modify fails.
 
     The port of hammer2_cluster_modify_ip.
+
+    Args:
+        on: the runner.
+        ip: the inode.
+        cluster: its locked cluster.
+        flags: Modify bits.
+
+    Raises:
+        KernelAssert: L1274 if the focus is not MODIFIED.
+        NullDereference: the cluster is NULL, or has no focus.
     """
     ip = deref(ip)
     ip.flags |= InodeFlag.MODIFIED
@@ -208,11 +235,18 @@ def copy_edited(semantics: Semantics, edited: Edited, data: bytearray) -> None:
 async def modsync(on: Runner, cluster: Cluster | None) -> int:
     """Copy the focus's data to every other chain, except for block tables (L699-755).
 
-    Returns 0 or, when repaired, an Error if too few members have the data. Raises NullDereference without a focus or
-    data; KernelAssert L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type
-    differs; and KernelPanic for a type that cannot be copied.
+    Returns 0 or, when repaired, an Error if too few members have the data.
 
     The port of hammer2_cluster_modsync.
+
+    Args:
+        on: the runner.
+        cluster: a locked cluster whose focus was modified and edited.
+
+    Raises:
+        KernelAssert: L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type differs.
+        KernelPanic: the type cannot be copied.
+        NullDereference: there is no focus, or no data.
     """
     cluster = deref(cluster)
     items = cluster.array

@@ -113,10 +113,18 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
 
     Assumes that the filesystem was synced and that the source inode is locked exclusively. The original works only on
     the focus's device. When repaired, it works on every writable node, each with its own block table, and a failure
-    leaves nothing behind. Raises KernelAssert L1192 unless the cluster has one member, and NullDereference without a
-    focus, a device or data.
+    leaves nothing behind.
 
     The port of hammer2_cluster_snapshot.
+
+    Args:
+        on: the runner.
+        ocluster: the locked root of the source.
+        name: the snapshot's label.
+
+    Raises:
+        KernelAssert: L1192 in the original, unless the cluster has one member.
+        NullDereference: there is no focus, device or data.
     """
     on.chains.kprintf_snapshot(name)
     on.chains.dirhash(name)
@@ -137,7 +145,7 @@ async def _snapshot_under(on: Runner, above: Cluster | None, cluster: Cluster, n
             await _release(on, made)
         return error
     ids: Ids | None = None
-    everywhere: list[tuple[int, int, Made | None]] = []
+    results: list[tuple[int, int, Made | None]] = []
     # parent() waited for every member, so one that is late now failed its read and is about to leave.
     leaving = [] if above is None else [*above.late(), *cluster.late()]
     slots = [i for i in writable(on, cluster, under=above) if i not in leaving]
@@ -147,12 +155,12 @@ async def _snapshot_under(on: Runner, above: Cluster | None, cluster: Cluster, n
         if not error:
             ripdata = deref(rdata(deref(made).cluster).data)
             ids = Ids(bytes(ripdata[FSID]), bytes(ripdata[CLID]))
-        everywhere.append((i, error, made))
-    failed += [i for i, error, _ in everywhere if error]
-    lost = await settle_write(on, failed, granted, cluster)
-    for _, error, made in everywhere:
+        results.append((i, error, made))
+    failed += [i for i, error, _ in results if error]
+    quorum_error = await settle_write(on, failed, granted, cluster)
+    for _, error, made in results:
         if made is not None:
-            if lost or error:
+            if quorum_error or error:
                 await _take_back(on, made)
             await _release(on, made)
-    return lost
+    return quorum_error

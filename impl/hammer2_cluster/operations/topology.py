@@ -70,6 +70,17 @@ async def create(
     is returned; a new cluster is then released and returned as None.
 
     The port of hammer2_cluster_create.
+
+    Args:
+        on: the runner.
+        pmp: the PFS of the new chains. When repaired, the parent's is used.
+        cparent: the locked parent, after a lookup of the key.
+        supplied: a detached cluster to attach, or None for a new element.
+        key: the element's first key.
+        keybits: the element covers 2^keybits keys.
+        type: its BrefType.
+        bytes: the size of its block.
+        flags: Insert bits.
     """
     cluster = _cluster_to_create(on, pmp, cparent, supplied, type)
     parent = deref(cparent)
@@ -88,7 +99,7 @@ async def create(
         carry(on, above, parent.array[i].chain, refs)
         return above, error
 
-    last: int | None = None
+    last_error: int | None = None
     granted = write_access(parent, supplied)
     slots = writable(on, parent, under=supplied)
     failed = [] if supplied is None else [i for i in writable(on, supplied) if i not in slots]
@@ -101,8 +112,8 @@ async def create(
             if answer != 0:
                 failed.append(i)
             continue
-        last = answer
-        kkassert(last == 0, "L1010")
+        last_error = answer
+        kkassert(last_error == 0, "L1010")
         if cluster.focus is None or parent.focus is parent.array[i].chain:
             cluster.focus = items[i].chain
     cluster.nchains = max(cluster.nchains, parent.nchains) if on.semantics.uneven_clusters else parent.nchains
@@ -118,7 +129,7 @@ async def create(
     else:
         resolve(on, cluster)
     follow(on, cluster, focus_slot)
-    return 0 if repaired else last, cluster
+    return 0 if repaired else last_error, cluster
 
 
 async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
@@ -141,11 +152,19 @@ async def rename(
 ) -> int:
     """Attach each chain under its new parent (L1023-1061).
 
-    key: the new (key, keybits), the only fields that the C reads from its bref argument; None for NULL.
-
-    Returns 0 or, when repaired, an Error if too few members were moved. Raises KernelAssert L1058 if a slot changes.
+    Returns 0 or, when repaired, an Error if too few members were moved.
 
     The port of hammer2_cluster_rename.
+
+    Args:
+        on: the runner.
+        cparent: the new parent, locked.
+        cluster: a locked cluster that was deleted from its old parent.
+        flags: Insert bits.
+        key: the new (key, keybits), the only fields that the C reads from its bref argument; None for NULL.
+
+    Raises:
+        KernelAssert: L1058 if a slot changes.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -183,11 +202,17 @@ async def rename(
 @success_means(rules.can_be_written)
 @returns_zero_without_repairs
 async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int) -> int:
-    """Delete each chain whose parent is the given one, and log mismatches (L1063-1093). flags: Delete bits.
+    """Delete each chain whose parent is the given one, and log mismatches (L1063-1093).
 
     Returns 0 or, when repaired, an Error if too few members were deleted.
 
     The port of hammer2_cluster_delete.
+
+    Args:
+        on: the runner.
+        cparent: the locked parent.
+        cluster: a locked cluster.
+        flags: Delete bits.
     """
     reported = on.semantics.reported_delete
     if cparent is None:

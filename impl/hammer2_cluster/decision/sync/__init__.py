@@ -1,1 +1,1 @@
-"""The resynchronization thread of current HAMMER2, above stand-ins for its chains and for the other nodes."""
+"""The resynchronization thread of upstream HAMMER2, above stand-ins for its chains and for the other nodes."""

@@ -82,7 +82,7 @@ def child_after(parent: Chain, child: Chain | None) -> Chain | None:
 
 def link(parent: Chain, child: Chain) -> None:
     """Add a child."""
-    insort(parent.children, child, key=lambda it: it.key)
+    insort(parent.children, child, key=lambda sibling: sibling.key)
 
 
 def unlink(parent: Chain, child: Chain) -> None:

@@ -20,7 +20,7 @@ class FrontEnd:
         self.roots = {slot: root for slot, root in enumerate(roots) if root}
         self.disk = Disk(self.roots[case.own], repairs) if case.on_disk else None
         """The disk of the own node, if the case has one."""
-        self.events_left = Counter(it.tid for it in case.events if it.is_write)
+        self.events_left = Counter(event.tid for event in case.events if event.is_write)
         self.in_flight: set[int] = set()
         self.unflushed_slots: set[int] = set()
         self.held: list[int] = []
@@ -60,7 +60,7 @@ class FrontEnd:
     def release_one(self) -> None:
         """Complete the oldest held write on all its nodes, with its flush. The next pass waits for that."""
         tid, admitted = self.held.pop(0), self._admitted_slots()
-        for event in (it for it in self.case.events if it.is_write and it.tid == tid):
+        for event in (candidate for candidate in self.case.events if candidate.is_write and candidate.tid == tid):
             for slot in admitted & {*event.slots}:
                 self._write_on(slot, event._replace(kind="write"))
 

@@ -123,7 +123,10 @@ class Host:
                     source, marks = _listing(inode, failures.get(slot))
                     self.stranded |= not marks and not self.repairs.scan_inodes_only
             flags = PFSBOUNDARY if kind == "ask" and inode is self.roots[slot] else 0
-            fed = [Entry(calls.Chain(it.key, it.keybits, it.type, it.bytes, it.tid, it.error, flags)) for it in source]
+            fed = [
+                Entry(calls.Chain(chain.key, chain.keybits, chain.type, chain.bytes, chain.tid, chain.error, flags))
+                for chain in source
+            ]
             self.sources.append(source)
             feeds.append((*fed, *marks))
         self.feeds, self.operation = tuple(feeds), self.new_operation

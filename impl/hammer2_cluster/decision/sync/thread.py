@@ -42,7 +42,9 @@ def _is_copy(mine: Chain, theirs: Chain, tid: int) -> bool:
 
 def _has_room(parent: Chain, key: int) -> bool:
     """Test what insert asserts: the inode can have children, and none of them covers the key."""
-    return parent.can_have_children and not any(it.key <= key < it.key + (1 << it.keybits) for it in parent.children)
+    return parent.can_have_children and not any(
+        child.key <= key < child.key + (1 << child.keybits) for child in parent.children
+    )
 
 
 @slow_contracts.require(lambda parent, mine: mine in parent.children)
@@ -56,10 +58,10 @@ def destroy(host: Host, parent: Chain, mine: Chain) -> int:
     return code
 
 
-@slow_contracts.require(lambda parent: all(it.keybits >= 0 for it in parent.children))
+@slow_contracts.require(lambda parent: all(child.keybits >= 0 for child in parent.children))
 @slow_contracts.snapshot(lambda parent: [*parent.children], name="children")
 @slow_contracts.ensure(
-    lambda parent, result, OLD: [it for it in parent.children if it is not result[1]] == OLD.children
+    lambda parent, result, OLD: [child for child in parent.children if child is not result[1]] == OLD.children
 )
 @slow_contracts.ensure(lambda parent, result: result[0] != OK if result[1] is None else result[1] in parent.children)
 @slow_contracts.ensure(lambda theirs, result: result[1] is None or _place(result[1]) == _place(theirs))
@@ -158,7 +160,11 @@ def copy_contents(mine: Chain, theirs: Chain) -> None:
 
 
 class Thread:
-    """The thread of one node."""
+    """The thread of one node.
+
+    An inode whose tid equals the vote's is skipped with all below it. So an inode must get that tid last: a visit
+    pushes the child inodes that differ, and is repeated once they are done.
+    """
 
     def __init__(self, host: Host) -> None:
         self.host = host
@@ -300,10 +306,10 @@ class Thread:
 
     def push(self, parent: Handle, number: int, mine: Chain | None) -> None:
         """Defer the visit of an inode. A handle that is still in memory keeps its chains of the other nodes."""
-        handle = next((it for it in self.stack + self.abandoned if it.number == number), None)
+        handle = next((known for known in self.stack + self.abandoned if known.number == number), None)
         if handle is None:
             if self.repairs.complete_handles:
-                handle = Handle(number, [child_at(it, number) for it in parent.chains])
+                handle = Handle(number, [child_at(chain, number) for chain in parent.chains])
             else:
                 handle = Handle(number, self.host.hands())
         handle.chains[self.own] = mine
