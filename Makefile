@@ -20,7 +20,7 @@ help:
 verify: environment
 	@.venv/bin/hammer2-cluster verify $(ARGS)
 
-## make verify-deep      also larger bounds and more mutation testing (about 90 CPU-minutes)
+## make verify-deep      also larger bounds and more mutation testing
 verify-deep: environment
 	@.venv/bin/hammer2-cluster verify --deep $(ARGS)
 

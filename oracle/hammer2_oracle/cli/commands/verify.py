@@ -33,7 +33,7 @@ def _require_current_install() -> None:
 @click.argument("names", metavar="[STEP]...", nargs=-1)
 @click.option("--quick", is_flag=True, help="Run a subset that takes about two CPU-minutes.")
 @click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
-@click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing (about 90 CPU-minutes).")
+@click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing.")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
 @click.option("--list", "listing", is_flag=True, help="List the steps and their commands without running them.")
 @click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2]")
