@@ -2,6 +2,10 @@
 
 A port and the reference compute many of the same counts, in different words. Simulation suggests which, and the solver
 proves each pair before it is merged, so the simulation affects only the speed.
+
+A literal's *signature* holds its value on each sample, one in each bit. Only literals whose signatures agree on the
+samples that meet the assumptions are candidates for a merge. When the solver tells two candidates apart, its model is
+remembered, and rules out later pairs without another call.
 """
 
 import time
@@ -48,7 +52,7 @@ class Circuit:
         self._loaded: dict[int, None] = {}
         self._facts: list[Literal] = []
         self._signatures: dict[int, int] = {}
-        self._care = 0
+        self._valid_samples = 0
         self._classes: dict[int, list[Literal]] = {}
         self._history: list[int] = []
         """The value of each literal in the models that the sweep has found."""
@@ -103,23 +107,24 @@ class Circuit:
         answer: bool | None = self._solver.solve_limited(assumptions)
         return answer
 
-    def _standing_for(self, literal: Literal) -> Literal:
+    def _representative(self, literal: Literal) -> Literal:
         found = self._merged.get(abs(literal), abs(literal))
         return found if literal > 0 else -found
 
     def _load(self, literal: Literal, *, sweep: bool) -> Literal:
         """Give the solver the gates that a literal depends on, operands first."""
-        ahead, needed = [abs(literal)], set[int]()
-        while ahead:
-            gate = ahead.pop()
+        stack = [abs(literal)]
+        needed = set[int]()
+        while stack:
+            gate = stack.pop()
             if gate not in needed and gate not in self._merged and self._operands[gate]:
                 needed.add(gate)
-                ahead += map(abs, self._operands[gate])
+                stack += map(abs, self._operands[gate])
         for gate in sorted(needed):
-            operands = _conjuncts(map(self._standing_for, self._operands[gate]))
+            operands = _conjuncts(map(self._representative, self._operands[gate]))
             twin = self._gates.get(operands, 0) if len(operands) > 1 else self.all(*operands)
             if len(operands) < 2 or twin in self._merged:
-                self._merged[gate] = self._standing_for(twin)
+                self._merged[gate] = self._representative(twin)
                 continue
             self._solver.append_formula(
                 [[gate, *(-operand for operand in operands)], *([-gate, operand] for operand in operands)]
@@ -127,14 +132,14 @@ class Circuit:
             self._gates[operands] = self._merged[gate] = gate
             self._loaded[gate] = None
             if sweep:
-                self._history[gate] = reduce(and_, map(self._past, operands))
+                self._history[gate] = reduce(and_, map(self._values_in_models, operands))
                 self._merged[gate] = self._equal(gate)
-        return self._standing_for(literal)
+        return self._representative(literal)
 
     def _signature(self, literal: Literal) -> int:
         return self._signatures[literal] if literal > 0 else ~self._signatures[-literal]
 
-    def _past(self, literal: Literal) -> int:
+    def _values_in_models(self, literal: Literal) -> int:
         return self._history[literal] if literal > 0 else self._history[-literal] ^ (1 << self._models) - 1
 
     def _simulate(self, patterns: Mapping[Literal, int]) -> None:
@@ -142,22 +147,25 @@ class Circuit:
         for gate, operands in enumerate(self._operands):
             if operands:
                 self._signatures[gate] = reduce(and_, map(self._signature, operands))
-        self._care = reduce(and_, map(self._signature, self._facts), (1 << PATTERNS) - 1)
-        self._classes, self._history, self._models = {}, [0] * len(self._operands), 0
+        self._valid_samples = reduce(and_, map(self._signature, self._facts), (1 << PATTERNS) - 1)
+        self._classes = {}
+        self._history = [0] * len(self._operands)
+        self._models = 0
         for known in (TRUE, *patterns, *(gate for gate in self._loaded if self._merged[gate] == gate)):
             self._enter(known)
 
     def _enter(self, literal: Literal) -> None:
         for signed in (literal, -literal):
-            self._classes.setdefault(self._signature(signed) & self._care, []).append(signed)
+            self._classes.setdefault(self._signature(signed) & self._valid_samples, []).append(signed)
 
     def _equal(self, gate: int) -> Literal:
         """Return an earlier literal that is proved equal to a gate, or else the gate."""
-        for other in self._classes.get(self._signature(gate) & self._care, ()):
-            if self._past(other) != self._past(gate):
+        for other in self._classes.get(self._signature(gate) & self._valid_samples, ()):
+            if self._values_in_models(other) != self._values_in_models(gate):
                 continue
             differ = self._solve([gate, -other], SWEEP_CONFLICTS)
-            differ = self._solve([-gate, other], SWEEP_CONFLICTS) if differ is False else differ
+            if differ is False:
+                differ = self._solve([-gate, other], SWEEP_CONFLICTS)
             if differ is False:
                 self._solver.append_formula([[gate, -other], [-gate, other]])
                 return other

@@ -1,4 +1,9 @@
-"""The claims about a port's function. Each is evaluated twice: lifted for the solver, and in CPython on a model."""
+"""The claims about a port's function. Each is evaluated twice: lifted for the solver, and in CPython on a model.
+
+A claim is a list of *goals*, each a condition that must hold for every input. Goals reach the port and the
+specification only through an ``Evaluator``, so the same code builds the solver's query and confirms its counterexample.
+A property's *hypothesis* is listed separately, because a property holds vacuously for a port that never meets it.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -137,7 +142,8 @@ def is_one_node(call: Call) -> bool:
 
 def as_one_node_sees(call: Call) -> Call:
     """Remove what the one-node check ignores: tids, chain errors, and the difference between pending and ended."""
-    slot, chain = call.slots[0], call.slots[0].chain
+    slot = call.slots[0]
+    chain = call.slots[0].chain
     plain = Chain(chain.key, chain.keybits, chain.type, chain.bytes, 1, 0, chain.flags)
     return call._replace(slots=(Slot(slot.type, NULL, slot.error, plain),))
 
@@ -150,11 +156,12 @@ def _equals_check(repairs: Repairs, field: str, evaluator: Evaluator, call: Call
 
 
 def _equals_for_one_node(repairs: object, evaluator: Evaluator, call: Call, _: object) -> Truth:
-    got, accepted = (
-        evaluator.port(call),
-        (evaluator.python(check, x, repairs) for x in (call, evaluator.python(as_one_node_sees, call))),
+    got = evaluator.port(call)
+    readings = (call, evaluator.python(as_one_node_sees, call))
+    accepted = (evaluator.python(check, reading, repairs) for reading in readings)
+    return disjunction(
+        *(equal((got.code, got.error, got.focus), (result.code, result.error, result.focus)) for result in accepted)
     )
-    return disjunction(*(equal((got.code, got.error, got.focus), (x.code, x.error, x.focus)) for x in accepted))
 
 
 def _equals_resolve(semantics: Semantics, field: str, evaluator: Evaluator, case: Case, _: object) -> Truth:
@@ -165,7 +172,8 @@ def _equals_resolve(semantics: Semantics, field: str, evaluator: Evaluator, case
 
 def _asserts_like_resolve(semantics: Semantics, evaluator: Evaluator, case: Case, _: object) -> Truth:
     """Require an assertion where the reference has one. This comes last, because ``replay`` accepts any answer."""
-    got, expected = evaluator.port(case), evaluator.python(resolve, *case, semantics)
+    got = evaluator.port(case)
+    expected = evaluator.python(resolve, *case, semantics)
     return disjunction(equal(expected.outcome, Outcome.OK), negation(equal(got.outcome, Outcome.OK)))
 
 

@@ -1,4 +1,9 @@
-"""Preprocess with the user's compiler. Nothing is compiled."""
+"""Preprocess with the user's compiler. Nothing is compiled.
+
+A kernel source usually includes headers that are not at hand. If ``cc -E`` fails, ``-M -MG`` lists the missing ones,
+each gets a stand-in that holds only a marker pragma, and the compiler runs again. The markers show where a header was
+not read. Time, memory and output are limited, because macros can expand exponentially.
+"""
 
 import codecs
 import contextlib
@@ -37,14 +42,14 @@ def preprocess(command: Sequence[str], sources: Sources) -> Preprocessed:
 
 
 def _limit_resources() -> None:
-    for kind, most in (
+    for kind, limit in (
         (resource.RLIMIT_CPU, CPU_SECONDS),
         (resource.RLIMIT_DATA, MAX_MEMORY),
         (resource.RLIMIT_FSIZE, MAX_OUTPUT),
         (resource.RLIMIT_CORE, 0),
     ):
         with contextlib.suppress(ValueError, OSError):  # the limit is lower already
-            resource.setrlimit(kind, (most, most))
+            resource.setrlimit(kind, (limit, limit))
 
 
 def _with_includes_beside(path: Path, text: bytes) -> bytes:
@@ -63,7 +68,9 @@ class _Compiler:
     """The runs for one file. Every path is passed in absolute form, so only a missing include has a relative name."""
 
     def __init__(self, command: Sequence[str], sources: Sources, scratch: Path) -> None:
-        self._command, self._sources, self._scratch = command, sources, scratch
+        self._command = command
+        self._sources = sources
+        self._scratch = scratch
         self._stand_ins = scratch.joinpath("missing", *["_"] * MAX_PARENTS)
         self._stand_ins.mkdir(parents=True)
         self._reader = OutputReader(shlex.join([*command, "-E"]), sources)
@@ -127,7 +134,8 @@ class _Compiler:
 
     def _run(self, *options: str) -> tuple[bool, str, str]:
         """Return whether the compiler succeeded, its output and its messages."""
-        output, messages = self._scratch / "output", self._scratch / "messages"
+        output = self._scratch / "output"
+        messages = self._scratch / "messages"
         with output.open("wb") as stdout, messages.open("wb") as stderr:
             process = subprocess.Popen(  # noqa: S603 - the user's compiler
                 [*self._command, "-Wno-error", *options, *self._arguments],
@@ -153,7 +161,7 @@ class _Compiler:
             hint = "; --define sets a macro" if error[3].startswith("#error") else ""
             return Unsupported(f"{self._reader.shown(error[1])}:{error[2]}", error[3][:200] + hint)
         limits = f"{CPU_SECONDS} CPU-seconds, {MAX_MEMORY >> 30} GiB of memory or {MAX_OUTPUT >> 20} MiB of text"
-        said = "".join(f": {line[:200]}" for line in messages.strip().splitlines()[:1])
+        first_message = "".join(f": {line[:200]}" for line in messages.strip().splitlines()[:1])
         return Unsupported(
-            str(self._sources.source), f"{self._command[0]} -E failed, or needs more than {limits}{said}"
+            str(self._sources.source), f"{self._command[0]} -E failed, or needs more than {limits}{first_message}"
         )

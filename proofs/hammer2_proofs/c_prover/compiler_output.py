@@ -1,4 +1,8 @@
-"""Read the output of ``cc -E``, with the macro definitions that ``-dD`` adds to it."""
+"""Read the output of ``cc -E``, with the macro definitions that ``-dD`` adds to it.
+
+The output does not show the ``#if`` conditions, so they are read from the source files. Undefined names in them are
+noted, because a missing header might have defined one and selected other code.
+"""
 
 import codecs
 import os
@@ -73,7 +77,8 @@ class OutputReader:
         """The user's name for each path that the compiler was given."""
         self.own_files: set[str] = set()
         """The paths of the prover's files, which the report leaves out."""
-        self._sources, self._result = sources, Preprocessed(preprocessor)
+        self._sources = sources
+        self._result = Preprocessed(preprocessor)
         self._open = [_OpenFile(Place(str(sources.source), 1))]
         self._defined: set[str] = set()
         self._conditions: dict[str, list[_Condition]] = {}
@@ -163,7 +168,8 @@ class OutputReader:
             for name in tested:
                 if name not in self._defined:
                     self._result.undefined.setdefault(name, place)
-            ahead, seen = expanded[::-1], {"defined"}
+            ahead = expanded[::-1]
+            seen = {"defined"}
             while ahead:
                 if (name := ahead.pop()) in seen:
                     continue

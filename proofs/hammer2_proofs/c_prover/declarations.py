@@ -87,7 +87,8 @@ class Unit:
 
     def __init__(self, sources: Sources, constants: Mapping[str, str]) -> None:
         """Read the files. Raise Unsupported or OSError."""
-        self.source, self.constants = sources.source, constants
+        self.source = sources.source
+        self.constants = constants
         self.sources = sources
         self.text = preprocess(sources)
         self.assumptions = Assumptions()
@@ -113,11 +114,14 @@ class Unit:
             name for name in names if name in self.enumerators or self.declares(name, "variable", "function")
         }
         first: Token | None = None
-        for token in self.text.tokens if declared_names else ():
-            if first is None and token.text in declared_names:
-                first = token
-            elif first is not None and token.text == MISSING_INCLUDE:
-                raise Unsupported(first.place, f"{first.text} is declared before a missing header that may define it")
+        if declared_names:
+            for token in self.text.tokens:
+                if first is None and token.text in declared_names:
+                    first = token
+                elif first is not None and token.text == MISSING_INCLUDE:
+                    raise Unsupported(
+                        first.place, f"{first.text} is declared before a missing header that may define it"
+                    )
 
     @property
     def constants_read(self) -> list[str]:
@@ -144,8 +148,9 @@ class Unit:
 
     def _find(self, kind: Kind, name: str) -> Tokens | None:
         found = self._candidates(kind, name)
-        for item in found if kind == "variable" or len(found) > 1 else ():
-            _require_certain(item)
+        if kind == "variable" or len(found) > 1:
+            for item in found:
+                _require_certain(item)
         if kind == "variable":
             found = [item for item in found if any(token.text == "=" for token in item)] or found[:1]
         if len(found) > 1:
@@ -184,10 +189,10 @@ class Unit:
             nodes: list[Node] = parser.parse(text).ext[len(names) :]
         except c_parser.ParseError as error:
             line = re.search(r":(\d+)", str(error))
-            at = min((int(line[1]) if line else parser.clex.line_reached) - 2, len(tokens) - 1)
-            near = " ".join(token.text for token in tokens[max(at - 2, 0) : at + 2])
+            position = min((int(line[1]) if line else parser.clex.line_reached) - 2, len(tokens) - 1)
+            near = " ".join(token.text for token in tokens[max(position - 2, 0) : position + 2])
             raise Unsupported(
-                tokens[at].place, f"cannot parse `{near}`: a syntax error, or an unknown type or macro"
+                tokens[position].place, f"cannot parse `{near}`: a syntax error, or an unknown type or macro"
             ) from None
         ahead = [(node, tokens[0].place) for node in nodes]
         while ahead:
@@ -200,7 +205,8 @@ class Unit:
     def declaration(self, kind: Kind, name: str) -> Node:
         """Return the definition of a "function", "type" or "variable", or None."""
         if (kind, name) not in self._parsed:
-            item, node = self._find(kind, name), None
+            item = self._find(kind, name)
+            node = None
             if item and kind == "function":
                 body = next(i for i, token in enumerate(item) if token.text == "{")
                 item = [token for token in item[:body] if not FUNCTION_ATTRIBUTES.fullmatch(token.text)] + item[body:]
@@ -211,7 +217,8 @@ class Unit:
 
     def promises(self, function: str) -> set[str]:
         """Return the attributes that the declarations of a function give it. Refuse all that cannot be checked."""
-        tables, found = self._index.tables, set()
+        tables = self._index.tables
+        found = set()
         for item in (*tables["prototype"].get(function, []), *tables["function"].get(function, [])):
             head = item[: next((i for i, token in enumerate(item) if token.text == "{"), None)]
             found |= {token.text[1:] for token in head if FUNCTION_ATTRIBUTES.fullmatch(token.text)}

@@ -50,7 +50,8 @@ class Preprocessor:
     """Preprocesses one file. System headers are not read."""
 
     def __init__(self, sources: Sources) -> None:
-        self._sources, self._macros = sources, Macros()
+        self._sources = sources
+        self._macros = Macros()
         self._result = Preprocessed("built-in, without a C compiler", reads_system_headers=False)
         self._lines: dict[Path, list[Tokens]] = {}
         self._once: set[Path] = set()
@@ -63,10 +64,11 @@ class Preprocessor:
                 self._define(line, "")
         for path in (*self._sources.headers, self._sources.source):
             self._file(path, 0, "")
-        for name in sorted({*self._result.macros, *self._result.changed}) if self._result.missing else ():
-            if USED_BY_THE_SYSTEM.fullmatch(name):
-                reason = f"the macro {name} needs a compiler: it may change a header that was not read; {ADVICE}"
-                raise Unsupported(str(self._sources.source), reason)
+        if self._result.missing:
+            for name in sorted({*self._result.macros, *self._result.changed}):
+                if USED_BY_THE_SYSTEM.fullmatch(name):
+                    reason = f"the macro {name} needs a compiler: it may change a header that was not read; {ADVICE}"
+                    raise Unsupported(str(self._sources.source), reason)
         return self._result
 
     def _read(self, path: Path) -> list[Tokens]:
@@ -87,7 +89,8 @@ class Preprocessor:
     def _file(self, path: Path, depth: int, doubt: str) -> None:
         if path.resolve() in self._once:
             return
-        groups, text = [_Group(Place(str(path), 1), active=True, settled=True, doubt=doubt)], Tokens()
+        groups = [_Group(Place(str(path), 1), active=True, settled=True, doubt=doubt)]
+        text = Tokens()
         for line in self._read(path):
             self._macros.spend(len(line), line[0].place)
             if line[0].text != "#":
@@ -131,7 +134,8 @@ class Preprocessor:
             if kind.text.startswith("el"):
                 raise conditions.Uncertain(f"older compilers ignore #{kind.text}")
             return self._is_defined(rest[0]) == (kind.text == "ifdef")
-        ahead, tested = rest[::-1], []
+        ahead = rest[::-1]
+        tested = []
         while ahead:
             token = ahead.pop()
             if token.text == "defined" and ahead:
@@ -172,7 +176,8 @@ class Preprocessor:
             self._result.ambiguous.add(words[0].text)
 
     def _directive(self, kind: Token, rest: Tokens, path: Path, depth: int, doubt: str) -> None:
-        text, place = " ".join(token.text for token in rest), kind.place
+        text = " ".join(token.text for token in rest)
+        place = kind.place
         match kind.text:
             case "define" | "undef" if rest and NAME.fullmatch(rest[0].text):
                 self._result.changed.add(rest[0].text)

@@ -1,4 +1,12 @@
-"""Translate C expressions. Side effects and short circuits become instructions, and a pure expression remains."""
+"""Translate C expressions. Side effects and short circuits become instructions, and a pure expression remains.
+
+A returned expression reads memory only when a later instruction uses it. A value that must survive a write is therefore
+copied to a temporary with ``saved``.
+
+C leaves the order of most operands open, whereas the translation picks one. So it records the reads and writes of each
+operand, and the function is refused if they conflict. Otherwise a proof could hold for an order that the compiler does
+not use.
+"""
 
 from abc import ABC, abstractmethod
 from collections import ChainMap
@@ -142,7 +150,8 @@ class Expressions(ABC):
     def aside(self) -> Iterator[Code]:
         """Collect instructions that are not part of the function."""
         before = self.code, self.bodies
-        self.code, self.bodies = [], []
+        self.code = []
+        self.bodies = []
         yield self.code
         self.code, self.bodies = before
 
@@ -151,7 +160,8 @@ class Expressions(ABC):
         if any(map(self._may_have_effects, descendants(node))):
             raise outside(node.coord, "a size, label or fill that is not an integer constant")
         with self.aside() as code:
-            value, result = self.value(node), Variable("a constant", self.scopes[0])
+            value = self.value(node)
+            result = Variable("a constant", self.scopes[0])
             self.assign(pointer_to(result, value.type), value, node.coord)
         execution = Machine((prologue or []) + code, frozenset(), 0, {}).run({})
         [found] = execution.memory.get(result, {}).get((), [None])
@@ -167,14 +177,16 @@ class Expressions(ABC):
         return is_step or isinstance(node, c_ast.Assignment | c_ast.Compound)
 
     def _file_constant(self, node: Node) -> int:
-        names, self.names = self.names, ChainMap()
+        names = self.names
+        self.names = ChainMap()
         value = self.constant(node)
         self.names = names
         return value
 
     def unsequenced(self, place: Place, operands: Sequence[Callable[[], Expression]]) -> list[Expression]:
         """Translate operands that C may evaluate in any order. The locals of their helpers cannot interfere."""
-        found, effects = [], []
+        found = []
+        effects = []
         for operand in operands:
             start = len(self.code)
             found.append(operand())
@@ -203,10 +215,10 @@ class Expressions(ABC):
             case c_ast.UnaryOp(op="*"):
                 return self.value(node.expr)
             case c_ast.ArrayRef():
-                x, y = self.unsequenced(
+                array, index = self.unsequenced(
                     place, [partial(self.value, operand) for operand in (node.name, node.subscript)]
                 )
-                return operation("+", x, y, place)
+                return operation("+", array, index, place)
             case c_ast.StructRef():
                 base = self.value(node.name)
                 base = base.address if node.type == "." and isinstance(base, Load) else base
@@ -266,16 +278,14 @@ class Expressions(ABC):
             case c_ast.BinaryOp(op="/", left=c_ast.UnaryOp(op="sizeof"), right=c_ast.UnaryOp(op="sizeof")):
                 return self._ratio_of_sizes(self.type_of(node.left.expr), self.type_of(node.right.expr), place)
             case c_ast.BinaryOp():
-                x, y = self.unsequenced(place, [partial(self.value, operand) for operand in (node.left, node.right)])
-                return operation(node.op, x, y, place)
+                left, right = self.unsequenced(
+                    place, [partial(self.value, operand) for operand in (node.left, node.right)]
+                )
+                return operation(node.op, left, right, place)
             case c_ast.TernaryOp():
                 return self._conditional(node.cond, partial(self.value, node.iftrue), partial(self.value, node.iffalse))
             case c_ast.Assignment():
-                start = len(self.code)
-                x, y = self.unsequenced(place, [partial(self.address, node.lvalue), partial(self.value, node.rvalue)])
-                own = (i for i in range(start, len(self.code)) if not any(i in body for body in self.bodies))
-                self.orders.append((place, partial(sequencing.writes_twice, [self.code[i][1] for i in own], x)))
-                return self.update(x, node.op[:-1], y, place)
+                return self._assignment(node)
             case c_ast.Cast():
                 type = self.types.of(node.to_type, self.constant)
                 if type is None:
@@ -283,13 +293,26 @@ class Expressions(ABC):
                     return VOID
                 return converted(self.value(node.expr), type, place)
             case c_ast.ExprList():
-                for it in node.exprs[:-1]:
-                    self.discard(it)
+                for discarded in node.exprs[:-1]:
+                    self.discard(discarded)
                 return self.value(node.exprs[-1])
             case c_ast.FuncCall():
                 return self.call(node)
         name = node.__class__.__name__
         raise outside(place, CONSTRUCTS.get(name, name))
+
+    def _assignment(self, node: Node) -> Expression:
+        """Translate an assignment. Its operands may write its target only inside a call, which C sequences."""
+        place = node.coord
+        start = len(self.code)
+        target, value = self.unsequenced(place, [partial(self.address, node.lvalue), partial(self.value, node.rvalue)])
+        outside_calls = [
+            instruction
+            for position, (_, instruction) in enumerate(self.code[start:], start)
+            if not any(position in body for body in self.bodies)
+        ]
+        self.orders.append((place, partial(sequencing.writes_twice, outside_calls, target)))
+        return self.update(target, node.op[:-1], value, place)
 
     def _ratio_of_sizes(self, whole: Type, part: Type, place: Place) -> Expression:
         """Divide two sizes. For an array and its element, as in ``nitems``, the unknown layout cancels out."""
@@ -352,7 +375,8 @@ class Expressions(ABC):
             case c_ast.UnaryOp(op="!"):
                 self.branch(node.expr, target, when=not when)
             case c_ast.BinaryOp(op="&&" | "||"):
-                decisive, onward = node.op == "||", Label()
+                decisive = node.op == "||"
+                onward = Label()
                 self.branch(node.left, target if decisive == when else onward, when=decisive)
                 self.branch(node.right, target, when=when)
                 self.emit(node.coord, onward)
@@ -360,18 +384,27 @@ class Expressions(ABC):
                 test = operation("!=" if when else "==", self.value(node), ZERO, node.coord)
                 self.emit(node.coord, Jump(test, target))
 
-    def _conditional(self, test: Node, yes: Callable[[], Expression], no: Callable[[], Expression]) -> Expression:
-        place, otherwise, finish, end = test.coord, Label(), Label(), Label()
+    def _conditional(
+        self, test: Node, if_true: Callable[[], Expression], if_false: Callable[[], Expression]
+    ) -> Expression:
+        place = test.coord
+        otherwise = Label()
+        finish = Label()
+        end = Label()
         self.branch(test, otherwise, when=False)
-        x = yes()
-        self.emit(place, Jump(ONE, finish))  # x is stored last, because the result's type depends on y
+        true_value = if_true()
+        self.emit(place, Jump(ONE, finish))  # it is stored last, because the result's type depends on both values
         self.emit(place, otherwise)
-        y = no()
-        type = y.type if is_null(x) and isinstance(y.type, Pointer) and not is_null(y) else x.type
-        if isinstance(x.type, Integer) and isinstance(y.type, Integer):
-            type = common(x.type, y.type)
+        false_value = if_false()
+        type = (
+            false_value.type
+            if is_null(true_value) and isinstance(false_value.type, Pointer) and not is_null(false_value)
+            else true_value.type
+        )
+        if isinstance(true_value.type, Integer) and isinstance(false_value.type, Integer):
+            type = common(true_value.type, false_value.type)
         result = self.temporary(type)
-        for value, following in ((y, finish), (x, end)):
+        for value, following in ((false_value, finish), (true_value, end)):
             if type is not None:
                 self.assign(result, value, place)
             self.emit(place, Jump(ONE, end))

@@ -81,7 +81,7 @@ def _outermost(tokens: Tokens) -> Iterator[int]:
 def separated(tokens: Tokens, separator: str) -> list[Tokens]:
     """Split at a separator outside all brackets, and leave out empty pieces."""
     cuts = [-1, *(i for i in _outermost(tokens) if tokens[i].text == separator), len(tokens)]
-    return [tokens[a + 1 : b] for a, b in pairwise(cuts) if b > a + 1]
+    return [tokens[before + 1 : after] for before, after in pairwise(cuts) if after > before + 1]
 
 
 def _text(tokens: Tokens, i: int) -> str:
@@ -112,19 +112,23 @@ def _stands_for_attribute(tokens: Tokens, i: int, end: int) -> bool:
 def _is_cast(tokens: Tokens, end: int) -> bool:
     """Test whether a bracket may end a cast. Only a parameter list, which follows a name, certainly does not."""
     depth = 0
-    for i in range(end, -1, -1) if tokens[end].text == ")" else ():
-        depth += DEPTH.get(tokens[i].text, 0)
-        if depth == 0:
-            return not _is_name(_text(tokens, i - 1)) or _text(tokens, i - 1) in BEFORE_EXPRESSIONS
+    if tokens[end].text == ")":
+        for i in range(end, -1, -1):
+            depth += DEPTH.get(tokens[i].text, 0)
+            if depth == 0:
+                return not _is_name(_text(tokens, i - 1)) or _text(tokens, i - 1) in BEFORE_EXPRESSIONS
     return False
 
 
 def normalized(tokens: Tokens, assumed: set[str]) -> Tokens:
     """Drop harmless attributes, and fold each other extension into one token. Note the macros that are assumed."""
-    kept, i = Tokens(), 0
+    kept = Tokens()
+    i = 0
     while i < len(tokens):
-        token, end = tokens[i], i
-        is_call, texts = _text(tokens, i + 1) == "(", [SPELLINGS.get(token.text, token.text)]
+        token = tokens[i]
+        end = i
+        is_call = _text(tokens, i + 1) == "("
+        texts = [SPELLINGS.get(token.text, token.text)]
         if (token.text in ("__attribute__", "__attribute") and is_call) or token.text == _text(tokens, i + 1) == "[":
             end = closing(tokens, i + is_call)
             texts = [*_attributes(tokens[i + is_call + 2 : end - 1])]
@@ -138,7 +142,8 @@ def normalized(tokens: Tokens, assumed: set[str]) -> Tokens:
             last = closing(tokens, i + 1) if is_call and token.text in ("__aligned", "__printflike") else i
             if _stands_for_attribute(tokens, i, last):
                 assumed.add(token.text)
-                end, texts = last, [*_attributes([token._replace(text=KERNEL_ATTRIBUTES[token.text])])]
+                end = last
+                texts = [*_attributes([token._replace(text=KERNEL_ATTRIBUTES[token.text])])]
         if texts == [token.text]:
             kept.append(token)
         else:
@@ -158,37 +163,45 @@ def _opens_tag(tokens: Tokens, i: int) -> bool:
 
 def _items(tokens: Tokens) -> Iterator[Tokens]:
     """Split at the end of each declaration and function."""
-    start, initializer = 0, False
+    start = 0
+    initializer = False
     for i in _outermost(tokens):
-        text, first = tokens[i].text, tokens[start].text
+        text = tokens[i].text
+        first = tokens[start].text
         initializer |= text == "="
         is_body = text == "{" and not initializer and not _opens_tag(tokens, i)
         is_whole = text == "(" and i == start + 1 and WHOLE_DECLARATIONS.fullmatch(first)
         is_include = i == start and text == MISSING_INCLUDE
         if text == ";" or is_body or is_whole or is_include:
             end = closing(tokens, i) + 1
-            yield from [tokens[start:end]] if text == ";" or is_body else []
-            start, initializer = end, False
+            if text == ";" or is_body:
+                yield tokens[start:end]
+            start = end
+            initializer = False
 
 
 def declared(item: Tokens) -> Iterator[tuple[str, Tokens]]:
     """Yield each name that a declaration may introduce, with the rest of its declarator."""
-    has_type, is_typedef = False, any(token.text == "typedef" for token in item)
+    has_type = False
+    is_typedef = any(token.text == "typedef" for token in item)
     for piece in separated([token for token in item if token.text not in ("", ";")], ","):
         named = False
         for i in _outermost(piece):
-            text, after = piece[i].text, _text(piece, i + 1)
+            text = piece[i].text
+            after = _text(piece, i + 1)
             if text in ("=", "{"):
                 break
             if text == "(" and not named:
                 inner = next((token.text for token in piece[i : closing(piece, i)] if _is_name(token.text)), None)
-                yield from [(inner, [])] if inner else []
+                if inner:
+                    yield inner, []
                 named = True
             elif _is_name(text) and _text(piece, i - 1) not in TAGS:
                 is_called = after == "(" and _text(piece, i + 2) != "*" and not (is_typedef or text.endswith("_t"))
                 if has_type or is_called or after in ("", "=", "["):  # without a type, C assumes int
                     yield text, piece[i + 1 :]
-                named, has_type = has_type, True
+                named = has_type
+                has_type = True
             has_type |= text in TYPE_WORDS or text in TAGS
 
 
@@ -226,7 +239,10 @@ class Index:
         item = self._without_bodies(item)
         is_type = any(token.text == "typedef" for token in item)
         for name, rest in declared(item):
-            self._add("type" if is_type else "prototype" if _is_prototype(rest) else "variable", name, item)
+            if is_type:
+                self._add("type", name, item)
+            else:
+                self._add("prototype" if _is_prototype(rest) else "variable", name, item)
 
     def _add(self, kind: Kind, name: str, item: Tokens) -> None:
         self.order.setdefault((kind, name), len(self.order))
@@ -239,7 +255,8 @@ class Index:
 
     def _without_bodies(self, item: Tokens) -> Tokens:
         """Index each definition of a structure, union or enumeration, at any depth, and leave only its tag."""
-        kept, i = Tokens(), 0
+        kept = Tokens()
+        i = 0
         while i < len(item):
             keywords = [k for k, token in enumerate(kept) if token.text in TAGS] if _opens_tag(item, i) else []
             if not keywords:
@@ -257,7 +274,8 @@ class Index:
                 token for token in item[after : after + 1] if keyword.text == "enum" and token.text.startswith("__")
             ]
             tag = self._add_tag(keyword, head, body, [*item[end:after], *unknown], item[i])
-            kept[keywords[-1] + 1 :], i = [tag], after
+            kept[keywords[-1] + 1 :] = [tag]
+            i = after
         return kept
 
     def _add_tag(self, keyword: Token, head: Tokens, body: Tokens, tail: Tokens, brace: Token) -> Token:
@@ -269,14 +287,16 @@ class Index:
             if token not in names[:1] and (token.text, keyword.text) != ("@packed", "struct")
         ]
         extras = [token._replace(text=f"@{token.text.lstrip('@')}") if token.text else token for token in extras]
-        extras += [Token("", brace.place, brace.doubt)] if brace.doubt else []
+        if brace.doubt:
+            extras.append(Token("", brace.place, brace.doubt))
         if not names:
             key = (keyword.place, *(token.text for token in (*extras, *body)))
             names = [Token(self._anonymous.setdefault(key, f"anonymous${len(self._anonymous)}"), keyword.place)]
         for name in names:
             self._add("tag", name.text, extras + body)
-        for piece in separated(body, ",") if keyword.text == "enum" else ():
-            for enumerator in [token.text for token in piece if _is_name(token.text)][:1]:
-                if self.enumerators.setdefault(enumerator, names[0].text) != names[0].text:
-                    self._add("tag", self.enumerators[enumerator], body)
+        if keyword.text == "enum":
+            for piece in separated(body, ","):
+                for enumerator in [token.text for token in piece if _is_name(token.text)][:1]:
+                    if self.enumerators.setdefault(enumerator, names[0].text) != names[0].text:
+                        self._add("tag", self.enumerators[enumerator], body)
         return names[0]

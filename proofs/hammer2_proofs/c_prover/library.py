@@ -1,4 +1,8 @@
-"""Translate the calls of functions and macros that the port does not define: assertions, messages and the like."""
+"""Translate the calls of functions and macros that the port does not define: assertions, messages and the like.
+
+Such a *primitive* is assumed to have its usual meaning, and is refused if its declarations suggest another. The
+arguments of a message are still evaluated, because they may have side effects or undefined behaviour.
+"""
 
 import copy
 import re
@@ -234,12 +238,13 @@ class Library(Expressions):
         for role, argument in zip(roles, arguments, strict=False):
             if role == "stream" and not self._is_stream(argument):
                 raise outside(place, "a message to a stream other than stdout and stderr")
-            for text in _formats(argument) if role == "format" else ():
-                letters = list(_conversions(text, place))
-                if len(roles) + len(letters) > len(arguments):
-                    raise Unsupported(place, f"{name} is called with too few arguments for its format")
-                texts |= {i for i, letter in enumerate(letters, len(roles)) if letter == "s"}
-                floats |= not {*letters}.isdisjoint("feg")
+            if role == "format":
+                for text in _formats(argument):
+                    letters = list(_conversions(text, place))
+                    if len(roles) + len(letters) > len(arguments):
+                        raise Unsupported(place, f"{name} is called with too few arguments for its format")
+                    texts |= {i for i, letter in enumerate(letters, len(roles)) if letter == "s"}
+                    floats |= not {*letters}.isdisjoint("feg")
         if floats and texts:  # if a number had the wrong type, %s would get another argument
             raise outside(place, "a message with both %s and floating point")
         self.unsequenced(
@@ -267,7 +272,8 @@ class Library(Expressions):
 
     def _printed(self, node: Node, *, floats: bool) -> Expression:
         """Translate an expression whose value is only printed. It may use members and globals that are no inputs."""
-        place, printed = node.coord, partial(self._printed, floats=floats)
+        place = node.coord
+        printed = partial(self._printed, floats=floats)
         match node:
             case c_ast.Constant() if floats or not _is_float(node):
                 pass

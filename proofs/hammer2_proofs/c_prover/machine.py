@@ -1,4 +1,13 @@
-"""Execute a program on symbolic or concrete inputs. All paths are followed, and merged where they meet."""
+"""Execute a program on symbolic or concrete inputs. All paths are followed, and merged where they meet.
+
+A state's *guard* is the condition on the inputs under which execution reaches it. A conditional jump splits a state in
+two. The guards of all states are therefore disjoint, so merging is exact, and it keeps the number of states from
+doubling at each branch.
+
+No input is dropped silently. It reaches the end, fails an assertion, or is recorded as a *hazard* (undefined behaviour)
+or an *overrun* (a loop that needs more rounds). A proof must rule out the last two. A variable whose scope is None
+belongs to the caller.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -90,15 +99,21 @@ class Machine:
 
     def __init__(self, code: Code, outputs: frozenset[Address], unroll: int, more: Mapping[Place, int]) -> None:
         """Only ``outputs`` may be written among the caller's objects. ``more`` overrides ``unroll`` for some loops."""
-        self._code, self._outputs, self._unroll, self._more = code, outputs, unroll, more
-        self._labels = {instruction: at for at, (_, instruction) in enumerate(code) if isinstance(instruction, Label)}
+        self._code = code
+        self._outputs = outputs
+        self._unroll = unroll
+        self._more = more
+        self._labels = {
+            instruction: position for position, (_, instruction) in enumerate(code) if isinstance(instruction, Label)
+        }
         self._waiting: dict[int, list[State]] = {}
         self._rounds: dict[int, _Rounds] = {}
         self._ended: list[State] = []
         self._execution = Execution()
         self._pointees: dict[words.Alternative, Type] = {}
         """The type of each object whose address became a ``void *``."""
-        self._state, self._place = State(paths.ALWAYS, {}), Place("", 0)
+        self._state = State(paths.ALWAYS, {})
+        self._place = Place("", 0)
 
     def run(self, memory: Memory) -> Execution:
         """Execute the code. The earliest waiting instruction goes first, so that all paths to a label meet there."""
@@ -107,24 +122,24 @@ class Machine:
             if not self._waiting:
                 self._execution.memory = _merged(self._ended).memory if self._ended else memory
                 return self._execution
-            at = min(self._waiting)
-            states = self._waiting.pop(at)
-            if at == len(self._code):
+            position = min(self._waiting)
+            states = self._waiting.pop(position)
+            if position == len(self._code):
                 self._ended += states
                 continue
-            self._place, instruction = self._code[at]
+            self._place, instruction = self._code[position]
             if isinstance(instruction, Label):
                 states = [_within(state, instruction) for state in states]
             self._state = _merged(states)
             try:
-                self._step(at)
+                self._step(position)
             except _NoValue:
                 continue
         raise Unsupported(self._place, f"the function takes more than {MAX_STEPS:,} steps")
 
-    def _step(self, at: int) -> None:
+    def _step(self, position: int) -> None:
         state = self._state
-        match self._code[at][1]:
+        match self._code[position][1]:
             case Store(address, value, initial):
                 new = self._value(value)
                 for target, condition in self._writable(address, initial=initial):
@@ -141,31 +156,34 @@ class Machine:
             case Jump(condition, target):
                 test = words.truth(self._value(condition))
                 if test is True:
-                    self._jump(at, self._labels[target], state)
+                    self._jump(position, self._labels[target], state)
                     return
                 if test is not False:
                     taken, state.guard = paths.split(state.guard, test)
-                    self._jump(at, self._labels[target], State(taken, dict(state.memory)))
-        self._waiting.setdefault(at + 1, []).append(state)
+                    self._jump(position, self._labels[target], State(taken, dict(state.memory)))
+        self._waiting.setdefault(position + 1, []).append(state)
 
-    def _jump(self, at: int, target: int, state: State) -> None:
-        if target <= at:
-            before = self._rounds.get(at, _Rounds())
-            total, earlier = before.total, before.earlier
-            self._rounds = {
-                k: rounds for k, rounds in self._rounds.items() if not target <= k < at
-            }  # inner loops start again
+    def _jump(self, position: int, target: int, state: State) -> None:
+        """Queue a state at the target. A backward jump is a round of a loop, and counts towards its limits."""
+        if target <= position:
+            before = self._rounds.get(position, _Rounds())
+            total = before.total
+            earlier = before.earlier
+            # Inner loops start again.
+            self._rounds = {jump: rounds for jump, rounds in self._rounds.items() if not target <= jump < position}
             concrete = state.guard == paths.ALWAYS
             if concrete and earlier is not None and _identical(earlier, state.memory):
                 self._execution.hazards.append(Hazard(self._place, "a loop that never ends", when=True))
                 return
-            open_ = before.open + (not concrete and state.guard != before.guard)
-            if total >= MAX_ROUNDS or open_ > self._more.get(self._place, self._unroll):
+            symbolic_rounds = before.open
+            if not concrete and state.guard != before.guard:
+                symbolic_rounds += 1
+            if total >= MAX_ROUNDS or symbolic_rounds > self._more.get(self._place, self._unroll):
                 self._execution.overruns.append((self._place, paths.condition_of(state.guard)))
                 return
             if total.bit_count() <= 1:  # Brent's cycle detection
                 earlier = dict(state.memory)
-            self._rounds[at] = _Rounds(total + 1, open_, state.guard, earlier)
+            self._rounds[position] = _Rounds(total + 1, symbolic_rounds, state.guard, earlier)
         self._waiting.setdefault(target, []).append(state)
 
     def _report(self, when: Truth, behaviour: str) -> None:
@@ -176,6 +194,7 @@ class Machine:
     # ------------------------------------------------------------ memory
 
     def _targets(self, address: Expression) -> list[tuple[Address, Truth]]:
+        """Return the objects that a pointer may refer to, each with its condition. Report invalid pointers."""
         found = words.targets(self._value(address), self._report)
         if not found:
             raise _NoValue
@@ -205,7 +224,7 @@ class Machine:
         is_slot = source.variable.scope is None and any(isinstance(step, Index) for step in source.path)
         beyond = ", beyond the last slot" if is_slot else ""
         self._report(conjunction(condition, found.get(UNSET, False)), f"an uninitialized read of {source}{beyond}")
-        return [(content, conjunction(condition, c)) for content, c in found.items() if content is not UNSET]
+        return [(content, conjunction(condition, when)) for content, when in found.items() if content is not UNSET]
 
     def _parts(self, address: Address) -> dict[Path, Word]:
         size = len(address.path)
@@ -213,8 +232,10 @@ class Machine:
         return {path[size:]: cell for path, cell in cells.items() if path[:size] == address.path}
 
     def _copy(self, targets: list[tuple[Address, Truth]], source: Expression | None) -> None:
+        """Copy a whole object. Without a source, the targets become uninitialized."""
         new: dict[Path, Word] = {}
-        for i, (origin, condition) in enumerate(self._targets(source) if source else ()):
+        origins = self._targets(source) if source else []
+        for i, (origin, condition) in enumerate(origins):
             new = _chosen(condition, self._parts(origin), new) if i else self._parts(origin)
         for target, condition in targets:
             if target.variable.scope is None:
@@ -240,28 +261,29 @@ class Machine:
             case Part(_, address, step):
                 return {target.at(step): condition for target, condition in self._targets(address)}
             case Convert(type, operand):
-                x = self._value(operand)
+                word = self._value(operand)
                 if isinstance(operand.type, Integer):
-                    self._require_numbers(x)
-                return words.convert(x, type)
+                    self._require_numbers(word)
+                return words.convert(word, type)
             case Reinterpret(type, operand):
                 return self._reinterpreted(self._value(operand), operand.type, type)
             case Binary(type, name, left, right):
-                x, y = self._value(left), self._value(right)
-                if isinstance(left.type, Pointer):
-                    self._check_pointers(name, x, y)
-                self._require_numbers(
-                    *(value for value, side in ((x, left), (y, right)) if isinstance(side.type, Integer))
-                )
-                if name in ("==", "!="):
-                    return words.of_truth(words.equal(x, y) if name == "==" else negation(words.equal(x, y)))
-                if name in ("<", ">="):
-                    return words.of_truth(words.less(x, y) if name == "<" else negation(words.less(x, y)))
-                if not isinstance(type, Integer):
-                    return words.moved(x, y, self._report)
-                if isinstance(left.type, Pointer):
-                    return words.distance(x, y, self._report)
-                return words.binary(name, x, y, type, self._report)
+                return self._binary(type, name, left, right)
+
+    def _binary(self, type: Type, name: str, left: Expression, right: Expression) -> Word:
+        x, y = self._value(left), self._value(right)
+        if isinstance(left.type, Pointer):
+            self._check_pointers(name, x, y)
+        self._require_numbers(*(value for value, side in ((x, left), (y, right)) if isinstance(side.type, Integer)))
+        if name in ("==", "!="):
+            return words.of_truth(words.equal(x, y) if name == "==" else negation(words.equal(x, y)))
+        if name in ("<", ">="):
+            return words.of_truth(words.less(x, y) if name == "<" else negation(words.less(x, y)))
+        if not isinstance(type, Integer):
+            return words.moved(x, y, self._report)
+        if isinstance(left.type, Pointer):
+            return words.distance(x, y, self._report)
+        return words.binary(name, x, y, type, self._report)
 
     def _require_numbers(self, *integers: Word) -> None:
         if any(Address(TEXT) in value for value in integers):
@@ -276,13 +298,15 @@ class Machine:
                 raise outside(self._place, "a conversion between pointer types")
         return pointer
 
-    def _check_pointers(self, operator: str, x: Word, y: Word) -> None:
+    def _check_pointers(self, operator: str, left: Word, right: Word) -> None:
         """Rule out the results that depend on where the compiler puts objects."""
-        texts = [Address(TEXT) in value for value in (x, y)]
+        texts = [Address(TEXT) in value for value in (left, right)]
         if all(texts) or (any(texts) and operator not in ("==", "!=")):
             raise outside(self._place, "a comparison of strings, or an index into one,")
         if operator in ("==", "!="):
-            self._report(words.may_touch(x, y), "a comparison of a pointer past the end with one to another object")
+            self._report(
+                words.may_touch(left, right), "a comparison of a pointer past the end with one to another object"
+            )
 
 
 def _within(state: State, label: Label) -> State:
@@ -290,23 +314,31 @@ def _within(state: State, label: Label) -> State:
     ended = {region for region in state.memory if region.scope is not None and region.scope not in label.scopes}
     memory = {region: cells for region, cells in state.memory.items() if region not in ended}
 
-    def dangles(x: words.Alternative) -> bool:
-        return isinstance(x, Address) and x.variable in ended
+    def dangles(word: words.Alternative) -> bool:
+        return isinstance(word, Address) and word.variable in ended
 
     if any(region.escapes for region in ended):
         for variable, cells in memory.items():
-            stale = {path: x for path, x in cells.items() if any(map(dangles, x))}
-            for path, x in stale.items():
-                fresh = words.word((UNSET if dangles(content) else content, c) for content, c in x.items())
+            stale = {path: word for path, word in cells.items() if any(map(dangles, word))}
+            for path, word in stale.items():
+                fresh = words.word((UNSET if dangles(content) else content, when) for content, when in word.items())
                 memory[variable] = memory[variable] | {path: fresh}
     return State(state.guard, memory)
 
 
-def _chosen(condition: Truth, x: dict[Path, Word], y: dict[Path, Word]) -> dict[Path, Word]:
-    return x if x is y else {path: words.choose(condition, x.get(path, BLANK), y.get(path, BLANK)) for path in x | y}
+def _chosen(condition: Truth, if_true: dict[Path, Word], if_false: dict[Path, Word]) -> dict[Path, Word]:
+    return (
+        if_true
+        if if_true is if_false
+        else {
+            path: words.choose(condition, if_true.get(path, BLANK), if_false.get(path, BLANK))
+            for path in if_true | if_false
+        }
+    )
 
 
 def _merged(states: Sequence[State]) -> State:
+    """Merge states with disjoint guards into one, in which each cell chooses between their values."""
     if len(states) == 1:
         return states[0]
     guards = [state.guard for state in states]
@@ -319,11 +351,12 @@ def _merged(states: Sequence[State]) -> State:
     return State(paths.union(guards), memory)
 
 
-def _identical(a: Memory, b: Memory) -> bool:
-    def same(x: Word, y: Word) -> bool:
-        return x is y or (len(x) == 1 and x.keys() == y.keys())
+def _identical(before: Memory, after: Memory) -> bool:
+    def same(old: Word, new: Word) -> bool:
+        return old is new or (len(old) == 1 and old.keys() == new.keys())
 
-    return a.keys() == b.keys() and all(
-        a[region].keys() == b[region].keys() and all(same(x, b[region][path]) for path, x in a[region].items())
-        for region in a
+    return before.keys() == after.keys() and all(
+        before[region].keys() == after[region].keys()
+        and all(same(old, after[region][path]) for path, old in before[region].items())
+        for region in before
     )

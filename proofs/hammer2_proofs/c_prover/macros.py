@@ -1,4 +1,9 @@
-"""Expand macros without a compiler, by Prosser's algorithm: each token carries the macros that may not expand in it."""
+"""Expand macros without a compiler, by Prosser's algorithm: each token carries the macros that may not expand in it.
+
+That *hide set*, ``Token.hidden``, stops a recursive macro. A *doubt* is a reason why a real compiler might produce
+other tokens, such as a header that was not read. It passes from a macro and its arguments to the whole expansion. An
+empty token carries it even if the expansion is empty.
+"""
 
 import re
 from typing import Final, NamedTuple
@@ -26,7 +31,8 @@ def _definition(name: Token, rest: Tokens) -> Macro:
         raise Unsupported(name.place, f"the parameters of the macro {name.text} are not closed")
     inside = texts[1 : texts.index(")")]
     parameters = [word for word in inside if NAME.fullmatch(word)]
-    parameters += ["__VA_ARGS__"] if inside[-2:] in (["..."], [",", "..."]) else []
+    if inside[-2:] in (["..."], [",", "..."]):
+        parameters.append("__VA_ARGS__")
     return Macro(parameters, "..." in inside, rest[len(inside) + 2 :])
 
 
@@ -98,14 +104,15 @@ class Macros:
 
     def expand(self, tokens: Tokens) -> Tokens:
         """Expand all macros."""
-        ahead, done = tokens[::-1], []
+        ahead = tokens[::-1]
+        output = []
         while ahead:
             token = ahead.pop()
             if token.text in OF_THE_COMPILER:
                 raise Unsupported(token.place, f"{token.text} needs a compiler; install one, or set $CC")
             macro = None if token.text in token.hidden else self.defined.get(token.text)
             if macro is None or (macro.parameters is not None and (not ahead or ahead[-1].text != "(")):
-                done.append(token)
+                output.append(token)
                 continue
             arguments, used = ({}, [token]) if macro.parameters is None else self._arguments(token, macro, ahead)
             hidden = token.hidden & used[-1].hidden | {token.text}
@@ -116,30 +123,34 @@ class Macros:
                 Token(part.text, token.place, part.doubt or doubt, part.spaced, part.hidden | hidden, part.may_be_macro)
                 for part in body[::-1]
             ]
-            done += [Token("", token.place, doubt)] if doubt else []
-        return done
+            if doubt:
+                output.append(Token("", token.place, doubt))
+        return output
 
     def _arguments(self, name: Token, macro: Macro, ahead: Tokens) -> tuple[dict[str, Tokens], Tokens]:
         """Take a call's arguments from the tokens ahead. Also return all the tokens that were taken."""
-        parameters, depth, used = macro.parameters or [], 0, [ahead.pop()]
-        found: list[Tokens] = [[]]
+        parameters = macro.parameters or []
+        depth = 0
+        used = [ahead.pop()]
+        arguments: list[Tokens] = [[]]
         while ahead and (depth or ahead[-1].text != ")"):
-            used.append(token := ahead.pop())
+            token = ahead.pop()
+            used.append(token)
             depth += {"(": 1, ")": -1}.get(token.text, 0)
-            if token.text == "," and not depth and not (macro.variadic and len(found) == len(parameters)):
-                found.append([])
+            if token.text == "," and not depth and not (macro.variadic and len(arguments) == len(parameters)):
+                arguments.append([])
             else:
-                found[-1].append(token)
+                arguments[-1].append(token)
         if not ahead:
             raise Unsupported(name.place, f"the call of the macro {name.text} is not closed before the next directive")
         self.spend(len(used), name.place)
-        if macro.variadic and len(found) < len(parameters):
-            found.append([])
-        elif macro.variadic and len(found) > 1 and not found[-1]:  # an empty argument is not an absent one
-            found[-1] = [Token("", name.place)]
-        if len(found) != len(parameters) and (parameters or found != [[]]):
+        if macro.variadic and len(arguments) < len(parameters):
+            arguments.append([])
+        elif macro.variadic and len(arguments) > 1 and not arguments[-1]:  # an empty argument is not an absent one
+            arguments[-1] = [Token("", name.place)]
+        if len(arguments) != len(parameters) and (parameters or arguments != [[]]):
             raise Unsupported(name.place, f"the macro {name.text} is called with the wrong number of arguments")
-        return dict(zip(parameters, found, strict=False)), [*used, ahead.pop()]
+        return dict(zip(parameters, arguments, strict=False)), [*used, ahead.pop()]
 
     def _expanded_argument(self, argument: Tokens) -> Tokens:
         return [
@@ -150,25 +161,30 @@ class Macros:
         ]
 
     def _substituted(self, macro: Macro, arguments: dict[str, Tokens], place: Place) -> Tokens:
-        body, done = macro.body, Tokens()
+        """Put the arguments into a macro's body. Each is expanded first, unless it is an operand of # or ##."""
+        body = macro.body
+        output = Tokens()
         expanded: dict[str, Tokens] = {}
-        rest = (macro.parameters or [])[-1:] if macro.variadic else []
+        variadic_names = (macro.parameters or [])[-1:] if macro.variadic else []
         for i, token in enumerate(body):
             before, after = (body[k].text if 0 <= k < len(body) else "" for k in (i - 1, i + 1))
             if token.text == "##" or (token.text == "#" and after in arguments):
                 continue
             piece = arguments.get(token.text, [token])
             if before == "#" and token.text in arguments:
-                piece, before = [_quoted(piece, place)], body[i - 2].text if i > 1 else ""
+                piece = [_quoted(piece, place)]
+                before = body[i - 2].text if i > 1 else ""
             elif token.text in arguments and "##" not in (before, after):
                 if token.text not in expanded:
                     expanded[token.text] = self._expanded_argument(piece)
                 piece = expanded[token.text]
             self.spend(len(piece), place)
-            if before != "##" or not done:
-                done += piece or [Token("", place)]
-            elif token.text in rest and done[-1].text == ",":  # GNU C drops this comma if there are no arguments
-                done[-1:] = [done[-1], *piece] if piece else []
+            if before != "##" or not output:
+                output += piece or [Token("", place)]
+            elif (
+                token.text in variadic_names and output[-1].text == ","
+            ):  # GNU C drops this comma if there are no arguments
+                output[-1:] = [output[-1], *piece] if piece else []
             elif piece:
-                done[-1:] = [_pasted(done[-1], piece[0]) if done[-1].text else piece[0], *piece[1:]]
-        return [token for token in done if token.text or token.doubt]
+                output[-1:] = [_pasted(output[-1], piece[0]) if output[-1].text else piece[0], *piece[1:]]
+        return [token for token in output if token.text or token.doubt]

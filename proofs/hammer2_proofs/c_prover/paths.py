@@ -42,7 +42,8 @@ def split(guard: Guard, test: Truth) -> tuple[Guard, Guard]:
 
 def union(guards: Iterable[Guard]) -> Guard:
     """Join disjoint guards."""
-    ahead, sides = [side for guard in guards for side in guard], set[Side]()
+    ahead = [side for guard in guards for side in guard]
+    sides = set[Side]()
     while ahead:
         side = ahead.pop()
         if side.other in sides:

@@ -15,6 +15,14 @@ LP64: Final = {"__SIZEOF_INT__": "4", "__SIZEOF_LONG__": "8", "__SIZEOF_POINTER_
 
 def preprocess(sources: Sources) -> Preprocessed:
     """Return the tokens of a file and its headers. Raise Unsupported or OSError."""
+    result = _run_preprocessor(sources)
+    _check_macros(result, sources)
+    if result.missing:
+        _check_missing_headers(result, str(sources.source))
+    return result
+
+
+def _run_preprocessor(sources: Sources) -> Preprocessed:
     source = str(sources.source)
     if sources.is_preprocessed:
         if sources.headers or sources.defines or sources.include_dirs or sources.compiler:
@@ -31,6 +39,12 @@ def preprocess(sources: Sources) -> Preprocessed:
             raise Unsupported(source, f"{reason}; use GCC or Clang, without -undef")
     else:
         result = Preprocessor(sources).preprocess()
+    return result
+
+
+def _check_macros(result: Preprocessed, sources: Sources) -> None:
+    """Refuse a target that is not LP64, and an assumed name that the preprocessor has already expanded."""
+    source = str(sources.source)
     for name, size in LP64.items():
         if result.macros.get(name, size).strip() != size:
             raise Unsupported(source, f"only LP64 targets are supported, but {name} is {result.macros[name].strip()}")
@@ -38,17 +52,19 @@ def preprocess(sources: Sources) -> Preprocessed:
         if result.macros.get(name, name).strip() != name:
             remedy = "prove the .c file with a compiler, and give the header that provides it with --header"
             raise Unsupported(source, f"the macro {name} is expanded before --assume can replace it; {remedy}")
-    if result.missing:
-        # The prelude stands in for HAMMER2's headers and the system's, but not for one such as config.h.
-        own_headers = [name for name in result.missing if not ("/" in name or KNOWN_HEADERS.fullmatch(name))]
-        for name, place in result.undefined.items():
-            if name in prelude.MACRO_NAMES and name not in result.macros:
-                reason = f"a condition tests {name}, whose header is missing; see --include-dir and --define"
-                raise Unsupported(place, reason)
-            if own_headers and place.file == source:
-                reason = f"a condition tests {name}, which the missing {own_headers[0]} may define; see --include-dir"
-                raise Unsupported(place, reason)
-    return result
+
+
+def _check_missing_headers(result: Preprocessed, source: str) -> None:
+    """Refuse a condition that a missing header may decide, since the proof could be about the wrong branch."""
+    # The prelude stands in for HAMMER2's headers and the system's, but not for one such as config.h.
+    own_headers = [name for name in result.missing if not ("/" in name or KNOWN_HEADERS.fullmatch(name))]
+    for name, place in result.undefined.items():
+        if name in prelude.MACRO_NAMES and name not in result.macros:
+            reason = f"a condition tests {name}, whose header is missing; see --include-dir and --define"
+            raise Unsupported(place, reason)
+        if own_headers and place.file == source:
+            reason = f"a condition tests {name}, which the missing {own_headers[0]} may define; see --include-dir"
+            raise Unsupported(place, reason)
 
 
 def shows_its_target(text: Preprocessed) -> bool:

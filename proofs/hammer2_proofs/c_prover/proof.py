@@ -1,4 +1,10 @@
-"""Prove or refute the claims about a port's function, for one number of slots after another."""
+"""Prove or refute the claims about a port's function, for one number of slots after another.
+
+For each size, the port runs once on symbolic inputs for each call that a goal makes. Its outputs are used only after
+the solver has ruled out undefined behaviour and loops that outrun their unrolling; a loop that does is unrolled twice
+as far. Every counterexample is executed concretely before it is reported. A property whose hypothesis no call of the
+largest size meets is reported as vacuous, not as proved.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -95,30 +101,37 @@ class _Symbolic:
     """Evaluates goals on all inputs of one size."""
 
     def __init__(self, function: Function, standard: Standard, inputs: Lifted, timeout: float) -> None:
-        self._function, self._timeout = function, timeout
+        self._function = function
+        self._timeout = timeout
         self._known: dict[tuple[object, ...], tuple[object, Lifted]] = {}
         self.case, self.other, domain = inputs
         self._hypotheses = (conjunction(*domain), standard.admits(self, self.case))
         self._ask = Abstraction(self._hypotheses, self.case.nmasters if function.decision == "check" else None).ask
 
     def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
+        value, _ = self._lifted(function, arguments)
+        return value
+
+    def _lifted(self, function: Callable[..., object], arguments: tuple[object, ...]) -> Lifted:
+        """Return a call's value and the condition that it raises. The cache keeps the arguments' ids in use."""
         key = (function, *map(id, arguments))
         if key not in self._known:
             lifter = Lifter()
             value = lifter.lift(function, *arguments)
             self._known[key] = arguments, (value, disjunction(*(demand.when for demand in lifter.demanded)))
-        return self._known[key][1][0]
+        _, result = self._known[key]
+        return result
 
     def holds(self, predicate: Callable[..., object], *arguments: object) -> Truth:
-        value = self.python(predicate, *arguments)
-        return conjunction(value, negation(self._known[predicate, *map(id, arguments)][1][1]))
+        value, raises = self._lifted(predicate, arguments)
+        return conjunction(value, negation(raises))
 
     def port(self, case: Case) -> Lifted:
         """Execute the port, after proving that its loops end within their unrolling and that it has no hazard."""
-        more: dict[Place, int] = {}
+        unroll_by_loop: dict[Place, int] = {}
         unroll = len(case.slots) + 1
         while (key := (id(case),)) not in self._known:
-            outputs, execution = self._function.run(case, unroll, more)
+            outputs, execution = self._function.run(case, unroll, unroll_by_loop)
             read = self.refute(negation(disjunction(*(hazard.when for hazard in execution.hazards))))
             read = read or self.refute(negation(disjunction(*(when for _, when in execution.overruns))))
             if read is None:
@@ -130,9 +143,9 @@ class _Symbolic:
             loops = {place for place, when in execution.overruns if read(when)}
             if not loops:
                 raise NotReproduced(f"{self._function.name} has no undefined behaviour on {read(case)}")
-            if exact.overruns or any(more.get(loop, unroll) >= MAX_ROUNDS for loop in loops):
+            if exact.overruns or any(unroll_by_loop.get(loop, unroll) >= MAX_ROUNDS for loop in loops):
                 raise _Undecided(f"{min(loops)}: the loop may take more than {MAX_ROUNDS} rounds")
-            more |= {loop: 2 * more.get(loop, unroll) for loop in loops}
+            unroll_by_loop |= {loop: 2 * unroll_by_loop.get(loop, unroll) for loop in loops}
         return self._known[key][1]
 
     def refute(self, goal: Truth) -> Callable[[Lifted], Lifted] | None:
@@ -158,7 +171,10 @@ class Proof:
         self, function: Function, standard: Standard, claims: Sequence[Claim], sizes: Sequence[int], shrink: Shrink
     ) -> None:
         """The first claim is that of defined behaviour. The others mean nothing where it fails."""
-        self.function, self.standard, self.sizes, self._shrink = function, standard, sizes, shrink
+        self.function = function
+        self.standard = standard
+        self.sizes = sizes
+        self._shrink = shrink
         self.standings = [Standing(claim) for claim in claims]
         self.assertion: Counterexample | None = None
         """A call of check that the properties apply to, and on which the port does not return."""
@@ -181,15 +197,15 @@ class Proof:
     def _advance(self, slots: int, step: Callable[[Standing], None]) -> Iterator[tuple[int, str]]:
         """Apply a step to each open claim."""
         defined = self.standings[0]
-        for standing in self._open(self.standings):
+        for result in self._open(self.standings):
             if self._settled:
                 return
-            yield slots, standing.claim.name
+            yield slots, result.claim.name
             try:
-                step(standing)
+                step(result)
             except _Undecided as reason:
-                standing.slots = slots
-                standing.detail = str(reason)
+                result.slots = slots
+                result.detail = str(reason)
             except _Undefined as undefined:
                 defined.proved = [size for size in defined.proved if size < len(undefined.case.slots)]
                 self._refuted(defined, defined.claim.goals(slots)[0], undefined.case, None)
@@ -197,11 +213,11 @@ class Proof:
     @staticmethod
     def _open(standings: Sequence[Standing]) -> Iterator[Standing]:
         """Yield the claims that are still open. This is lazy, because a refutation opens a weaker claim."""
-        for standing in standings:
-            if standing.slots is None:
-                yield standing
-            if standing.where_upstream_holds and standing.where_upstream_holds.slots is None:
-                yield standing.where_upstream_holds
+        for result in standings:
+            if result.slots is None:
+                yield result
+            if result.where_upstream_holds and result.where_upstream_holds.slots is None:
+                yield result.where_upstream_holds
 
     @property
     def _settled(self) -> bool:
@@ -209,38 +225,40 @@ class Proof:
         defined, *others = self.standings
         return defined.slots is not None or (bool(others) and not any(self._open(others)))
 
-    def _sample(self, standing: Standing) -> None:
+    def _sample(self, result: Standing) -> None:
         """Look for a counterexample among random calls of the sizes whose proof takes too long to wait for."""
         if not self._samples and self.function.decision == "check":
-            random = Random(SAMPLED_FROM)  # noqa: S311 - not a secret
+            rng = Random(SAMPLED_FROM)  # noqa: S311 - not a secret
             for slots in (size for size in self.sizes for _ in range(SAMPLES) if size >= SAMPLED_FROM):
-                types = random.choices([MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT], [12, 2, 1, 1, 1], k=slots)
-                self._samples.append(random_call(random, tuple(types), random.randint(1, slots)))
+                types = rng.choices([MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT], [12, 2, 1, 1, 1], k=slots)
+                self._samples.append(random_call(rng, tuple(types), rng.randint(1, slots)))
         for call in self._samples:
-            for goal in standing.claim.goals(len(call.slots)) if self.standard.admits(self._concrete, call) else ():
+            if not self.standard.admits(self._concrete, call):
+                continue
+            for goal in result.claim.goals(len(call.slots)):
                 if not goal(self._concrete, call, None):
-                    self._refuted(standing, goal, call, None)
+                    self._refuted(result, goal, call, None)
                     return
 
-    def _attempt(self, standing: Standing, parts: Sequence[_Symbolic], slots: int) -> None:
-        for goal, symbolic in product(standing.claim.goals(slots), parts):
+    def _attempt(self, result: Standing, parts: Sequence[_Symbolic], slots: int) -> None:
+        for goal, symbolic in product(result.claim.goals(slots), parts):
             if read := symbolic.refute(goal(symbolic, symbolic.case, symbolic.other)):
-                self._refuted(standing, goal, read(symbolic.case), read(symbolic.other))
+                self._refuted(result, goal, read(symbolic.case), read(symbolic.other))
                 return
-        if standing is self.standings[0]:
+        if result is self.standings[0]:
             self._look_for_an_assertion(parts)
         elif slots == self.sizes[-1]:
             self.function.require_usual_constants()
-            hypothesis = standing.claim.hypothesis
+            hypothesis = result.claim.hypothesis
             if hypothesis and not self._reaches(hypothesis, parts, slots):
-                standing.status = Status.VACUOUS
-                standing.slots = slots
-                standing.proved = []
-                standing.detail = f"no call returns and meets the hypothesis: {hypothesis.sentence}"
+                result.status = Status.VACUOUS
+                result.slots = slots
+                result.proved = []
+                result.detail = f"no call returns and meets the hypothesis: {hypothesis.sentence}"
                 return
-        standing.proved.append(slots)
+        result.proved.append(slots)
         if slots == self.sizes[-1]:
-            standing.status = Status.PROVED
+            result.status = Status.PROVED
 
     def _reaches(self, hypothesis: Hypothesis, parts: Sequence[_Symbolic], slots: int) -> bool:
         """Find and execute a call that meets a hypothesis.
@@ -263,7 +281,7 @@ class Proof:
                 call = read(symbolic.case)
                 self.assertion = Counterexample([(call, self.function.run(call))])
 
-    def _refuted(self, standing: Standing, goal: Goal, case: Case, other: Case | None) -> None:
+    def _refuted(self, result: Standing, goal: Goal, case: Case, other: Case | None) -> None:
         def evaluated(candidate: Case) -> Counterexample | None:
             concrete = _Concrete(self.function)
             if len(candidate.slots) != len(case.slots) or not self.standard.admits(concrete, candidate):
@@ -271,14 +289,14 @@ class Proof:
             try:
                 holds = goal(concrete, candidate, other)
             except (_Undefined, _Undecided) as error:
-                holds = standing is not self.standings[0] or isinstance(error, _Undecided)
+                holds = result is not self.standings[0] or isinstance(error, _Undecided)
             return None if holds else Counterexample([*concrete.calls.items()])
 
         if evaluated(case) is None:
-            raise NotReproduced(f"{standing.claim.name} holds for {case}")
-        standing.counterexample = evaluated(self._shrink(case, lambda smaller: evaluated(smaller) is not None))
-        standing.status = Status.REFUTED
-        standing.slots = len(case.slots)
-        if goals := standing.claim.goals_where_upstream_holds:
-            weaker = Claim(standing.claim.name, standing.claim.sentence, goals)
-            standing.where_upstream_holds = Standing(weaker, proved=list(standing.proved))
+            raise NotReproduced(f"{result.claim.name} holds for {case}")
+        result.counterexample = evaluated(self._shrink(case, lambda smaller: evaluated(smaller) is not None))
+        result.status = Status.REFUTED
+        result.slots = len(case.slots)
+        if goals := result.claim.goals_where_upstream_holds:
+            weaker = Claim(result.claim.name, result.claim.sentence, goals)
+            result.where_upstream_holds = Standing(weaker, proved=list(result.proved))

@@ -61,14 +61,14 @@ class Abstraction:
     def __init__(self, hypotheses: Sequence[Truth], byte: z3.ArithRef | None = None) -> None:
         """``byte`` is a variable that the hypotheses keep between 0 and 255."""
         self._circuit = Circuit()
-        self._done: dict[int, tuple[z3.ExprRef, Any]] = {}
+        self._translations: dict[int, tuple[z3.ExprRef, Any]] = {}
         """The translation of each term, by its id. The term is kept so that z3 does not reuse the id."""
         self._terms: dict[Atom, z3.ArithRef] = {}
         """The term that each table or name stands for."""
         self._compared_tables: dict[tuple[Atom, Atom], Literal | None] = {}
         if byte is not None:
             self._terms[BYTE] = self._terms[BYTE_VALUES] = byte
-            self._done[byte.get_id()] = byte, {BYTE_VALUES: TRUE}
+            self._translations[byte.get_id()] = byte, {BYTE_VALUES: TRUE}
         self._below: dict[tuple[Atom, Atom], Literal] = {}
         """The input for each comparison of two atoms with ``<``."""
         self._meanings: dict[Literal, z3.BoolRef] = {}
@@ -98,7 +98,7 @@ class Abstraction:
                     circuit.assume(-query)  # a lemma for later queries
                     return None
                 guess = self._meaning_of(model)
-                self._arithmetic.set("timeout", int(self._left() * 1000))
+                self._arithmetic.set("timeout", int(self._seconds_left() * 1000))
                 answer = self._arithmetic.check(*guess.values())
                 if answer == z3.unsat:
                     self._rule_out(guess)
@@ -108,7 +108,7 @@ class Abstraction:
                     if concrete_truth(conjunction(*conditions), evaluate):
                         return evaluate
                 break
-            return ASK["z3"](conditions, self._left())
+            return ASK["z3"](conditions, self._seconds_left())
         except OutOfTime:
             return f"no answer within {timeout:g} s"
 
@@ -127,7 +127,7 @@ class Abstraction:
         core = {condition.get_id() for condition in self._arithmetic.unsat_core()}
         self._circuit.law(FALSE, *(-literal for literal, condition in guess.items() if condition.get_id() in core))
 
-    def _left(self) -> float:
+    def _seconds_left(self) -> float:
         left = self._circuit.deadline - time.monotonic()
         if left < 0.001 or INTERRUPTED.is_set():
             raise OutOfTime
@@ -139,17 +139,17 @@ class Abstraction:
         """Translate a condition, operands first. Terms are nested too deeply for recursion."""
         if isinstance(condition, bool):
             return TRUE if condition else FALSE
-        ahead: list[tuple[z3.ExprRef, list[z3.ExprRef] | None]] = [(condition, None)]
-        while ahead:
-            term, children = ahead.pop()
+        stack: list[tuple[z3.ExprRef, list[z3.ExprRef] | None]] = [(condition, None)]
+        while stack:
+            term, children = stack.pop()
             if children is not None:
                 translate = self._number if isinstance(term, z3.ArithRef) else self._truth
-                parts = [self._done[child.get_id()][1] for child in children]
-                self._done[term.get_id()] = term, translate(term, term.decl().kind(), parts)
-            elif term.get_id() not in self._done:
+                parts = [self._translations[child.get_id()][1] for child in children]
+                self._translations[term.get_id()] = term, translate(term, term.decl().kind(), parts)
+            elif term.get_id() not in self._translations:
                 children = term.children()
-                ahead += [(term, children), *((child, None) for child in children)]
-        return int(self._done[condition.get_id()][1])
+                stack += [(term, children), *((child, None) for child in children)]
+        return int(self._translations[condition.get_id()][1])
 
     def _input(self, meaning: z3.BoolRef) -> Literal:
         literal = self._circuit.input()
@@ -303,10 +303,10 @@ class Abstraction:
         With independent values, a quorum would hardly ever agree. So each sample has a favourite value for each group,
         and a bias towards it.
         """
-        random = np.random.default_rng(0)
-        bias = random.random(PATTERNS) ** 0.3
+        rng = np.random.default_rng(0)
+        bias = rng.random(PATTERNS) ** 0.3
         samples = {
-            literal: random.random(PATTERNS) < bias ** random.choice([0.5, 8], PATTERNS, p=[0.8, 0.2])
+            literal: rng.random(PATTERNS) < bias ** rng.choice([0.5, 8], PATTERNS, p=[0.8, 0.2])
             for literal in self._meanings
         }
         for group in self._groups():
@@ -314,8 +314,8 @@ class Abstraction:
             favourite = np.random.default_rng(len(values)).integers(len(values), size=PATTERNS)
             ranks = {}
             for atom in sorted(group, key=str):
-                takes_favourite = random.random(PATTERNS) < bias
-                drawn = np.where(takes_favourite, favourite, random.integers(len(values), size=PATTERNS))
+                takes_favourite = rng.random(PATTERNS) < bias
+                drawn = np.where(takes_favourite, favourite, rng.integers(len(values), size=PATTERNS))
                 ranks[atom] = np.full(PATTERNS, values.index(atom)) if isinstance(atom, int) else drawn
             for (left, right), literal in self._below.items():
                 if left in group and right in group:

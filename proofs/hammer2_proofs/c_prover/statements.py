@@ -1,4 +1,9 @@
-"""Translate a C function, with the helpers that it calls, to a program."""
+"""Translate a C function, with the helpers that it calls, to a program.
+
+A program is a flat list of instructions. Control flow becomes labels and jumps, and each call of a helper is inlined,
+so the machine needs no call stack and recursion is refused. Static constants are initialized by a *prologue* that runs
+first. *Promises* are attributes such as nonnull and pure; compilers optimize by them, so they are checked.
+"""
 
 import re
 from collections import ChainMap
@@ -93,7 +98,8 @@ class Translator(Library):
         if function is None:
             raise Unsupported(str(self.unit.source), f"no definition of {name}; see --decision and --function")
         parameters = [(Variable(name, self.scopes[0]), type) for name, type in self._parameters(function)]
-        returns, result = self.types.of(function.decl.type.type), Variable(f"the result of {name}", self.scopes[0])
+        returns = self.types.of(function.decl.type.type)
+        result = Variable(f"the result of {name}", self.scopes[0])
         arguments = [Load(type, pointer_to(variable, type)) for variable, type in parameters]
         value = self._inline(function, arguments)
         if returns is not None:
@@ -120,14 +126,19 @@ class Translator(Library):
         return found
 
     def _inline(self, function: Node, arguments: Sequence[Expression]) -> Expression:
-        name, place, start = function.decl.name, function.coord, len(self.code)
+        """Emit a function's body in a scope that hides the caller's names, and return its result."""
+        name = function.decl.name
+        place = function.coord
+        start = len(self.code)
         _require_no_local_types(function)
-        returns, promises = self.types.of(function.decl.type.type), self.unit.promises(name)
+        returns = self.types.of(function.decl.type.type)
+        promises = self.unit.promises(name)
         frame = Frame(name, None if returns is None else self.temporary(returns, f"the result of {name}"))
         frame.labels = {node.name: Label() for node in descendants(function.body) if isinstance(node, c_ast.Label)}
         if frame.result:
             self.emit(place, Copy(frame.result, None))
-        outer, self.names = self.names, ChainMap()
+        outer = self.names
+        self.names = ChainMap()
         self._frames.append(frame)
         with self.scope(place):
             declarations = function.decl.type.args.params if arguments else []
@@ -168,7 +179,8 @@ class Translator(Library):
 
     def _require_promises(self, function: Node, promises: set[str], body: int) -> None:
         """Check the attributes of a function at its end. The compiler relies on them without a check."""
-        name, place = function.decl.name, function.coord
+        name = function.decl.name
+        place = function.coord
         if "noreturn" in promises:
             self.emit(place, Undefined(f"a return from the noreturn function {name}"))
         for promise in sorted(promises & {"pure", "const"}):
@@ -179,7 +191,8 @@ class Translator(Library):
 
     def call(self, node: Node) -> Expression:
         """Inline the port's function, or translate one of the kernel's."""
-        place, arguments = node.coord, list(node.args or ())
+        place = node.coord
+        arguments = list(node.args or ())
         if not isinstance(node.name, c_ast.ID) or node.name.name in self.names:
             raise outside(place, "a call through a pointer")
         name = node.name.name
@@ -216,7 +229,8 @@ class Translator(Library):
 
     def table(self, declaration: Node, place: Place) -> Expression:
         """Initialize a constant of the file before the function starts."""
-        names, self.names = self.names, ChainMap()
+        names = self.names
+        self.names = ChainMap()
         address = self._static(declaration, place)
         self.names = names
         return address
@@ -235,12 +249,13 @@ class Translator(Library):
         """Bring a variable into scope. The block writes its initial value."""
         if node.name is None or self.unit.is_type(node.name):
             raise outside(node.coord, "a variable without a name, or with that of a type,")
-        variable.const, start = const, len(self.code)
+        variable.const = const
+        start = len(self.code)
         self.names[node.name] = pointer_to(variable, type)
         yield self.names[node.name]
-        for at, (place, instruction) in enumerate(self.code[start:], start):
+        for position, (place, instruction) in enumerate(self.code[start:], start):
             if isinstance(instruction, Store | Copy) and variable in sequencing.effects([instruction], None).writes:
-                self.code[at] = place, instruction._replace(initial=True)
+                self.code[position] = place, instruction._replace(initial=True)
 
     def _declare(self, node: Node, scope: object) -> Expression:
         length = len(node.init.exprs) if isinstance(node.init, c_ast.InitList) else None
@@ -270,18 +285,7 @@ class Translator(Library):
         elif node is None:
             self.assign(address, ZERO, place)
             return
-        given, keys, position = {}, list(steps), 0
-        for initializer in node.exprs if node else ():
-            if isinstance(initializer, c_ast.NamedInitializer):
-                first = initializer.name[0]
-                key = self.constant(first.expr) if isinstance(first, c_ast.ArrayDesignator) else first.name
-                position = keys.index(key) if key in keys and len(initializer.name) == 1 else len(keys)
-            if position >= len(keys):
-                raise outside(place, "this initializer")
-            value = initializer.expr if isinstance(initializer, c_ast.NamedInitializer) else initializer
-            is_zero = isinstance(value, c_ast.Constant) and value.value == "0" and len(node.exprs) == 1
-            given[keys[position]] = None if is_zero else value
-            position += 1
+        given = self._initializers_by_key(node, list(steps), place) if node else {}
         effects = []
         for key, (step, part) in steps.items():
             start = len(self.code)
@@ -291,6 +295,24 @@ class Translator(Library):
         self.orders.append(
             (place, partial(sequencing.conflict, [effect for effect in effects if effect.reads or effect.writes]))
         )
+
+    def _initializers_by_key(self, node: Node, keys: list[str | int], place: Place) -> dict[str | int, Node]:
+        """Match an initializer list to members or indexes. A designator moves the position, and ``{0}`` gives None."""
+        given = {}
+        position = 0
+        for initializer in node.exprs:
+            value = initializer
+            if isinstance(initializer, c_ast.NamedInitializer):
+                first = initializer.name[0]
+                key = self.constant(first.expr) if isinstance(first, c_ast.ArrayDesignator) else first.name
+                position = keys.index(key) if key in keys and len(initializer.name) == 1 else len(keys)
+                value = initializer.expr
+            if position >= len(keys):
+                raise outside(place, "this initializer")
+            is_zero = isinstance(value, c_ast.Constant) and value.value == "0" and len(node.exprs) == 1
+            given[keys[position]] = None if is_zero else value
+            position += 1
+        return given
 
     # ------------------------------------------------------------ statements
 
@@ -302,7 +324,8 @@ class Translator(Library):
         self._statement(node)
 
     def _statement(self, node: Node) -> None:
-        frame, place = self._frames[-1], node.coord
+        frame = self._frames[-1]
+        place = node.coord
         match node:
             case c_ast.Decl() if {"static", "extern"} & {*node.storage}:
                 self.names[node.name] = self._static(node, place)

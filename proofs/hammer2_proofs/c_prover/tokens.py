@@ -159,7 +159,8 @@ def lines_of(text: str, file: str) -> Iterator[Tokens]:
     pieces = re.split(r"\\[ \t\f\v]*\n", text + "\n\n")
     joints = list(accumulate(map(len, pieces[:-1])))
     line: Tokens = []
-    number, spaced = 1, False
+    number = 1
+    spaced = False
     for found in LEXEME.finditer("".join(pieces)):
         if found[0] == "\n":
             yield from [line] if line else []

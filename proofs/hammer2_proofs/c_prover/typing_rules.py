@@ -43,7 +43,8 @@ class Types:
 
     def __init__(self, unit: Unit, constant: Callable[[Node], int]) -> None:
         """``constant`` evaluates an expression at file scope."""
-        self._unit, self._constant = unit, constant
+        self._unit = unit
+        self._constant = constant
         self._enumerators: dict[str, int] = {}
 
     def of(self, node: Node, constant: Callable[[Node], int] | None = None, length: int | None = None) -> Type:

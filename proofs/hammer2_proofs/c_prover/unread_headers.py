@@ -64,12 +64,14 @@ def doubt_declared_names(tokens: Tokens, declared: Collection[str]) -> Tokens:
     """
     seen: set[str] = set()
     exposed: set[str] = set()
-    marked, is_after_header = list(tokens), False
+    marked = list(tokens)
+    is_after_header = False
     for i, token in enumerate(tokens):
         name = token.text
         if name == MISSING_INCLUDE:
             exposed |= seen
-            seen, is_after_header = set(), True
+            seen = set()
+            is_after_header = True
         elif name in exposed:
             reason = f"{name} needs a compiler: a header that was not read may define it as a macro; {ADVICE}"
             marked[i] = token._replace(doubt=token.doubt or reason)

@@ -3,13 +3,16 @@
 A value maps each alternative to its condition. The conditions are disjoint. An integer is its mathematical value, so
 the reference's lifted values can be compared with it directly. Counters and pointers stay lists of constants, which
 leaves the solver little arithmetic to do.
+
+``x`` and ``y`` are operands, and ``a`` and ``b`` are single alternatives of them. An operator is applied to each pair
+of alternatives, and its exact result is then fitted to the C type. A term's bounds must contain all its values, because
+comparisons and overflow checks are decided from them without the solver.
 """
 
 import operator
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
-from functools import reduce
 from itertools import product
 from typing import Final, TypeAlias, cast
 
@@ -65,23 +68,28 @@ def word(alternatives: Iterable[tuple[Alternative, Truth]]) -> Word:
 
 
 def _compact(x: Word) -> Word:
+    """Merge the flag words, and the numbers if there are too many. A single alternative needs no condition."""
     if len(x) > 1 and any(isinstance(option, Bits) for option in x):
         x = _joined_flags(x)
-    numbers: Word = {option: c for option, c in x.items() if isinstance(option, Scalar)}
+    numbers: Word = {option: when for option, when in x.items() if isinstance(option, Scalar)}
     if len(numbers) > MAX_ALTERNATIVES:
         ends = [end for number in numbers for end in _bounds(_scalar(number))]
         whole = bounded(as_number(numbers), min(ends), max(ends))
-        x = {option: c for option, c in x.items() if option not in numbers} | {whole: disjunction(*numbers.values())}
+        x = {option: when for option, when in x.items() if option not in numbers} | {
+            whole: disjunction(*numbers.values())
+        }
     return dict.fromkeys(x, True) if len(x) == 1 else x
 
 
 def _joined_flags(x: Word) -> Word:
-    flags = [(_bits(option), c) for option, c in x.items() if isinstance(option, int | Bits)]
+    flags = [(_bits(option), when) for option, when in x.items() if isinstance(option, int | Bits)]
     if len(flags) < 2:
         return x
-    whole = reduce(lambda rest, flag: values.choose_bits(flag[1], flag[0], rest), flags[1:], flags[0][0])
-    others: Word = {option: c for option, c in x.items() if not isinstance(option, int | Bits)}
-    return others | {whole: disjunction(*(c for _, c in flags)) if others else True}
+    whole, _ = flags[0]
+    for flag_word, when in flags[1:]:
+        whole = values.choose_bits(when, flag_word, whole)
+    others: Word = {option: when for option, when in x.items() if not isinstance(option, int | Bits)}
+    return others | {whole: disjunction(*(when for _, when in flags)) if others else True}
 
 
 def choose(condition: Truth, x: Word, y: Word) -> Word:
@@ -89,18 +97,20 @@ def choose(condition: Truth, x: Word, y: Word) -> Word:
     if x is y or condition is True:
         return x
     merged = ((option, choose_truth(condition, x.get(option, False), y.get(option, False))) for option in x | y)
-    return _compact({option: c for option, c in merged if c is not False})
+    return _compact({option: when for option, when in merged if when is not False})
 
 
 def as_number(x: Word) -> Number:
     """Return the value of an integer as one term."""
-    *others, (last, _) = ((_number(option), c) for option, c in x.items() if isinstance(option, Scalar))
-    return reduce(lambda rest, case: z3.If(case[1], case[0], rest), others, last)
+    *others, (result, _) = ((_number(option), when) for option, when in x.items() if isinstance(option, Scalar))
+    for number, when in others:
+        result = z3.If(when, number, result)
+    return result
 
 
 def as_flags(x: Word) -> int | Bits:
     """Return the value of an integer bit by bit, unless it is a constant."""
-    [whole] = _joined_flags({_bits(option): c for option, c in x.items() if isinstance(option, Scalar)})
+    [whole] = _joined_flags({_bits(option): when for option, when in x.items() if isinstance(option, Scalar)})
     return _folded(_bits(_scalar(whole)))
 
 
@@ -121,10 +131,10 @@ def _number(x: Scalar) -> Number:
 
 def _bounds(x: Scalar) -> tuple[int, int]:
     if isinstance(x, Bits):
-        size = 1 << max(x.bit, default=-1) + 1
-        return 0 if x.sign is False else -size, sum(
-            1 << k for k in range(size.bit_length() - 1) if x.at(k) is not False
-        )
+        width = max(x.bit, default=-1) + 1
+        low = 0 if x.sign is False else -(1 << width)
+        high = sum(1 << k for k in range(width) if x.at(k) is not False)
+        return low, high
     return (x, x) if isinstance(x, int) else (x.low, x.high)
 
 
@@ -141,7 +151,7 @@ def _folded(x: Bits) -> int | Bits:
 
 
 def _pairs(x: Word, y: Word) -> Iterator[tuple[Alternative, Alternative, Truth]]:
-    return ((a, b, conjunction(c, d)) for a, c in x.items() for b, d in y.items())
+    return ((a, b, conjunction(if_a, if_b)) for a, if_a in x.items() for b, if_b in y.items())
 
 
 def _under(condition: Truth, report: Report) -> Report:
@@ -208,7 +218,7 @@ def convert(x: Word, type: Integer) -> Word:
         return of_truth(truth(x))
     if all(_fits(_scalar(option), type) for option in x):
         return x
-    return word((_wrapped(_scalar(option), type), c) for option, c in x.items())
+    return word((_wrapped(_scalar(option), type), when) for option, when in x.items())
 
 
 def _fits(x: Scalar, type: Integer) -> bool:
@@ -217,18 +227,22 @@ def _fits(x: Scalar, type: Integer) -> bool:
 
 
 def _wrapped(x: Scalar, type: Integer) -> Scalar:
+    """Reduce an integer to the range of a type, modulo 2**width."""
     if _fits(x, type):
         return x
     if isinstance(x, Bits):
         return _folded(
             Bits({k: x.at(k) for k in range(type.width - type.signed)}, type.signed and x.at(type.width - 1))
         )
-    n, size = _number(x), 1 << type.width
+    number = _number(x)
+    size = 1 << type.width
     if isinstance(x, Term) and type.low - size <= x.low and x.high <= type.high + size:
-        n = z3.If(n > type.high, n - size, z3.If(n < type.low, n + size, n))  # easier for the solver than a remainder
+        number = z3.If(
+            number > type.high, number - size, z3.If(number < type.low, number + size, number)
+        )  # easier for the solver than a remainder
     else:
-        n = (n - type.low) % size + type.low
-    return bounded(n, type.low, type.high)
+        number = (number - type.low) % size + type.low
+    return bounded(number, type.low, type.high)
 
 
 def _result(x: Scalar, type: Integer, report: Report) -> Scalar:
@@ -251,7 +265,7 @@ def binary(name: str, x: Word, y: Word, type: Integer, report: Report) -> Word:
     elif name in BITWISE:
         x, y = _joined_flags(x), _joined_flags(y)
     pairs = _pairs(x, y)
-    return word((_binary(name, _scalar(a), _scalar(b), type, _under(c, report)), c) for a, b, c in pairs)
+    return word((_binary(name, _scalar(a), _scalar(b), type, _under(when, report)), when) for a, b, when in pairs)
 
 
 def _binary(name: str, a: Scalar, b: Scalar, type: Integer, report: Report) -> Scalar:
@@ -281,24 +295,27 @@ def _bitwise(name: str, a: Scalar, b: Scalar, type: Integer) -> Scalar:
 
 
 def _divided(name: str, a: Scalar, b: Scalar, type: Integer, report: Report) -> Scalar:
+    """Divide the magnitudes and restore the sign, because C truncates towards zero and z3 does not."""
     report(_equal(b, 0), "division by zero")
     if type.signed:
         report(conjunction(_equal(a, type.low), _equal(b, -1)), "signed overflow")
     if b == 0:
         return 0
-    negative = _less(a, 0), _less(b, 0)
-    p, q = _negated(negative[0], _number(a)), _negated(negative[1], _number(b))
+    a_is_negative, b_is_negative = _less(a, 0), _less(b, 0)
+    dividend, divisor = _negated(a_is_negative, _number(a)), _negated(b_is_negative, _number(b))
     low, high = _bounds(a)
-    most = max(-low, high)
+    max_magnitude = max(-low, high)
     if name == "%":
-        return bounded(_negated(negative[0], p % q), -most if low < 0 else 0, most)
-    sign = negation(values.same_truth(*negative))
-    quotient = p // q if isinstance(p, int) and isinstance(q, int) else p / q
-    return _wrapped(bounded(_negated(sign, quotient), 0 if sign is False else -most, most), type)
+        return bounded(_negated(a_is_negative, dividend % divisor), -max_magnitude if low < 0 else 0, max_magnitude)
+    sign = negation(values.same_truth(a_is_negative, b_is_negative))
+    quotient = dividend // divisor if isinstance(dividend, int) and isinstance(divisor, int) else dividend / divisor
+    return _wrapped(bounded(_negated(sign, quotient), 0 if sign is False else -max_magnitude, max_magnitude), type)
 
 
 def _negated(condition: Truth, x: Number) -> Number:
-    return (-x if condition else x) if isinstance(condition, bool) else z3.If(condition, -x, x)
+    if isinstance(condition, bool):
+        return -x if condition else x
+    return z3.If(condition, -x, x)
 
 
 # ---------------------------------------------------------------- pointers
@@ -320,10 +337,11 @@ def moved(pointer: Word, offset: Word, report: Report) -> Word:
             continue
         array, (position, length) = _position(address)
         wanted = binary("+", offset, {position: True}, Integer(2 * LONG.width, signed=True), report)
-        for k, c in _each(wanted, length + 1, _under(condition, report), f"an index out of range of {array}").items():
-            found.append(
-                (array.at(Index(int(_number(_scalar(k))), length)) if length else address, conjunction(condition, c))
-            )
+        for index, when in _each(
+            wanted, length + 1, _under(condition, report), f"an index out of range of {array}"
+        ).items():
+            target = array.at(Index(int(_number(_scalar(index))), length)) if length else address
+            found.append((target, conjunction(condition, when)))
     return word(found)
 
 
