@@ -145,8 +145,8 @@ def targets_in(package: str) -> dict[str, Target]:
     for module_name in names:
         prefix = module_name.removeprefix(package).removeprefix(".")
         for name, owner, function in functions_of(importlib.import_module(module_name), prefix and f"{prefix}."):
-            if one := target(name, owner, function):
-                found[name] = one
+            if contract_target := target(name, owner, function):
+                found[name] = contract_target
     return found
 
 
@@ -319,12 +319,12 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
     try:
         jobs = [(name, SEARCH_SECONDS if listed[name].checked_by else CONFIRM_SECONDS) for name in to_do]
         for name, finding in examine_all(found, jobs):
-            status, said = judged(name, not listed[name].checked_by, finding)
+            status, description = judged(name, not listed[name].checked_by, finding)
             statuses.add(status)
             counts[finding.verdict] += 1
             contracts += max(1, len(found[name].ensures)) if finding.verdict is Verdict.CONFIRMED else 0
-            if said:
-                print(said)
+            if description:
+                print(description)
                 print(f"Reproduce with: {shlex.join([sys.executable, '-m', 'hammer2_proofs.contracts.check', name])}")
     except KeyboardInterrupt:
         statuses.add(UNDECIDED)
@@ -376,7 +376,7 @@ def main(functions: Sequence[str], writes: bool, package: str, file: Path, confi
     if writes:
         sys.exit(write(found, listed, file))
     if functions:
-        found = {name: one for name, one in found.items() if name in functions}
+        found = {name: contract_target for name, contract_target in found.items() if name in functions}
         listed = {name: entry for name, entry in listed.items() if name in functions}
     sys.exit(check(found, listed, searches=not confirmed))
 

@@ -64,9 +64,9 @@ def judged(mutant: Mutant) -> Finding:
     module = load(mutant)
     found = vars(module)[owner] if owner else None
     function = vars(found)[method] if found else vars(module)[method]
-    one = target(mutant.function, found, function)
-    assert one is not None, mutant.function  # noqa: S101 - for the type checker
-    return examine(one, SECONDS)
+    contract_target = target(mutant.function, found, function)
+    assert contract_target is not None, mutant.function  # noqa: S101 - for the type checker
+    return examine(contract_target, SECONDS)
 
 
 def _judge(job: tuple[str, Mutant]) -> MutantResult:
