@@ -87,7 +87,8 @@ class _Analysis:
     """The kinds of all variables, computed as a fixpoint."""
 
     def __init__(self, decide: FunctionType, field: str, constants: Collection[int]) -> None:
-        self.field, self.constants = field, constants
+        self.field = field
+        self.constants = constants
         self.functions: dict[FunctionType, _Function] = {}
         ahead = [decide]
         while ahead:
@@ -145,9 +146,11 @@ class _Analysis:
                 case ast.AnnAssign(target=ast.Name(id=name), value=ast.expr() as value):
                     yield name, value, self._kind(function, value)
                 case ast.For(target=target, iter=iterated):
-                    inside, names = iterated, [target]
+                    inside = iterated
+                    names = [target]
                     if isinstance(target, ast.Tuple) and isinstance(iterated, ast.Call) and iterated.args:
-                        inside, names = iterated.args[0], target.elts[1:]
+                        inside = iterated.args[0]
+                        names = target.elts[1:]
                     kind = RECORD if self._kind(function, inside) == RECORDS else OTHER
                     yield from ((name.id, iterated, kind) for name in names if isinstance(name, ast.Name))
 

@@ -32,9 +32,11 @@ def obligations(
         counts = Counts()
         lifter = Lifter({specification.votes_at: counts.votes_at})
         single = [prop for prop in properties if isinstance(prop, Property)]
-        said = [_condition(lifter, prop, inputs.configuration, verdict) for verdict in (one, other) for prop in single]
+        conditions = [
+            _condition(lifter, prop, inputs.configuration, verdict) for verdict in (one, other) for prop in single
+        ]
         ends = [disjunction(*(equal(verdict.outcome, outcome) for outcome in Outcome)) for verdict in (one, other)]
-        known = (*inputs.domain, *ends, *said, *counts.facts())
+        known = (*inputs.domain, *ends, *conditions, *counts.facts())
 
         def reproduce(read: Read, shown: Sequence[Any] = (inputs.configuration, one, other)) -> str:
             configuration, *verdicts = (cast("Any", read(value)) for value in shown)

@@ -106,8 +106,8 @@ def _questions(pair: Pair, domain: tuple[Truth, ...]) -> Iterator[Question]:
         for what, when in _by_place(lifter.demanded).items():
             yield Question(f"never {what}", domain, negation(when), partial(_raises, function, pair.arguments))
             agreeing = (*agreeing, negation(when))
-    for what, one, other in _parts(pair.fields, result, expected):
-        same = equal(one, other)
+    for what, actual, specified_value in _parts(pair.fields, result, expected):
+        same = equal(actual, specified_value)
         yield Question(what, agreeing, same, partial(_differs, pair, what))
         agreeing = (*agreeing, same)
 
@@ -131,12 +131,12 @@ def _parts(fields: Sequence[str], result: Value, expected: Value) -> Iterator[tu
     if not fields:
         yield "result", result, expected
     for field in fields:
-        one, other = getattr(result, field), getattr(expected, field)
+        actual, specified_value = getattr(result, field), getattr(expected, field)
         if field != "flags":
-            yield field, one, other
+            yield field, actual, specified_value
             continue
         for mask, name in FLAGS.items():
-            yield name, bit_and(one, mask, _never), bit_and(other, mask, _never)
+            yield name, bit_and(actual, mask, _never), bit_and(specified_value, mask, _never)
 
 
 FLAGS: Final = {
@@ -156,21 +156,25 @@ def _differs(pair: Pair, what: str, read: Read) -> str:
     """Run both functions on a counterexample, and describe the difference."""
     arguments = {name: read(x) for name, x in pair.arguments.items()}
     result, expected = _returned(pair.running, arguments), _returned(pair.specified, arguments)
-    told = f"{_call(pair.running, arguments)}\nreturns    {result}\nspecified  {expected}"
+    description = f"{_call(pair.running, arguments)}\nreturns    {result}\nspecified  {expected}"
     if not isinstance(result, Exception) and not isinstance(expected, Exception):
-        if all(one == other for name, one, other in _parts(pair.fields, result, expected) if name == what):
-            raise NotReproduced(f"{what} should differ:\n{told}")
-    return told
+        if all(
+            actual == specified_value
+            for name, actual, specified_value in _parts(pair.fields, result, expected)
+            if name == what
+        ):
+            raise NotReproduced(f"{what} should differ:\n{description}")
+    return description
 
 
 def _raises(function: Callable[..., Any], arguments: Mapping[str, Value], read: Read) -> str:
     """Run a function on a counterexample, and describe its exception."""
     called: dict[str, Any] = {name: read(x) for name, x in arguments.items()}
     result = _returned(function, {**called, "slots": NotWrapping(called["slots"])})
-    told = f"{_call(function, called)}\nreturns    {result}"
+    description = f"{_call(function, called)}\nreturns    {result}"
     if not isinstance(result, Exception):
-        raise NotReproduced(f"should raise:\n{told}")
-    return told
+        raise NotReproduced(f"should raise:\n{description}")
+    return description
 
 
 class NotWrapping(tuple[Slot, ...]):
@@ -195,7 +199,8 @@ def _returned(function: Callable[..., Any], arguments: Mapping[str, Any]) -> Any
 
 def _call(function: Callable[..., Any], arguments: Mapping[str, Any]) -> str:
     """Format a call, with its slots in a row."""
-    told = {**arguments, "semantics": describe(arguments["semantics"])}
-    slots = told.pop("slots")
-    lines = [f"{function.__module__}.{function.__name__}({', '.join(f'{name}={x}' for name, x in told.items())})"]
-    return "\n".join([*lines, *draw(slots, {"prior": told["prior"]} if "prior" in told else {})])
+    printable = {**arguments, "semantics": describe(arguments["semantics"])}
+    slots = printable.pop("slots")
+    listed = ", ".join(f"{name}={value}" for name, value in printable.items())
+    lines = [f"{function.__module__}.{function.__name__}({listed})"]
+    return "\n".join([*lines, *draw(slots, {"prior": printable["prior"]} if "prior" in printable else {})])

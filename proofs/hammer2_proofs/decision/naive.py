@@ -114,8 +114,9 @@ def decide(
                 first = best_member(slots, soft_slaves, False)
                 return Verdict(Outcome.KKASSERT_L520, slot_or_none(first), slots[first].error, flags)
 
+    # The vote: if the masters at the deciding tid are a majority, the sound masters and slaves at that tid are valid.
     voting = 0
-    believed = 0
+    valid = 0
     if pfs_nmasters is not None:
         configured = 0
         for i in range(len(slots)):
@@ -127,39 +128,41 @@ def decide(
         if 2 * size(voting) > count:
             for i in range(len(slots)):
                 if (masters | slaves) >> i & 1 and slots[i].error == 0 and like(slots, deciding, i):
-                    believed |= 1 << i
+                    valid |= 1 << i
 
-    kept = None
+    # The focus comes from the first of these groups that has a member. Slot 8 stands for none.
+    kept_focus = None
     error = 0
-    found = 8
+    focus_slot = 8
     if soft_masters:
-        found = best_member(slots, soft_masters, semantics.ranked_soft)
+        focus_slot = best_member(slots, soft_masters, semantics.ranked_soft)
     elif soft_slaves:
-        found = best_member(slots, soft_slaves, semantics.ranked_soft)
+        focus_slot = best_member(slots, soft_slaves, semantics.ranked_soft)
     elif roots and semantics.ranked_roots:
-        found = best_member(slots, roots, True)
+        focus_slot = best_member(slots, roots, True)
     elif roots:
         for i in range(len(slots)):
             if roots >> i == 1:
-                found = i
+                focus_slot = i
     elif prior is not None and not semantics.fresh_focus:
-        kept = prior
-    elif believed & masters:
-        found = best_member(slots, believed & masters, False)
-    elif believed:
-        found = best_member(slots, believed, False)
+        kept_focus = prior
+    elif valid & masters:
+        focus_slot = best_member(slots, valid & masters, False)
+    elif valid:
+        focus_slot = best_member(slots, valid, False)
     elif semantics.no_focus_error:
         error = Error.INCOMPLETE
-    focus = kept if found == 8 else slot_or_none(found)
-    if found < 8:
-        error = slots[found].error
+    focus = kept_focus if focus_slot == 8 else slot_or_none(focus_slot)
+    if focus_slot < 8:
+        error = slots[focus_slot].error
 
+    # The six flags of access and synchronization are computed anew.
     flags &= ~0x3F00
     usable = not semantics.honest_access or (error == 0 and focus is not None)
     quorum_decides = not semantics.honest_access or (soft_masters | soft_slaves) == 0
-    if usable and quorum_decides and (roots or believed & masters):
+    if usable and quorum_decides and (roots or valid & masters):
         flags |= ClusterFlag.WRHARD
-    if usable and quorum_decides and (roots or believed):
+    if usable and quorum_decides and (roots or valid):
         flags |= ClusterFlag.RDHARD
     if usable and soft_masters:
         flags |= ClusterFlag.WRSOFT
@@ -167,6 +170,6 @@ def decide(
         flags |= ClusterFlag.RDSOFT
     if size(voting) == size(masters):
         flags |= ClusterFlag.MSYNCED
-    if believed & slaves == slaves:
+    if valid & slaves == slaves:
         flags |= ClusterFlag.SSYNCED
     return Verdict(Outcome.OK, focus, error, flags)

@@ -76,7 +76,8 @@ def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, cou
     standing_in: dict[Callable[..., object], Stand] = {specification.votes_at: counts.votes_at} if counts else {}
     saying, deciding = Lifter(standing_in), Lifter(standing_in)
     decision = specification.resolve if counts else resolve.resolve
-    inputs, other = any_configuration(count), None
+    inputs = any_configuration(count)
+    other = None
     verdict = _lifted(deciding, decision, *inputs.configuration, semantics)
     case_of: tuple[Value, ...] = (inputs.configuration, verdict)
     if isinstance(prop, PairProperty):

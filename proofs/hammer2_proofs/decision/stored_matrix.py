@@ -54,7 +54,8 @@ def row_digests() -> dict[str, str]:
             statements.setdefault(local or dotted.partition(".")[0], []).append((dotted, frozenset()))
 
     def of(name: str) -> str:
-        used, waiting = set[str](), {name, ""}
+        used = set[str]()
+        waiting = {name, ""}
         while waiting := (waiting & statements.keys()) - used:
             used |= waiting
             waiting = {other for name in waiting for _, names in statements[name] for other in names}

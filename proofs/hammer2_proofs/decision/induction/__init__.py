@@ -91,7 +91,8 @@ def whole_decision(semantics: Semantics, program: ModuleType) -> Claim:
     given = any_situation(semantics, z3.Int("n"))
     view = {"slots": Slots(given.length), "pfs_nmasters": given.pfs_nmasters, "semantics": semantics}
     every = {**view, "prior": given.prior, "flags": given.flags}
-    quorum, verdict = any_quorum("agreed"), any_verdict("chosen")
+    quorum = any_quorum("agreed")
+    verdict = any_verdict("chosen")
     return Claim(
         program.resolve,
         given,
@@ -110,14 +111,17 @@ def whole_decision(semantics: Semantics, program: ModuleType) -> Claim:
 
 def same_specification(semantics: Semantics) -> Iterator[Obligation]:
     """Yield the obligations that the quantified specification equals hammer2_spec.decision.resolve."""
-    specification, told = hammer2_spec.decision.resolve, describe(semantics)
+    specification = hammer2_spec.decision.resolve
+    description = describe(semantics)
     for length in range(MAXCLUSTER + 1):
         for claim in declared(semantics, length):
-            yield from _named(f"specified {claim.function.__name__}, {length} slots, {told}", written_out(claim))
-    yield from _named(f"specified resolve, any slots, {told}", by_induction(whole_decision(semantics, specification)))
-    yield from _named(f"specification, any slots, {told}", no_choice_is_left(semantics))
+            yield from _named(f"specified {claim.function.__name__}, {length} slots, {description}", written_out(claim))
+    yield from _named(
+        f"specified resolve, any slots, {description}", by_induction(whole_decision(semantics, specification))
+    )
+    yield from _named(f"specification, any slots, {description}", no_choice_is_left(semantics))
     if semantics.ranked_roots or semantics.ranked_soft:
-        yield from _named(f"specification, any slots, {told}", a_best_one_exists())
+        yield from _named(f"specification, any slots, {description}", a_best_one_exists())
 
 
 def declared(semantics: Semantics, length: int) -> list[Claim]:

@@ -62,7 +62,8 @@ def in_votes_for(situation: Situation, tid: Value) -> Loop:
 
 def in_quorum(situation: Situation) -> Loop:
     """Return the invariant of the loop in quorum."""
-    votes, masters = situation.votes, situation.masters
+    votes = situation.votes
+    masters = situation.masters
     master = situation.a(PfsType.MASTER)
 
     def ttlmasters_is_right(seen: Number, now: Variables) -> Truth:
@@ -75,7 +76,8 @@ def in_quorum(situation: Situation) -> Loop:
 
     def highest_so_far(seen: Number, now: Variables) -> Fields:
         """State that quorum_tid is the highest master's tid so far, with its votes, and none above it."""
-        quorum_tid, nmasters = now["quorum_tid"], now["nmasters"]
+        quorum_tid = now["quorum_tid"]
+        nmasters = now["nmasters"]
         any_master = some(seen, master)
         highest = conjunction(
             some(seen, lambda i: conjunction(master(i), slot(i).tid == quorum_tid)),
@@ -93,7 +95,8 @@ def in_quorum(situation: Situation) -> Loop:
 
     def highest_believed_so_far(seen: Number, now: Variables) -> Fields:
         """State that quorum_tid is the highest tid so far that has a quorum, with its votes."""
-        quorum_tid, nmasters = now["quorum_tid"], now["nmasters"]
+        quorum_tid = now["quorum_tid"]
+        nmasters = now["nmasters"]
         any_believed = some(seen, situation.believed)
         highest = conjunction(
             some(seen, lambda i: conjunction(situation.believed(i), slot(i).tid == quorum_tid)),
@@ -115,8 +118,10 @@ def in_quorum(situation: Situation) -> Loop:
 def in_choose(situation: Situation, quorum: Quorum) -> tuple[Loop, Loop]:
     """Return the invariants of the two loops in choose: the rest of pass 1, and pass 2."""
     n = situation.length
-    slave, good_slave = situation.a(PfsType.SLAVE), good(situation, PfsType.SLAVE, quorum)
-    root, good_master = situation.a(PfsType.SUPROOT), good(situation, PfsType.MASTER, quorum)
+    slave = situation.a(PfsType.SLAVE)
+    good_slave = good(situation, PfsType.SLAVE, quorum)
+    root = situation.a(PfsType.SUPROOT)
+    good_master = good(situation, PfsType.MASTER, quorum)
     soft_master, soft_slave = situation.a(PfsType.SOFT_MASTER), situation.a(PfsType.SOFT_SLAVE)
     slaves, good_slaves = Count("slaves", slave), Count("good_slaves", good_slave)
 
@@ -152,7 +157,8 @@ def in_choose(situation: Situation, quorum: Quorum) -> tuple[Loop, Loop]:
         }
 
     def in_pass_2(seen: Number, now: Variables) -> Fields:
-        focus, error = now["focus"], now["error"]
+        focus = now["focus"]
+        error = now["error"]
         roots, good_masters, good_slave_seen = some(n, root), some(seen, good_master), some(seen, good_slave)
         soft_masters, soft_slaves = some(n, soft_master), some(n, soft_slave)
 

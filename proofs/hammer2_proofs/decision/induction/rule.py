@@ -151,7 +151,8 @@ class _Walk:
         flow, demanded = self._lifted(block, self.names)
         yield from self._defined("", [], demanded)
         yield from self._returned("return", [], flow.returns)
-        self.names, self.ended = flow.names, flow.onward is False
+        self.names = flow.names
+        self.ended = flow.onward is False
         if not self.ended:
             self.known.append(flow.onward)
 
@@ -172,9 +173,10 @@ class _Walk:
         flow, demanded = self._lifted(node.body, {**kept, **before, **self.lifter.bind(node.target, item, self.source)})
         arriving = [*flow.continues, *([] if flow.onward is False else [(flow.onward, flow.names)])]
         after = [(when, self._parts(loop, i + 1, names, node)) for when, names in arriving]
-        for name in after[0][1] if after else ():
-            stays = conjunction(*(implies(when, parts[name]) for when, parts in after))
-            yield self._obligation(f"{where}, step: {name}", holds, stays)
+        if after:
+            for name in after[0][1]:
+                stays = conjunction(*(implies(when, parts[name]) for when, parts in after))
+                yield self._obligation(f"{where}, step: {name}", holds, stays)
         yield from self._defined(f"{where}, ", holds, demanded)
         yield from self._returned(f"{where}, return", holds, flow.returns)
 

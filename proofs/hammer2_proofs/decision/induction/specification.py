@@ -96,7 +96,8 @@ class Situation:
 
 def agreed(situation: Situation, quorum: Quorum) -> Fields:
     """State the requirements of hammer2_spec.decision.resolve.quorum."""
-    n, votes = situation.length, situation.votes
+    n = situation.length
+    votes = situation.votes
     any_believed = some(n, situation.believed)
     highest = conjunction(
         some(n, lambda i: conjunction(situation.believed(i), slot(i).tid == quorum.tid)),
@@ -197,7 +198,8 @@ def by_rank(*cases: tuple[Truth, Truth], otherwise: Truth) -> Truth:
 
 def focus_is_right(situation: Situation, bound: Number, quorum: Quorum, focus: Value) -> Truth:
     """State that the focus is correct, considering all super-roots and the other slots below the bound."""
-    n, held = situation.length, situation.held
+    n = situation.length
+    held = situation.held
     return by_rank(
         (
             some(bound, situation.a(PfsType.SOFT_MASTER)),
@@ -266,7 +268,8 @@ def flags_are_right(situation: Situation, quorum: Quorum, verdict: Verdict) -> d
         flag: conjunction(condition, served, hard if flag in (ClusterFlag.WRHARD, ClusterFlag.RDHARD) else True)
         for flag, condition in set_if.items()
     }
-    slave, good_slave = situation.a(PfsType.SLAVE), good(situation, PfsType.SLAVE, quorum)
+    slave = situation.a(PfsType.SLAVE)
+    good_slave = good(situation, PfsType.SLAVE, quorum)
     synced = {
         ClusterFlag.MSYNCED: equal(quorum.nmasters, quorum.ttlmasters),
         ClusterFlag.SSYNCED: every(n, lambda i: implies(slave(i), good_slave(i))),
@@ -298,7 +301,9 @@ def verdict_is(
 
 def chosen(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
     """State the requirements of hammer2_spec.decision.resolve.choose."""
-    n, focus, error = situation.length, verdict.focus, verdict.error
+    n = situation.length
+    focus = verdict.focus
+    error = verdict.error
     incomplete = int(Error.INCOMPLETE) if situation.semantics.no_focus_error else 0
     well = verdict_is(
         situation,
@@ -310,7 +315,8 @@ def chosen(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
     )
     if situation.semantics.ranked_soft:
         return well
-    soft_slaves, soft_masters = soft_slaves_clash(situation, n), soft_masters_clash(situation, n)
+    soft_slaves = soft_slaves_clash(situation, n)
+    soft_masters = soft_masters_clash(situation, n)
     its_own = error_of(n, focus, error)
     at_l510, at_l520 = (
         verdict_is(situation, verdict, outcome, best_of_soft(situation, n, pfs_type, focus), its_own)
