@@ -17,7 +17,8 @@ class _Actor:
 
     def start(self, plan: Plan, number: int, peers: Sequence[Any]) -> None:
         # Not in __init__: an actor that Dask recreates after a loss must fail, not continue empty.
-        self._partition, self._peers = Partition(plan, number, Kernels(plan.model)), peers
+        self._partition = Partition(plan, number, Kernels(plan.model))
+        self._peers = peers
 
     def step(self, next_level: bool) -> Tally:
         sent: list[Any] = []

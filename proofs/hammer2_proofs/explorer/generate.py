@@ -329,7 +329,8 @@ class Kernels:
         """Return the kernel that applies an action at every index, and writes each successor to its own vector."""
         step = self._steps.function(action.step).name
         lines = ["@apart", f"def act{number}({ACT_PARAMETERS}, n: int) -> int:"]
-        pad, after = "    ", f"w[n * {vector_size(self.layout)}:]"
+        pad = "    "
+        after = f"w[n * {vector_size(self.layout)}:]"
         names: list[str] = []
         for domain in action.over:
             names.append(f"i{len(names)}")
@@ -370,7 +371,8 @@ class Kernels:
         Packing comes after all actions: reading a word right after writing part of it would stall the processor.
         """
         acts = (f"n = act{index}(m, s, w, rows, log, symmetry, me, n)" for index in range(len(self._model.actions)))
-        after, normalize = f"w[j * {vector_size(self.layout)}:]", self._model.normalize
+        after = f"w[j * {vector_size(self.layout)}:]"
+        normalize = self._model.normalize
         within_bounds = "True" if normalize is None else f"{self._predicates.function(normalize).name}(m, {after})"
         return f"""def successors({ACT_PARAMETERS}) -> int:
     reset(s, w)

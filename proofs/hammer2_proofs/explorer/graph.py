@@ -141,16 +141,20 @@ class Graph:
     def __init__(self, starts: Array, targets: Array, goals: Array) -> None:
         from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
 
-        self.starts, self.targets, self.goals = starts, targets, goals
+        self.starts = starts
+        self.targets = targets
+        self.goals = goals
         self.states = len(goals)
         self._machine = Machine(TEXT)
 
     def reaching(self) -> Array:
         """Return 1 for each state that can reach a goal."""
-        begins, at = np.zeros(self.states + 1, dtype=np.int64), np.empty(self.states, dtype=np.int64)
+        begins = np.zeros(self.states + 1, dtype=np.int64)
+        at = np.empty(self.states, dtype=np.int64)
         sources = np.empty(int(self.starts[self.states]), dtype=np.uint32)
         self._machine.reverse(self.starts, self.targets, self.states, begins, at, sources)
-        good, queue = np.zeros(self.states, dtype=np.uint8), np.empty(self.states, dtype=np.uint32)
+        good = np.zeros(self.states, dtype=np.uint8)
+        queue = np.empty(self.states, dtype=np.uint32)
         self._machine.reaching(begins, sources, self.goals, self.states, queue, good)
         return good
 

@@ -1,4 +1,9 @@
-"""Compile kernels to machine code with LLVM, cache the code on disk, and load it."""
+"""Compile kernels to machine code with LLVM, cache the code on disk, and load it.
+
+A *kernel* is a function of the search, generated as source text for one model. The cache key covers that text, the
+optimization level, the compiler's own source, LLVM's version and the processor's name. Arrays are passed as bare
+pointers, so the caller is responsible for their types and sizes.
+"""
 
 import ctypes
 import hashlib
@@ -107,7 +112,7 @@ def _store(path: Path, code: bytes) -> None:
     Path(file.name).replace(path)
 
 
-def _given(argument: object) -> object:
+def _as_c_argument(argument: object) -> object:
     """Convert an argument for a call of machine code."""
     return argument.ctypes.data if isinstance(argument, np.ndarray) else argument
 
@@ -132,7 +137,7 @@ class Machine(SimpleNamespace):
 
         def call(*arguments: object, _engine: object = engine) -> int:
             # The default argument keeps the code in memory while the function is reachable.
-            return function(*map(_given, arguments))  # type: ignore[no-any-return]  # ctypes has no types
+            return function(*map(_as_c_argument, arguments))  # type: ignore[no-any-return]  # ctypes has no types
 
         return call
 

@@ -1,4 +1,9 @@
-"""One partition of a search across machines: the states whose hash it owns, which it alone stores and expands."""
+"""One partition of a search across machines: the states whose hash it owns, which it alone stores and expands.
+
+Equal states have the same owner, so duplicates are found without a shared table. A batch that is sent in one round is
+inserted in the next, in the order of the senders, so the numbering of states does not depend on network timing. Across
+partitions, a state's number is its index times the number of workers, plus its owner.
+"""
 
 from collections.abc import Callable
 from itertools import pairwise
@@ -24,7 +29,9 @@ class Partition:
 
     def __init__(self, plan: Plan, number: int, kernels: Kernels) -> None:
         self.pool = Pool(kernels.layout, plan.most, kernels.instances)
-        self._plan, self._number, self._kernels = plan, number, kernels
+        self._plan = plan
+        self._number = number
+        self._kernels = kernels
         self._machine = kernels.begin() if plan.few else kernels.load()
         self._expander = Expander(plan, kernels, plan.workers, number)
         self._parent_owners = np.zeros(plan.most, dtype=np.uint8)
@@ -32,8 +39,8 @@ class Partition:
         self._round = self._exchanged = 0
         self._full = False
         initial = initial_rows(plan, kernels)
-        own = initial[[owner_of(mix(row), plan.workers) == number for row in initial.tolist()]]
-        self._insert(Batch(0, 0, own, np.full(len(own), NO_PARENT, dtype=np.uint32)))
+        owned_rows = initial[[owner_of(mix(row), plan.workers) == number for row in initial.tolist()]]
+        self._insert(Batch(0, 0, owned_rows, np.full(len(owned_rows), NO_PARENT, dtype=np.uint32)))
 
     def receive(self, batch: Batch) -> None:
         """Queue a batch for the next round. Any thread may call this."""
@@ -41,19 +48,24 @@ class Partition:
 
     def step(self, next_level: bool, send: Callable[[int, Batch], object]) -> Tally:
         """Insert the batches of the last round, expand more of the level, and send the successors to their owners."""
-        pool, own = self.pool, self._expander
+        pool = self.pool
+        expander = self._expander
         for batch in sorted(self._inbox.pop(self._round, ()), key=lambda received: received.sender):
             self._insert(batch)
         self._round += 1
         if pool.known * self._plan.workers > self._plan.few:
             self._machine = self._kernels.load()
         if next_level:
-            own.last = pool.known
-        busy = own.first < own.last
+            expander.last = pool.known
+        busy = expander.first < expander.last
         if busy:
-            self._route(*own.expand(self._machine, pool), send)
-        stored = pool.bytes() + pool.known * (self._plan.workers > 1)
-        return Tally(own.notes, pool.known, own.first, busy, self._full, int(pool.total[0]), stored, self._exchanged)
+            self._route(*expander.expand(self._machine, pool), send)
+        stored = pool.bytes()
+        if self._plan.workers > 1:
+            stored += pool.known  # one byte for the owner of each state's parent
+        return Tally(
+            expander.notes, pool.known, expander.first, busy, self._full, int(pool.total[0]), stored, self._exchanged
+        )
 
     def row(self, index: int) -> tuple[tuple[int, ...], int]:
         """Return a packed state and the number of its parent, which is -1 for an initial state."""
@@ -61,7 +73,9 @@ class Partition:
         return words, -1 if parent < 0 else parent * self._plan.workers + int(self._parent_owners[index])
 
     def _insert(self, batch: Batch) -> None:
-        pool, before, count = self.pool, self.pool.known, len(batch.parents)
+        pool = self.pool
+        before = self.pool.known
+        count = len(batch.parents)
         if before + count > pool.most:
             self._full = True
             return
@@ -70,7 +84,9 @@ class Partition:
         self._parent_owners[before : pool.known] = batch.sender
 
     def _route(self, successors: Words, sources: Links, send: Callable[[int, Batch], object]) -> None:
-        rows, parents, workers = np.empty_like(successors), np.empty_like(sources), self._plan.workers
+        rows = np.empty_like(successors)
+        parents = np.empty_like(sources)
+        workers = self._plan.workers
         owners, ends = np.empty(len(sources), dtype=np.int64), np.empty(workers, dtype=np.int64)
         self._machine.route(successors, sources, len(sources), workers, owners, rows, parents, ends)
         for owner, (start, end) in enumerate(pairwise([0, *ends.tolist()])):

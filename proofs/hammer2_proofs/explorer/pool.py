@@ -1,4 +1,9 @@
-"""The states that a process has found, and the workers that expand them."""
+"""The states that a process has found, and the workers that expand them.
+
+States are only appended, so the pool is both the set of visited states and the queue of the breadth-first search: a
+level is a range of indices. Following the parents from a state gives its trace. Threads may insert concurrently, but
+the machine code never grows the table, so callers make room beforehand, while no thread inserts.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -35,7 +40,7 @@ Numbers = npt.NDArray[np.int64]
 Values = npt.NDArray[np.int16]
 
 
-def _private(length: int, kind: type[np.integer[Any]], value: int = 0) -> npt.NDArray[Any]:
+def _cache_aligned(length: int, kind: type[np.integer[Any]], value: int = 0) -> npt.NDArray[Any]:
     """Return a vector that shares no cache line with another, so that writing it slows no other thread."""
     size = length * np.dtype(kind).itemsize
     space = np.empty(size + 2 * LINE_BYTES, dtype=np.uint8)
@@ -44,7 +49,7 @@ def _private(length: int, kind: type[np.integer[Any]], value: int = 0) -> npt.ND
     return vector
 
 
-def _at_once(job: Callable[[int, int], object], count: int) -> None:
+def _in_one_range(job: Callable[[int, int], object], count: int) -> None:
     job(0, count)
 
 
@@ -52,13 +57,15 @@ class Pool:
     """Packed states in the order of their discovery, their parents, and a hash table of their indices."""
 
     def __init__(self, layout: Layout, most: int, instances: int) -> None:
-        self.words, self.most, self.instances = layout.words, most, instances
+        self.words = layout.words
+        self.most = most
+        self.instances = instances
         # The system commits this memory only as it is written.
         self.store: Words = np.empty(most * self.words, dtype=np.uint64)
         self.parents: Links = np.empty(most, dtype=np.uint32)
         self.table: Links = np.zeros(FIRST_TABLE, dtype=np.uint32)
-        self.total: Words = _private(1, np.uint64)
-        self._known: Numbers = _private(1, np.int64)
+        self.total: Words = _cache_aligned(1, np.uint64)
+        self._known: Numbers = _cache_aligned(1, np.int64)
 
     @property
     def known(self) -> int:
@@ -74,7 +81,10 @@ class Pool:
         return self.known + coming <= FULLEST * len(self.table)
 
     def make_room(
-        self, machine: "Machine", coming: int, divide: Callable[[Callable[[int, int], object], int], None] = _at_once
+        self,
+        machine: "Machine",
+        coming: int,
+        divide: Callable[[Callable[[int, int], object], int], None] = _in_one_range,
     ) -> None:
         """Double the table until that many more states fit. No thread may insert meanwhile.
 
@@ -96,7 +106,8 @@ class Pool:
 
     def row(self, index: int) -> tuple[tuple[int, ...], int]:
         """Return a packed state and the index of its parent, which is -1 for an initial state."""
-        words, parent = self.store[index * self.words : (index + 1) * self.words], int(self.parents[index])
+        words = self.store[index * self.words : (index + 1) * self.words]
+        parent = int(self.parents[index])
         return tuple(words.tolist()), -1 if parent == NO_PARENT else parent
 
 
@@ -104,10 +115,10 @@ class Notes:
     """Counts per action, and the first state that violates each invariant or reaches each witness."""
 
     def __init__(self, model: Model[Any, Any], instances: int) -> None:
-        self.counts: Numbers = _private(len(model.actions), np.int64)
-        self.broken: Numbers = _private(len(model.invariants) + 1, np.int64, -1)
-        self.reached: Numbers = _private(len(model.witnesses) + 1, np.int64, -1)
-        self.log: Numbers = _private(LOG_ROWS + 2 * (instances + 1), np.int64, -1)
+        self.counts: Numbers = _cache_aligned(len(model.actions), np.int64)
+        self.broken: Numbers = _cache_aligned(len(model.invariants) + 1, np.int64, -1)
+        self.reached: Numbers = _cache_aligned(len(model.witnesses) + 1, np.int64, -1)
+        self.log: Numbers = _cache_aligned(LOG_ROWS + 2 * (instances + 1), np.int64, -1)
         self.log[LOG_OUTSIDE] = 0
         if len(model.step_invariants) > MAX_STEP_INVARIANTS:
             raise ValueError(f"{len(model.step_invariants)} step invariants: expected at most {MAX_STEP_INVARIANTS}")
@@ -152,15 +163,16 @@ def scratch(layout: Layout, instances: int) -> tuple[Values, Values, Words]:
     """Return space for one unpacked state, its unpacked successors, and its packed successors."""
     size = vector_size(layout)
     return (
-        _private(size, np.int16),
-        _private((instances + 1) * size, np.int16),
-        _private(instances * layout.words, np.uint64),
+        _cache_aligned(size, np.int16),
+        _cache_aligned((instances + 1) * size, np.int16),
+        _cache_aligned(instances * layout.words, np.uint64),
     )
 
 
 def initial_rows(plan: Plan, kernels: Kernels) -> Words:
     """Return the packed initial states."""
-    model, alike = plan.model, kernels.alike if plan.symmetry else ()
+    model = plan.model
+    alike = kernels.alike if plan.symmetry else ()
     normal = (state if model.normalize is None else model.normalize(model.setup, state) for state in model.initial)
     return np.array([kernels.layout.pack(state, alike) for state in normal], dtype=np.uint64)
 
@@ -179,7 +191,7 @@ class Expander:
         self._recent = np.tile(initial_rows(plan, kernels)[:1], recent_size(kernels.layout))
         self._rows = np.empty((plan.batch, kernels.layout.words), dtype=np.uint64)
         self._parents = np.empty(plan.batch, dtype=np.uint32)
-        self._filled = _private(1, np.int64)
+        self._filled = _cache_aligned(1, np.int64)
 
     def expand(self, machine: "Machine", pool: Pool) -> tuple[Words, Links]:
         """Advance ``first``, and return the successors and their parents, which are valid until the next call."""

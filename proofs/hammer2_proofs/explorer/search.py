@@ -192,7 +192,8 @@ class _Run:
     """The rounds of one search."""
 
     def __init__(self, found: Found, progress: Callable[[Progress], None] | None) -> None:
-        self.found, self.progress = found, progress
+        self.found = found
+        self.progress = progress
         self.began = self.shown = time.perf_counter()
         self._round(next_level=False)
 
@@ -228,7 +229,8 @@ class _Run:
         found.stored_bytes = sum(tally.bytes for tally in self.tallies)
 
     def _show(self) -> None:
-        found, now = self.found, time.perf_counter()
+        found = self.found
+        now = time.perf_counter()
         if self.progress and now - self.shown >= 0.1:
             self.shown = now
             transitions = sum(int(tally.notes.counts.sum()) for tally in self.tallies)
@@ -270,7 +272,8 @@ def successors(model: Model[Any, Any], action: Action[Any, Any], state: Any) -> 
 
 
 def _conclude(found: Found, tallies: Sequence[Tally], began: float) -> None:
-    model, notes = found.model, [tally.notes for tally in tallies]
+    model = found.model
+    notes = [tally.notes for tally in tallies]
     found.seconds = time.perf_counter() - began
     found.exchanged_bytes = sum(tally.exchanged for tally in tallies)
     found.transitions = sum(int(note.counts.sum()) for note in notes)

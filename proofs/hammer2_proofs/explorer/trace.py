@@ -75,7 +75,8 @@ def trace_to(found: "Found", state: int) -> Trace:
     while (state := found.parent(state)) >= 0:
         way.append(state)
     targets = [found.words(number) for number in reversed(way)]
-    model, layout = found.model, found.layout
+    model = found.model
+    layout = found.layout
     alike = found.kernels.alike if found.symmetry else ()
     starts = [_normal(model, start) for start in model.initial]
     current = next(start for start in starts if layout.pack(start, alike) == targets[0])
@@ -94,7 +95,8 @@ def follow(
     Raises:
         TwinsDisagree: plain Python cannot take one of the steps.
     """
-    model, layout = found.model, found.layout
+    model = found.model
+    layout = found.layout
     alike = found.kernels.alike if found.symmetry else ()
     steps = []
     for target in targets:

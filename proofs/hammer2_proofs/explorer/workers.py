@@ -40,7 +40,8 @@ class Threads:
 
     def __init__(self, plan: Plan, kernels: Kernels) -> None:
         self.pool = Pool(kernels.layout, plan.most, kernels.instances)
-        self._plan, self._kernels = plan, kernels
+        self._plan = plan
+        self._kernels = kernels
         self._machine = kernels.begin() if plan.few else kernels.load()
         # Every thread may insert a batch after it saw the pool below the limit. The space for that is the same for any
         # number of threads, so that they all run out of memory at the same depth.
@@ -48,7 +49,8 @@ class Threads:
         spare = max(min(plan.most // 16, MAX_SPARE), least)
         threads = min(plan.workers, spare // least)
         batch = min(plan.batch, spare // threads)
-        self._limit, self._coming = plan.most - spare, threads * batch
+        self._limit = plan.most - spare
+        self._coming = threads * batch
         self._expanders = [Expander(replace(plan, batch=batch), kernels) for _ in range(threads)]
         self._threads = ThreadPoolExecutor(threads)
         self._slicing = threading.Lock()
@@ -81,7 +83,8 @@ class Threads:
         return self.pool.known > self._limit or not self._fits
 
     def _work(self, own: Expander, end: float) -> None:
-        pool, machine = self.pool, self._machine
+        pool = self.pool
+        machine = self._machine
         while (pool.has_room(self._coming) or self._full()) and (own.first < own.last or self._take_slice(own)):
             rows, parents = own.expand(machine, pool)
             if not self._full():

@@ -1,4 +1,9 @@
-"""Translate expressions. A value is a scalar, a record, the state, the setup, or a tuple in one of them."""
+"""Translate expressions. A value is a scalar, a record, the state, the setup, or a tuple in one of them.
+
+The result is source text over integers and flat vectors. The state is a vector with a slot for each field. A record
+exists only during translation, as one expression for each of its fields, so the generated code allocates nothing.
+``Scalar.flag`` marks a bool; bools and ints are never mixed implicitly.
+"""
 
 import ast
 import inspect
@@ -158,19 +163,21 @@ class Expressions(Signatures, ABC):
     def _subscript(self, scope: Scope, node: ast.expr, value: Value, index: ast.expr) -> Value:
         match value:
             case RecordTuple():
-                at = self._index(scope, index, len(self.layout.tuples[value.name]))
-                return self._element(value, at if at.isidentifier() or at.isdigit() else f"({at})")
+                position = self._index(scope, index, len(self.layout.tuples[value.name]))
+                return self._element(
+                    value, position if position.isidentifier() or position.isdigit() else f"({position})"
+                )
             case NumberTuple(vector=vector, first=first):
                 return Scalar(f"{vector}[{first} + {self._index(scope, index, value.many)}]", False)
             case _:
                 raise scope.refusal(node, "no index of the dialect")
 
-    def _index(self, scope: Scope, node: ast.expr, many: int) -> str:
+    def _index(self, scope: Scope, node: ast.expr, length: int) -> str:
         """Translate an index. A constant one is range-checked and made non-negative."""
         text = self._integer(scope, node)
         constant = text.strip("()")
-        if constant.removeprefix("-").isdigit() and int(constant) not in range(many):
-            raise scope.refusal(node, f"no index of a tuple of {many}")
+        if constant.removeprefix("-").isdigit() and int(constant) not in range(length):
+            raise scope.refusal(node, f"no index of a tuple of {length}")
         return text
 
     def _compare(self, scope: Scope, node: ast.Compare) -> Scalar:
@@ -192,6 +199,7 @@ class Expressions(Signatures, ABC):
         return Scalar(f"({text})", True)
 
     def _hoisted(self, scope: Scope, value: Scalar) -> str:
+        """Return a name or literal for a value, and assign it to a temporary first if it is neither."""
         if value.text.isidentifier() or value.text.isdigit():
             return value.text
         name = scope.temporary()
@@ -201,6 +209,7 @@ class Expressions(Signatures, ABC):
     # ------------------------------------------------------------------ records
 
     def _slot(self, name: str, record_field: str, index: str) -> str:
+        """Return an expression for the position of a record's field in the state vector."""
         fields = fields_of(self.layout.records[name])
         first = self.layout.first_slots[name] + fields.index(record_field)
         stride = len(fields)
@@ -211,9 +220,9 @@ class Expressions(Signatures, ABC):
     def _element(self, records: RecordTuple, index: str) -> RecordValue:
         record = self.layout.records[records.name]
         fields = {}
-        for f in fields_of(record):
-            text = f"{records.vector}[{self._slot(records.name, f, index)}]"
-            fields[f] = f"({text} != 0)" if (record, f) in self.layout.flags else text
+        for field_name in fields_of(record):
+            text = f"{records.vector}[{self._slot(records.name, field_name, index)}]"
+            fields[field_name] = f"({text} != 0)" if (record, field_name) in self.layout.flags else text
         return RecordValue(record, fields)
 
     def _changed_record(
@@ -229,17 +238,18 @@ class Expressions(Signatures, ABC):
             fields[keyword.arg] = value.text
         if set(fields) != set(names):
             raise scope.refusal(node, f"{record.__name__} without {sorted(set(names) - set(fields))}")
-        return RecordValue(record, {f: fields[f] for f in names})
+        return RecordValue(record, {field_name: fields[field_name] for field_name in names})
 
     def _bind_record(self, scope: Scope, name: str, value: RecordValue) -> None:
+        """Assign a record to one variable for each used field. They change at once, as one may read another."""
         fields = self._used(scope, name, value.record)
-        names = {f: f"{name}__{f}" for f in fields}
-        changed = [f for f in fields if value.fields[f] != names[f]]
+        names = {field_name: f"{name}__{field_name}" for field_name in fields}
+        changed = [field_name for field_name in fields if value.fields[field_name] != names[field_name]]
         if len(changed) == 1:
             scope.emit(f"{names[changed[0]]} = {value.fields[changed[0]]}")
         elif changed:
-            left = ", ".join(names[f] for f in changed)
-            right = ", ".join(value.fields[f] for f in changed)
+            left = ", ".join(names[field_name] for field_name in changed)
+            right = ", ".join(value.fields[field_name] for field_name in changed)
             scope.emit(f"{left} = {right}")
         scope.locals[name] = RecordValue(value.record, names)
 
@@ -263,8 +273,8 @@ class Expressions(Signatures, ABC):
             ):
                 record: Any = scope.constants[name]
                 defaults = {
-                    f: str(bool(value) if (record, f) in self.layout.flags else int(value))
-                    for f, value in record._field_defaults.items()
+                    field_name: str(bool(value) if (record, field_name) in self.layout.flags else int(value))
+                    for field_name, value in record._field_defaults.items()
                 }
                 return self._changed_record(scope, node, record, defaults, keywords)
             case ast.Call(func=ast.Name()):
@@ -292,7 +302,7 @@ class Expressions(Signatures, ABC):
                 case Scalar(text=text, flag=flag) if kind == ("bool" if flag else "int"):
                     texts.append(text)
                 case RecordValue() if kind == "record":
-                    texts.extend(value.fields[f] for f in fields)
+                    texts.extend(value.fields[field_name] for field_name in fields)
                 case StateValue(vector=vector) if kind == "state":
                     if callee.result.kind == "state" and vector != scope.state:
                         raise scope.refusal(node, "only the state that is being changed can be passed on to be changed")

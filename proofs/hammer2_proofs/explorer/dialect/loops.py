@@ -27,7 +27,8 @@ class Loops(Expressions):
             case _:
                 if not isinstance(target, ast.Name):
                     raise scope.refusal(target, "a loop target outside the dialect")
-                index, name = scope.temporary(), target.id
+                index = scope.temporary()
+                name = target.id
                 records = self._expression(scope, source)
         if not isinstance(records, RecordTuple):
             raise scope.refusal(source, "a loop over something else than range or records")
@@ -41,13 +42,15 @@ class Loops(Expressions):
 
     def _reduction(self, scope: Scope, name: str, generator: ast.GeneratorExp, keywords: list[ast.keyword]) -> Scalar:
         """Translate a generator into its own function, so that it runs only where Python would run it."""
-        default = next((k.value for k in keywords if k.arg == "default"), None)
+        default = next((keyword.value for keyword in keywords if keyword.arg == "default"), None)
         if len(keywords) != (default is not None) or (name in ("max", "min")) != (default is not None):
             raise scope.refusal(generator, "max and min over a generator take a default, nothing else does")
         inner = Scope(scope.function, scope.line, scope.path, scope.constants, Result("int"), uses=scope.uses)
         inner.helpers = scope.helpers
         inner.locals = dict(scope.locals)
-        bound = {n.id for loop in generator.generators for n in ast.walk(loop.target) if isinstance(n, ast.Name)}
+        bound = {
+            node.id for loop in generator.generators for node in ast.walk(loop.target) if isinstance(node, ast.Name)
+        }
         captured = self._captured(scope, generator, bound)
         arguments = [part.partition(":")[0] for local in captured for part in self._typed(scope, local)]
         initial = {"any": "False", "all": "True", "sum": "0"}.get(name, "_default")
@@ -89,5 +92,5 @@ class Loops(Expressions):
     @staticmethod
     def _captured(scope: Scope, generator: ast.GeneratorExp, bound: set[str]) -> list[str]:
         """Return the local names that a generator reads."""
-        names = {n.id for n in ast.walk(generator) if isinstance(n, ast.Name) and n.id not in bound}
+        names = {node.id for node in ast.walk(generator) if isinstance(node, ast.Name) and node.id not in bound}
         return sorted(name for name in names if name in scope.locals)

@@ -1,4 +1,10 @@
-"""Translate statements: if, match, for, assignment and return."""
+"""Translate statements: if, match, for, assignment and return.
+
+In the specification, an action returns a new state, or None if it is disabled. Its translation changes the state vector
+in place, and returns True or False. So a guard after a change is refused, since a disabled action must leave the vector
+as it was. So is a change inside a loop over the state's records, which would see the new values where Python sees the
+old ones.
+"""
 
 import ast
 
@@ -64,8 +70,10 @@ class Statements(Updates):
         for number, case in enumerate(node.cases):
             if case.guard is not None:
                 raise scope.refusal(case.guard, "a guarded case")
-            last = isinstance(case.pattern, ast.MatchAs) and case.pattern.pattern is None and case.pattern.name is None
-            if last and number == len(node.cases) - 1:
+            is_wildcard = (
+                isinstance(case.pattern, ast.MatchAs) and case.pattern.pattern is None and case.pattern.name is None
+            )
+            if is_wildcard and number == len(node.cases) - 1:
                 scope.emit("if True:" if number == 0 else "else:")
             else:
                 patterns = case.pattern.patterns if isinstance(case.pattern, ast.MatchOr) else [case.pattern]
@@ -148,7 +156,7 @@ class Statements(Updates):
             return
         result = self._expression(scope, value)
         if isinstance(result, RecordValue) and result.record is scope.result.record:
-            fields = ", ".join(result.fields[f] for f in fields_of(result.record))
+            fields = ", ".join(result.fields[field_name] for field_name in fields_of(result.record))
             scope.emit(f"return ({fields})")
         elif isinstance(result, Scalar) and result.flag == (scope.result.kind == "bool"):
             scope.emit(f"return {result.text}")

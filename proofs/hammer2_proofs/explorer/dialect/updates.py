@@ -71,11 +71,11 @@ class Updates(Loops):
                 before = (
                     self._record_stores(scope, ast.keyword(name, inner)) if not self._own(scope, name, inner) else []
                 )
-                at = self._hoisted(scope, Scalar(self._index(scope, index, len(self.layout.tuples[name])), False))
+                position = self._hoisted(scope, Scalar(self._index(scope, index, len(self.layout.tuples[name])), False))
                 value = self._record(scope, record)
                 stores = []
-                for f, text in value.fields.items():
-                    slot = self._slot(name, f, at)
+                for field_name, text in value.fields.items():
+                    slot = self._slot(name, field_name, position)
                     if text in (f"{scope.state}[{slot}]", f"({scope.state}[{slot}] != 0)"):
                         continue
                     stores.append(f"{scope.state}[{slot}] = {self._hoisted(scope, Scalar(text, False))}")
@@ -117,9 +117,9 @@ class Updates(Loops):
         index = loop.target.elts[0].id if isinstance(loop.target, ast.Tuple) else f"_t{scope.temporaries}"  # type: ignore[attr-defined]  # _loop has checked it
         scope.depth += 1
         value = self._record(scope, element)
-        texts = [(f, self._hoisted(scope, Scalar(text, False))) for f, text in value.fields.items()]
-        for f, text in texts:
-            scope.emit(f"{scope.state}[{self._slot(name, f, index)}] = {text}")
+        texts = [(field_name, self._hoisted(scope, Scalar(text, False))) for field_name, text in value.fields.items()]
+        for field_name, text in texts:
+            scope.emit(f"{scope.state}[{self._slot(name, field_name, index)}] = {text}")
         scope.depth -= 1
         scope.locals = kept
         return []

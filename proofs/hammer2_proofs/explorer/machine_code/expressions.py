@@ -1,4 +1,10 @@
-"""Compile expressions, conditions, calls and vector elements."""
+"""Compile expressions, conditions, calls and vector elements.
+
+Each method emits LLVM instructions, and an ``Operand`` names the result. Numbers have 64 bits. Two operators need extra
+instructions: LLVM leaves a shift by 64 or more undefined, and its signed division rounds towards zero where Python's
+rounds down. A computed value that is stored in a signed vector saturates at 16 bits, so that an overflow cannot wrap
+around to a plausible value.
+"""
 
 import ast
 import re
@@ -60,20 +66,22 @@ class Expressions(Emitting):
         self._begin(after)
         return Operand("bool", self._new(f"phi i1 [ true, %{yes} ], [ false, %{no} ]"))
 
-    def _branch(self, test: ast.expr, then: str, other: str) -> None:
+    def _branch(self, test: ast.expr, then: str, otherwise: str) -> None:
         """Emit a conditional branch."""
         match test:
             case ast.UnaryOp(op=ast.Not(), operand=operand):
-                self._branch(operand, other, then)
+                self._branch(operand, otherwise, then)
             case ast.BoolOp(op=op, values=values):
                 for value in values[:-1]:
-                    on = self._label()
-                    self._branch(value, *((on, other) if isinstance(op, ast.And) else (then, on)))
-                    self._begin(on)
-                self._branch(values[-1], then, other)
+                    next_operand = self._label()
+                    self._branch(
+                        value, *((next_operand, otherwise) if isinstance(op, ast.And) else (then, next_operand))
+                    )
+                    self._begin(next_operand)
+                self._branch(values[-1], then, otherwise)
             case _:
                 flag = self._as(self._value(test), "bool")
-                self._emit(f"br i1 {flag.text}, label %{then}, label %{other}")
+                self._emit(f"br i1 {flag.text}, label %{then}, label %{otherwise}")
                 self.dead = True
 
     def _compare(self, node: ast.expr, parts: list[ast.expr], ops: list[ast.cmpop]) -> Operand:
@@ -84,8 +92,8 @@ class Expressions(Emitting):
             order = ORDERS[type(op)]
             if order not in ("eq", "ne"):
                 order = ("u" if kind == "u64" else "s") + order
-            one = self._new(f"icmp {order} {MACHINE[kind]} {left.text}, {right.text}")
-            result = self._new(f"and i1 {result}, {one}") if result else one
+            comparison = self._new(f"icmp {order} {MACHINE[kind]} {left.text}, {right.text}")
+            result = self._new(f"and i1 {result}, {comparison}") if result else comparison
         return Operand("bool", result)
 
     def _common(self, node: ast.AST, left: Operand, right: Operand) -> str:
@@ -98,44 +106,45 @@ class Expressions(Emitting):
         kind = self._common(node, left, right)
         if kind == "bool":
             raise self._refusal(node, "no arithmetic with bools")
-        one, other = left.text, right.text
+        left_text = left.text
+        right_text = right.text
         match op:
             case ast.LShift():
-                text = self._new(f"shl i64 {one}, {other}")
+                text = self._new(f"shl i64 {left_text}, {right_text}")
                 if right.type != NUMBER:
-                    text = self._new(f"select i1 {self._new(f'icmp ult i64 {other}, 64')}, i64 {text}, i64 0")
+                    text = self._new(f"select i1 {self._new(f'icmp ult i64 {right_text}, 64')}, i64 {text}, i64 0")
             case ast.RShift() if kind == "u64":
-                text = self._new(f"lshr i64 {one}, {other}")
+                text = self._new(f"lshr i64 {left_text}, {right_text}")
                 if right.type != NUMBER:
-                    text = self._new(f"select i1 {self._new(f'icmp ult i64 {other}, 64')}, i64 {text}, i64 0")
+                    text = self._new(f"select i1 {self._new(f'icmp ult i64 {right_text}, 64')}, i64 {text}, i64 0")
             case ast.RShift():
                 if right.type != NUMBER:
-                    inside = self._new(f"icmp ult i64 {other}, 64")
-                    other = self._new(f"select i1 {inside}, i64 {other}, i64 63")
-                text = self._new(f"ashr i64 {one}, {other}")
+                    inside = self._new(f"icmp ult i64 {right_text}, 64")
+                    right_text = self._new(f"select i1 {inside}, i64 {right_text}, i64 63")
+                text = self._new(f"ashr i64 {left_text}, {right_text}")
             case ast.FloorDiv() | ast.Mod():
-                text = self._divided(isinstance(op, ast.Mod), kind, one, other)
+                text = self._divided(isinstance(op, ast.Mod), kind, left_text, right_text)
             case _ if type(op) in SIMPLE:
-                text = self._new(f"{SIMPLE[type(op)]} i64 {one}, {other}")
+                text = self._new(f"{SIMPLE[type(op)]} i64 {left_text}, {right_text}")
             case _:
                 raise self._refusal(node, "an operator outside the language")
         return Operand(kind, text)
 
-    def _divided(self, remainder: bool, kind: str, one: str, other: str) -> str:
+    def _divided(self, remainder: bool, kind: str, dividend: str, divisor: str) -> str:
         """Compile // or % with floor semantics. The divisor is never 0."""
-        if other.isdigit() and int(other).bit_count() == 1:
+        if divisor.isdigit() and int(divisor).bit_count() == 1:
             if remainder:
-                return self._new(f"and i64 {one}, {int(other) - 1}")
-            return self._new(f"{'lshr' if kind == 'u64' else 'ashr'} i64 {one}, {int(other).bit_length() - 1}")
+                return self._new(f"and i64 {dividend}, {int(divisor) - 1}")
+            return self._new(f"{'lshr' if kind == 'u64' else 'ashr'} i64 {dividend}, {int(divisor).bit_length() - 1}")
         if kind == "u64":
-            return self._new(f"{'urem' if remainder else 'udiv'} i64 {one}, {other}")
-        left = self._new(f"srem i64 {one}, {other}")
-        signs = self._new(f"icmp slt i64 {self._new(f'xor i64 {left}, {other}')}, 0")
-        down = self._new(f"and i1 {signs}, {self._new(f'icmp ne i64 {left}, 0')}")
+            return self._new(f"{'urem' if remainder else 'udiv'} i64 {dividend}, {divisor}")
+        rest = self._new(f"srem i64 {dividend}, {divisor}")
+        signs_differ = self._new(f"icmp slt i64 {self._new(f'xor i64 {rest}, {divisor}')}, 0")
+        rounds_down = self._new(f"and i1 {signs_differ}, {self._new(f'icmp ne i64 {rest}, 0')}")
         if remainder:
-            return self._new(f"select i1 {down}, i64 {self._new(f'add i64 {left}, {other}')}, i64 {left}")
-        whole = self._new(f"sdiv i64 {one}, {other}")
-        return self._new(f"select i1 {down}, i64 {self._new(f'sub i64 {whole}, 1')}, i64 {whole}")
+            return self._new(f"select i1 {rounds_down}, i64 {self._new(f'add i64 {rest}, {divisor}')}, i64 {rest}")
+        quotient = self._new(f"sdiv i64 {dividend}, {divisor}")
+        return self._new(f"select i1 {rounds_down}, i64 {self._new(f'sub i64 {quotient}, 1')}, i64 {quotient}")
 
     # ------------------------------------------------------------------ calls
 
@@ -151,8 +160,8 @@ class Expressions(Emitting):
             case ast.Call(func=ast.Name(id="popcount"), args=[inner]):
                 return [Operand("int", self._new(f"call i64 @llvm.ctpop.i64(i64 {self._value(inner).text})"))]
             case ast.Call(func=ast.Name(id=("max" | "min") as name), args=[_, _] as both):
-                one, other = (self._as(self._value(part), "int").text for part in both)
-                return [Operand("int", self._new(f"call i64 @llvm.s{name}.i64(i64 {one}, i64 {other})"))]
+                left_text, right_text = (self._as(self._value(part), "int").text for part in both)
+                return [Operand("int", self._new(f"call i64 @llvm.s{name}.i64(i64 {left_text}, i64 {right_text})"))]
             case ast.Call(func=ast.Name(id=("gather" | "spread") as name), args=[inner, ast.Constant(value=int(mask))]):
                 return [Operand("u64", self._moved(name, self._as(self._value(inner), "u64").text, mask))]
             case ast.Call(func=ast.Name(id="prefetch"), args=[ast.Name() as vector, index]):
@@ -172,17 +181,17 @@ class Expressions(Emitting):
         if "shared" not in language.marks_of(self.node) or kind in SIGNED:
             raise self._refusal(target, "an atomic operation needs @shared, and no values")
         element, read = ELEMENTS[kind]
-        at = f"ptr {place}"
+        pointer = f"ptr {place}"
         aligned = f"align {int(element[1:]) // 8}"
         if name == "acquire":
-            return [self._widened(kind, self._new(f"load atomic {element}, {at} acquire, {aligned}"))]
+            return [self._widened(kind, self._new(f"load atomic {element}, {pointer} acquire, {aligned}"))]
         value = f"{element} {self._narrowed(kind, self._as(self._value(operands[0]), read).text)}"
         if name == "release":
-            self._emit(f"store atomic {value}, {at} release, {aligned}")
+            self._emit(f"store atomic {value}, {pointer} release, {aligned}")
             return []
         if name == "fetch_add":
-            return [self._widened(kind, self._new(f"atomicrmw add {at}, {value} acq_rel"))]
-        pair = self._new(f"cmpxchg {at}, {element} 0, {value} acq_rel acquire")
+            return [self._widened(kind, self._new(f"atomicrmw add {pointer}, {value} acq_rel"))]
+        pair = self._new(f"cmpxchg {pointer}, {element} 0, {value} acq_rel acquire")
         return [Operand("bool", self._new(f"extractvalue {{{element}, i1}} {pair}, 1"))]
 
     def _moved(self, name: str, value: str, mask: int) -> str:
@@ -190,16 +199,17 @@ class Expressions(Emitting):
         if language.MOVES_BITS:
             instruction = {"gather": "pext", "spread": "pdep"}[name]
             return self._new(f"call i64 @llvm.x86.bmi.{instruction}.64(i64 {value}, i64 {mask})")
-        whole, low = "0", 0
+        result = "0"
+        low = 0
         for run in re.finditer("1+", f"{mask:b}"[::-1]):
             ones = 2 ** len(run[0]) - 1
             if name == "gather":
                 part = self._new(f"and i64 {self._new(f'lshr i64 {value}, {run.start() - low}')}, {ones << low}")
             else:
                 part = self._new(f"and i64 {self._new(f'shl i64 {value}, {run.start() - low}')}, {ones << run.start()}")
-            whole = self._new(f"or i64 {whole}, {part}")
+            result = self._new(f"or i64 {result}, {part}")
             low += len(run[0])
-        return whole
+        return result
 
     def _called(self, node: ast.Call, name: str, signature: Signature) -> list[Operand]:
         if len(node.args) != len(signature.parameters):
@@ -223,11 +233,11 @@ class Expressions(Emitting):
         if not signature.results:
             self._emit(call)
             return []
-        whole = self._new(call)
+        result = self._new(call)
         if len(signature.results) == 1:
-            return [Operand(signature.results[0], whole)]
+            return [Operand(signature.results[0], result)]
         return [
-            Operand(kind, self._new(f"extractvalue {signature.machine} {whole}, {index}"))
+            Operand(kind, self._new(f"extractvalue {signature.machine} {result}, {index}"))
             for index, kind in enumerate(signature.results)
         ]
 
@@ -247,11 +257,11 @@ class Expressions(Emitting):
         if not isinstance(node.value, ast.Name) or node.value.id not in self.vectors:
             raise self._refusal(node, "no vector")
         kind = self.vectors[node.value.id]
-        at = self._value(node.slice)
-        if at.type not in ("int", "u64", NUMBER):
+        index = self._value(node.slice)
+        if index.type not in ("int", "u64", NUMBER):
             raise self._refusal(node, "an index is a number")
         element = ELEMENTS[kind][0]
-        return self._new(f"getelementptr inbounds {element}, ptr %p.{node.value.id}, i64 {at.text}"), kind
+        return self._new(f"getelementptr inbounds {element}, ptr %p.{node.value.id}, i64 {index.text}"), kind
 
     def _element(self, node: ast.Subscript) -> Operand:
         place, kind = self._place(node)

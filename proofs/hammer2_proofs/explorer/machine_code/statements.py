@@ -1,4 +1,8 @@
-"""Compile statements and functions."""
+"""Compile statements and functions.
+
+The output is LLVM IR as text. Variables live in stack slots, which LLVM's optimizer moves to registers. ``dead`` means
+that the current basic block has ended with a jump or return, so the statements that follow it are skipped.
+"""
 
 import ast
 
@@ -37,8 +41,10 @@ class Function(Expressions):
             self._emit("ret void")
         self.signatures[self.node.name] = self.signature
         linkage = "" if "entry" in marks else "internal "
-        apart = " noinline" if marks & {"apart", "entry"} else ""
-        head = f"define {linkage}{self.signature.machine} @{self.node.name}({', '.join(parameters)}) nounwind{apart} {{"
+        noinline = " noinline" if marks & {"apart", "entry"} else ""
+        head = (
+            f"define {linkage}{self.signature.machine} @{self.node.name}({', '.join(parameters)}) nounwind{noinline} {{"
+        )
         return "\n".join([head, *self.places, *self.lines, "}", ""])
 
     def _body(self, statements: list[ast.stmt]) -> None:
@@ -93,7 +99,9 @@ class Function(Expressions):
             self._store(name, value)
 
     def _return(self, node: ast.Return, value: ast.expr | None) -> None:
-        parts = [] if value is None else value.elts if isinstance(value, ast.Tuple) else [value]
+        parts: list[ast.expr] = []
+        if value is not None:
+            parts = value.elts if isinstance(value, ast.Tuple) else [value]
         if len(parts) != len(self.signature.results):
             raise self._refusal(node, "not what the function gives")
         values = [self._as(self._value(part), kind) for part, kind in zip(parts, self.signature.results, strict=True)]
@@ -102,13 +110,13 @@ class Function(Expressions):
         elif len(values) == 1:
             self._emit(f"ret {MACHINE[values[0].type]} {values[0].text}")
         else:
-            whole = "poison"
+            aggregate = "poison"
             for index, operand in enumerate(values):
                 inserted = (
-                    f"insertvalue {self.signature.machine} {whole}, {MACHINE[operand.type]} {operand.text}, {index}"
+                    f"insertvalue {self.signature.machine} {aggregate}, {MACHINE[operand.type]} {operand.text}, {index}"
                 )
-                whole = self._new(inserted)
-            self._emit(f"ret {self.signature.machine} {whole}")
+                aggregate = self._new(inserted)
+            self._emit(f"ret {self.signature.machine} {aggregate}")
         self.dead = True
 
     def _if(self, test: ast.expr, body: list[ast.stmt], orelse: list[ast.stmt]) -> None:
@@ -127,15 +135,15 @@ class Function(Expressions):
             self._begin(after)
 
     def _while(self, test: ast.expr, body: list[ast.stmt]) -> None:
-        again, inside, after = self._label(), self._label(), self._label()
-        self._jump(again)
-        self._begin(again)
+        header, inside, after = self._label(), self._label(), self._label()
+        self._jump(header)
+        self._begin(header)
         self._branch(test, inside, after)
         self._begin(inside)
-        self.loops.append(Loop(again, after))
+        self.loops.append(Loop(header, after))
         self._body(body)
         self.loops.pop()
-        self._jump(again)
+        self._jump(header)
         self._begin(after)
 
     def _for(self, name: str, bounds: list[ast.expr], body: list[ast.stmt]) -> None:
@@ -144,20 +152,20 @@ class Function(Expressions):
         step = values[2] if len(values) == 3 else "1"
         if not step.isdigit() or step == "0":
             raise self._refusal(bounds[2], "a step is a number in the text, above 0")
-        again, inside, on, after = self._label(), self._label(), self._label(), self._label()
-        self.places.append(f"  %c.{again} = alloca i64")
-        self._emit(f"store i64 {first}, ptr %c.{again}")
-        self._jump(again)
-        self._begin(again)
-        counter = self._new(f"load i64, ptr %c.{again}")
+        header, inside, increment, after = self._label(), self._label(), self._label(), self._label()
+        self.places.append(f"  %c.{header} = alloca i64")
+        self._emit(f"store i64 {first}, ptr %c.{header}")
+        self._jump(header)
+        self._begin(header)
+        counter = self._new(f"load i64, ptr %c.{header}")
         self._emit(f"br i1 {self._new(f'icmp slt i64 {counter}, {last}')}, label %{inside}, label %{after}")
         self._begin(inside)
         self._store(name, Operand("int", counter))
-        self.loops.append(Loop(on, after))
+        self.loops.append(Loop(increment, after))
         self._body(body)
         self.loops.pop()
-        self._jump(on)
-        self._begin(on)
-        self._emit(f"store i64 {self._new(f'add nsw i64 {counter}, {step}')}, ptr %c.{again}")
-        self._jump(again)
+        self._jump(increment)
+        self._begin(increment)
+        self._emit(f"store i64 {self._new(f'add nsw i64 {counter}, {step}')}, ptr %c.{header}")
+        self._jump(header)
         self._begin(after)
