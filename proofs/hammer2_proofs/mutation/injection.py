@@ -35,8 +35,8 @@ def _slots(tree: ast.AST) -> Iterator[tuple[ast.AST, Callable[[ast.AST], None]]]
             if isinstance(value, ast.AST):
                 yield value, partial(setattr, parent, name)
             elif isinstance(value, list):
-                nodes = ((at, node) for at, node in enumerate(value) if isinstance(node, ast.AST))
-                yield from ((node, partial(value.__setitem__, at)) for at, node in nodes)
+                nodes = ((position, node) for position, node in enumerate(value) if isinstance(node, ast.AST))
+                yield from ((node, partial(value.__setitem__, position)) for position, node in nodes)
 
 
 def _replacements(tree: ast.AST, old: str, new: str) -> Iterator[Callable[[], object]]:
@@ -48,15 +48,16 @@ def _replacements(tree: ast.AST, old: str, new: str) -> Iterator[Callable[[], ob
         )
         yield from (partial(vars(node).update, _head(after)) for node in places)
         return
-    olds, news = ast.parse(old).body, ast.parse(new).body
+    olds = ast.parse(old).body
+    news = ast.parse(new).body
     match olds, news:
         case [ast.Expr(value=expression)], [ast.Expr(value=replacement)]:
             yield from (partial(put, replacement) for node, put in _slots(tree) if _shape(node) == _shape(expression))
         case _:
             for body in (getattr(node, name, None) for node in ast.walk(tree) for name in _BODIES):
-                for at in range(len(body) if isinstance(body, list) else 0):
-                    if body and [*map(_shape, body[at : at + len(olds)])] == [*map(_shape, olds)]:
-                        yield partial(body.__setitem__, slice(at, at + len(olds)), news)
+                for position in range(len(body) if isinstance(body, list) else 0):
+                    if body and [*map(_shape, body[position : position + len(olds)])] == [*map(_shape, olds)]:
+                        yield partial(body.__setitem__, slice(position, position + len(olds)), news)
 
 
 def rewritten(source: str, old: str, new: str) -> str:

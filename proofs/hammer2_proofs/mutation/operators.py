@@ -229,8 +229,9 @@ def named_constant(node: ast.AST, scope: Scope) -> Iterator[Change]:
     match node:
         case ast.Attribute(value=ast.Name(id=name), attr=member) if _is_enumeration(scope.namespace.get(name)):
             members = list(getattr(scope.namespace[name], "__members__", {}))
-            for other in _alternatives(member, members, scope.mentioned[name]) if member in members else ():
-                yield _became("enum member", node, ast.Attribute(ast.Name(name), other))
+            if member in members:
+                for other in _alternatives(member, members, scope.mentioned[name]):
+                    yield _became("enum member", node, ast.Attribute(ast.Name(name), other))
         case ast.Name(id=name, ctx=ast.Load()) if name in scope.mentioned[""]:
             for other in sorted(scope.mentioned[""] - {name}):
                 yield _became("named constant", node, ast.Name(other))

@@ -53,7 +53,10 @@ class Draw(Generic[Item]):
 
     def __init__(self, items: Sequence[Item], sample: int | None, seed: int, seconds: float | None) -> None:
         self.chosen = draw_sample(items, sample or (seconds is not None) * len(items), seed)
-        self._available, self._sample, self._seed, self._seconds = len(items), sample, seed, seconds
+        self._available = len(items)
+        self._sample = sample
+        self._seed = seed
+        self._seconds = seconds
         self.count = len(self.chosen)
         """The number of mutants in a complete run. It falls when the budget ends."""
 
@@ -79,7 +82,8 @@ def in_workers(check: Callable[[Item], Result], items: Iterable[Item], processes
     """
     gc.freeze()  # a collection in a worker would copy every page
     processes = processes or os.cpu_count() or 1
-    free, pending = Semaphore(processes - 1), deque[AsyncResult[Result]]()
+    free = Semaphore(processes - 1)
+    pending = deque[AsyncResult[Result]]()
 
     def release(_: object) -> None:
         free.release()
