@@ -191,7 +191,8 @@ class Model:
         for key in spec.keys:
             tid = spec.tid if spec.element_tid is None else spec.element_tid
             bref = Blockref(spec.element, key=key, keybits=spec.keybits, mirror_tid=tid)
-            bref.methods, bref.data_off = 0x25, (64 * key + 10) & KEY_MAX
+            bref.methods = 0x25
+            bref.data_off = (64 * key + 10) & KEY_MAX
             node.chains.append(self._chain(n, bref, spec.bytes, above))
         return node
 
@@ -296,11 +297,13 @@ class Model:
         answer = "good" if chain.flags & ChainFlag.INITIAL else self.choose("load")
         match answer:
             case "good":
-                chain.data, chain.error = self._contents(chain), Error.NONE
+                chain.data = self._contents(chain)
+                chain.error = Error.NONE
             case "read error":
                 chain.error = Error.IO
             case _:
-                chain.data, chain.error = self._contents(chain), Error.CHECK
+                chain.data = self._contents(chain)
+                chain.error = Error.CHECK
 
     def _contents(self, chain: Chain) -> bytearray:
         """Return a chain's data, or zeros if it was never written."""
@@ -447,7 +450,8 @@ class Model:
         if self.choose("block on the way") == "one that cannot be read":
             block = self._indirect(node, above)
             self._move(parent, block, flags)
-            block.error, block.data = Error.IO, None
+            block.error = Error.IO
+            block.data = None
             return None, key_next
         behind = [c for c in node.elements(inode) if c.bref.key + 2**c.bref.keybits > beg]
         if not behind or behind[0].bref.key > end:

@@ -23,7 +23,8 @@ class Frame:
     """The state of an operation's clusters before it runs."""
 
     def __init__(self, operation: Callable[..., Any], args: Sequence[object]) -> None:
-        self._operation, self._args = operation, args
+        self._operation = operation
+        self._args = args
         self._clusters = [argument for argument in args if isinstance(argument, Cluster)]
         self._errored = {
             chain: _state(chain) for cluster in self._clusters for _, chain in cluster.members() if chain.error

@@ -1,4 +1,13 @@
-"""Runs operations on the model, checks the rules common to all of them, and computes the expected results."""
+"""Runs operations on the model, checks the rules common to all of them, and computes the expected results.
+
+``Judge`` is the base of the checking clients: ``Reader`` adds the operations that read, and ``Client`` those that
+write. Between operations, each chain's references and locks must equal the sum over the clusters that hold it, so a
+leak is reported at the operation that causes it. Expected verdicts come from the specification of resolve, applied to
+the model's state.
+
+The *deciding* members are those whose answer settles an operation: a quorum of masters, or one member of a type in
+``ALONE``. A *bad answer* is a fault or another unusual result that the model's chain layer gives.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -153,21 +162,26 @@ class Judge:
 
     def perform(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
         """Run one operation, and check the common rules."""
-        before, clusters = self.bad_answers(), {*self.model.clusters}
+        bad_before = self.bad_answers()
+        clusters = {*self.model.clusters}
         given = [arg for arg in args if is_cluster(arg)]
         members = [(cluster, [item.chain for item in cluster.array]) for cluster in given]
         if parameters(operation)[-1] == "semantics":
             args = (*args, self.on.semantics)
         frame = Frame(operation, args) if self.checks_version_2 else None
         result = self.do(operation, *args)
-        for rule in frame.violations(result) if frame else ():
-            self.demand(False, rule)
-        for cluster, chains in members[:1] if operation is lookups.next else members:  # next refills its second cluster
+        if frame:
+            for rule in frame.violations(result):
+                self.demand(False, rule)
+        if operation is lookups.next:  # next refills its second cluster
+            members = members[:1]
+        for cluster, chains in members:
             self._check_departures_are_reported(cluster, chains)
-        self.bad = self.bad_answers() - before
-        made = {cluster.id for cluster in (result if isinstance(result, tuple) else (result,)) if is_cluster(cluster)}
-        left = {*self.model.clusters} - clusters - made
-        self.demand(not left, "Every cluster that is made is given to the caller or given back", f"{sorted(left)}")
+        self.bad = self.bad_answers() - bad_before
+        results = result if isinstance(result, tuple) else (result,)
+        returned = {cluster.id for cluster in results if is_cluster(cluster)}
+        leaked = {*self.model.clusters} - clusters - returned
+        self.demand(not leaked, "Every cluster that is made is given to the caller or given back", f"{sorted(leaked)}")
         self.judge()
         return result
 
@@ -175,11 +189,13 @@ class Judge:
         """Check that every member that left the cluster was queued for resynchronization (C81)."""
         if cluster.refs == 0:
             return
-        for i, was in enumerate(before):
-            if was is not None and cluster.array[i].chain is None:
+        for i, old_chain in enumerate(before):
+            if old_chain is not None and cluster.array[i].chain is None:
                 reported = {chain.hmp for (chain,) in self.noted("left") if isinstance(chain, Chain)}
                 self.demand(
-                    was.hmp in reported, "A member that leaves a cluster is reported for resynchronization", f"{i}"
+                    old_chain.hmp in reported,
+                    "A member that leaves a cluster is reported for resynchronization",
+                    f"{i}",
                 )
 
     def do(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
@@ -231,7 +247,7 @@ class Judge:
 
     def bad_answers(self) -> int:
         """Count the chain layer's bad answers so far."""
-        return sum(n for (question, answer), n in self.model.given.items() if answer != QUESTIONS[question][0])
+        return sum(count for (question, answer), count in self.model.given.items() if answer != QUESTIONS[question][0])
 
     def noted(self, what: str) -> list[tuple[object, ...]]:
         """Return the arguments of the model's log entries of one kind from the last operation."""
@@ -241,7 +257,7 @@ class Judge:
         """Check that the last operation passed the caller's arguments on to all calls of one kind."""
         noted = self.noted(what)
         self.demand(
-            all(each == arguments for each in noted), "The caller's arguments are passed on", f"{what}: {noted}"
+            all(passed == arguments for passed in noted), "The caller's arguments are passed on", f"{what}: {noted}"
         )
 
     @property
@@ -290,8 +306,8 @@ class Judge:
 
     def deciding_type(self, cluster: Cluster) -> int:
         """Return the deciding PfsType: soft master, soft slave, super-root or master, in that order."""
-        there = {self.model.types[i] for i, _ in cluster.members()}
-        return next((pfs_type for pfs_type in ALONE if pfs_type in there), PfsType.MASTER)
+        present_types = {self.model.types[i] for i, _ in cluster.members()}
+        return next((pfs_type for pfs_type in ALONE if pfs_type in present_types), PfsType.MASTER)
 
     def needed(self, pfs_type: int = PfsType.MASTER) -> int:
         """Return how many deciding members are needed: a quorum of masters, or one of any other type."""
@@ -300,12 +316,13 @@ class Judge:
     def deciding(self, cluster: Cluster, pfs_type: int | None = None) -> list[tuple[Node, Chain]]:
         """Return the error-free members of the deciding type. Masters must be at the quorum's tid."""
         wanted = self.deciding_type(cluster) if pfs_type is None else pfs_type
-        nodes, types = self.model.nodes, self.model.types
-        sound = [(nodes[i], c) for i, c in cluster.members() if types[i] == wanted and not c.error]
+        nodes = self.model.nodes
+        types = self.model.types
+        sound = [(nodes[i], member) for i, member in cluster.members() if types[i] == wanted and not member.error]
         if wanted != PfsType.MASTER:
             return sound
         tids = Counter(self.tid(chain) for _, chain in sound)
-        agreed = max((tid for tid, n in tids.items() if n >= self.needed()), default=None)
+        agreed = max((tid for tid, count in tids.items() if count >= self.needed()), default=None)
         return [(node, chain) for node, chain in sound if self.tid(chain) == agreed]
 
     def tid(self, chain: Chain) -> int:
@@ -332,16 +349,18 @@ class Judge:
 
     def may_be_read(self, cluster: Cluster) -> list[int]:
         """Return the members that the specified verdict allows to be read."""
-        flags, types = self.verdict_on(cluster).flags, self.model.types
+        flags = self.verdict_on(cluster).flags
+        types = self.model.types
         hard = (PfsType.MASTER, PfsType.SLAVE, PfsType.SUPROOT) if flags & ClusterFlag.RDHARD else ()
         soft = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE) if flags & ClusterFlag.RDSOFT else ()
-        return [i for i, c in cluster.members() if types[i] in (*hard, *soft) and self.is_trusted(cluster, c)]
+        return [i for i, member in cluster.members() if types[i] in (*hard, *soft) and self.is_trusted(cluster, member)]
 
     def may_be_written(self, cluster: Cluster) -> list[Chain]:
         """Return the members that the specified verdict allows to be written."""
         flags = self.verdict_on(cluster).flags
         types: set[int] = {PfsType.MASTER, PfsType.SUPROOT} if flags & ClusterFlag.WRHARD else set()
-        types |= {PfsType.SOFT_MASTER} if flags & ClusterFlag.WRSOFT else set()
+        if flags & ClusterFlag.WRSOFT:
+            types.add(PfsType.SOFT_MASTER)
         return [chain for pfs_type in sorted(types) for _, chain in self.deciding(cluster, pfs_type)]
 
     def is_trusted(self, cluster: Cluster, chain: Chain) -> bool:
@@ -362,10 +381,10 @@ class Judge:
             if not self.answer_counts(cluster, chain):
                 continue
             first = self.first_of(node, chain, beg, end)
-            what = None if first is None else lookups.element(first)
-            answers[what] += 1
-            found[what] = first
-        agreed = [what for what, n in answers.items() if n >= self.needed(decides)]
+            element = None if first is None else lookups.element(first)
+            answers[element] += 1
+            found[element] = first
+        agreed = [element for element, count in answers.items() if count >= self.needed(decides)]
         return bool(agreed), found[agreed[0]] if agreed else None
 
     def first_of(self, node: Node, parent: Chain, beg: int, end: int) -> Chain | None:
@@ -374,7 +393,14 @@ class Judge:
         if inode.data is not None and inode.data[0x051] & 1:
             return inode
         held = node.elements(inode)
-        return next((c for c in held if beg < c.bref.key + 2**c.bref.keybits and c.bref.key <= end), None)
+        return next(
+            (
+                element
+                for element in held
+                if beg < element.bref.key + 2**element.bref.keybits and element.bref.key <= end
+            ),
+            None,
+        )
 
     def anywhere(self, key: int) -> bool:
         """Return whether any node has an element with this key."""
@@ -382,10 +408,11 @@ class Judge:
 
     def holders(self, key: int, pfs_type: int) -> int:
         """Count the nodes of a type that hold this key. Masters must be at the majority's tid."""
-        true_tid, types = self.model.true_tid(), self.model.types
-        nodes = [n for n in self.model.nodes if types[n.number] == pfs_type]
-        nodes = [n for n in nodes if pfs_type != PfsType.MASTER or n.spec.tid == true_tid]
-        return sum(any(c.bref.key == key for c in node.elements()) for node in nodes)
+        true_tid = self.model.true_tid()
+        types = self.model.types
+        nodes = [candidate for candidate in self.model.nodes if types[candidate.number] == pfs_type]
+        nodes = [candidate for candidate in nodes if pfs_type != PfsType.MASTER or candidate.spec.tid == true_tid]
+        return sum(any(element.bref.key == key for element in node.elements()) for node in nodes)
 
     # ---- checks after particular operations
 
@@ -407,11 +434,12 @@ class Judge:
             f"{cluster.flags:#x}, expected {verdict.flags:#x}",
         )
         if cluster.error:
-            could = Judge.verdict_on(self, cluster).error == 0
-            self.demand(not could, "A cluster does not fail because a member is merely late")
+            could_be_served = Judge.verdict_on(self, cluster).error == 0
+            self.demand(not could_be_served, "A cluster does not fail because a member is merely late")
         else:
             self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
-            slot, chosen = cluster.slot_of(cluster.focus), verdict.focus
+            slot = cluster.slot_of(cluster.focus)
+            chosen = verdict.focus
             assert chosen is not None  # noqa: S101 - without an error there is a focus
             if follows is not None and self.type_in(cluster, follows) == self.type_in(cluster, chosen):
                 candidate = cluster.array[follows].chain

@@ -97,7 +97,8 @@ class LateClient(Client):
 
     def _can_be_spared(self) -> bool:
         """Return whether there is no fault, and each cluster has an agreeing quorum without the late node."""
-        nodes, stalled = self.model.nodes, self._sim.stalled
+        nodes = self.model.nodes
+        stalled = self._sim.stalled
         if self.doing == ONE_BY_ONE or self.bad_answers() or not SOFT_AND_SUPROOT.isdisjoint(self.model.types):
             return False
         for cluster in self._given:

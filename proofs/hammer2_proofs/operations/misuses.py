@@ -94,7 +94,8 @@ def _copy_a_block_table(block: int) -> Act:
     def act(client: Client, top: Cluster) -> None:
         client.modify(top)
         for _, chain in top.members():
-            chain.bref.type, chain.parent = block, None
+            chain.bref.type = block
+            chain.parent = None
         call(client, modifying.modsync, client.on, top)
 
     return act
@@ -124,7 +125,8 @@ def _edited_without_data(client: Client, top: Cluster) -> None:
 def _of_no_bytes(client: Client, top: Cluster) -> None:
     client.modify(top)
     for _, chain in top.members():
-        chain.bref.type, chain.bytes = BrefType.DATA, 0
+        chain.bref.type = BrefType.DATA
+        chain.bytes = 0
     deref(top.focus).data = None
     call(client, modifying.modsync, client.on, top)
 

@@ -63,7 +63,8 @@ def replace(module: ModuleType, namespace: Mapping[str, object], name: str) -> N
     """Give a module's function the code of the function of the same name in ``namespace``."""
     old, new = function_in(vars(module), name), function_in(namespace, name)
     old.__code__ = new.__code__
-    old.__defaults__, old.__kwdefaults__ = new.__defaults__, new.__kwdefaults__
+    old.__defaults__ = new.__defaults__
+    old.__kwdefaults__ = new.__kwdefaults__
 
 
 def run_instead(module: ModuleType, tree: ast.Module, given: Mapping[str, object] | None = None) -> None:
@@ -80,7 +81,8 @@ class _Noting(ast.NodeTransformer):
 
     def __init__(self, module: str, probes: list[tuple[Way, Way]]) -> None:
         """A probe passes its index in ``probes``, which gets both its directions."""
-        self._module, self._probes = module, probes
+        self._module = module
+        self._probes = probes
 
     def _call(self, name: str, at: ast.AST, kind: str, *more: ast.expr) -> ast.Call:
         where = place(self._module, at, kind)

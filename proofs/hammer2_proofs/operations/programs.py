@@ -1,4 +1,8 @@
-"""Small initial clusters ("worlds"), and short programs that use every operation as its callers do."""
+"""Small initial clusters ("worlds"), and short programs that use every operation as its callers do.
+
+A program states no expected result itself: the ``Client`` checks each call. It must cope with any operation failing,
+because the search reruns it with different faults in the chain layer.
+"""
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
@@ -272,6 +276,25 @@ UNDER_A_PARENT = (*ATTACHING, "delete")
 """Writes to an element that change its parent, too."""
 
 
+def _write_after_lookup(client: Client, parent: Cluster, found: Cluster, found_key: int, write: str) -> Cluster | None:
+    """Position the parent by a lookup, and write under it. For a resize, return a copy of the element from before."""
+    key = 9 if write in ATTACHING else found_key
+    same, _ = client.lookup(parent, key, key)
+    if same:
+        client.unlock(same)
+    copy = None
+    if write == "resize" and same:
+        copy = client.copy(found)
+        client.resize(parent, found, 11)
+    elif write == "delete" and same:
+        client.delete(parent, found)
+    elif write == "move" and not parent.error:
+        client.create(parent, 9, found, pfs=client.model.pfs)
+    elif write == "rename" and not parent.error:
+        client.rename(parent, found, 9)
+    return copy
+
+
 def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
     """Return a program that continues under a parent created when the PFS had one node less.
 
@@ -281,9 +304,12 @@ def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
     def program(client: Client) -> None:
         top, older = client.top(), client.top(None if behind else max(1, len(client.model.nodes) - 1))
         flags = Lookup.NOLOCK if write == "next without locks" else 0
-        found, other, after, found_key = None, None, 0, 0
+        found = None
+        earlier_copy = None
+        key_next = 0
+        found_key = 0
         if parent := client.open(top):
-            found, after = client.lookup(parent, 1, KEY_MAX, flags)
+            found, key_next = client.lookup(parent, 1, KEY_MAX, flags)
             found_key = rules.chains_of(found)[0].bref.key if found else 0
             if found and not found.error and write in ATTACHING and not client.delete(parent, found):
                 client.unlock(found)
@@ -293,35 +319,23 @@ def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
             client.model.miss_a_write()
         if found and not found.error and (parent := client.open(older)):
             if write == "next":
-                found, _ = client.next(parent, found, KEY_MAX, after)
+                found, _ = client.next(parent, found, KEY_MAX, key_next)
             elif write == "next without locks":
                 held = found
                 client.ref(held)
-                found, _ = client.next(parent, held, KEY_MAX, after, flags)
+                found, _ = client.next(parent, held, KEY_MAX, key_next, flags)
                 client.drop(held)
             else:
-                key = 9 if write in ATTACHING else found_key
-                same, _ = client.lookup(parent, key, key)
-                if same:
-                    client.unlock(same)
-                if write == "resize" and same:
-                    other = client.copy(found)
-                    client.resize(parent, found, 11)
-                elif write == "delete" and same:
-                    client.delete(parent, found)
-                elif write == "move" and not parent.error:
-                    client.create(parent, 9, found, pfs=client.model.pfs)
-                elif write == "rename" and not parent.error:
-                    client.rename(parent, found, 9)
+                earlier_copy = _write_after_lookup(client, parent, found, found_key, write)
             client.close(parent)
         if found:
             (client.drop if flags & Lookup.NOLOCK else client.unlock)(found)
-        if other:
-            if client.lock(other):
-                if client.modify(other):
-                    client.edit(other, 0x40, 0x99)
-                client.unlock(other)
-            client.drop(other)
+        if earlier_copy:
+            if client.lock(earlier_copy):
+                if client.modify(earlier_copy):
+                    client.edit(earlier_copy, 0x40, 0x99)
+                client.unlock(earlier_copy)
+            client.drop(earlier_copy)
         client.drop(older)
         client.drop(top)
 
@@ -379,7 +393,8 @@ def with_more_references(client: Client) -> None:
 def scan_on_while_a_node_is_late(client: Client) -> None:
     """Continue a scan under a relocked parent while a node is late."""
     top = client.top()
-    found, after = None, 0
+    found = None
+    after = 0
     if parent := client.open(top):
         found, after = client.lookup(parent, 1, KEY_MAX)
         client.close(parent)

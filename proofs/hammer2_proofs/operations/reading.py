@@ -1,4 +1,14 @@
-"""A client that locks, looks up, scans and reads on the model, and checks the results against the claims."""
+"""A client that locks, looks up, scans and reads on the model, and checks the results against the claims.
+
+Most methods wrap the operation of the same name. They compute the expected result from the model's trees, run the real
+operation with ``perform``, and state each property with ``demand``. The expectation comes first because a search
+changes its parent: outvoted members leave, and the focus may move. It is computed again if another client removed an
+element, or a member left, while the search ran.
+
+A *search* is a lookup or a next. It *ascends* when its parent is an indirect block that does not cover the range.
+``agreed`` is a pair: whether a quorum agrees on the first element in the range, and that element, or None for an empty
+range. ``noted`` returns the model's log entries of one kind for the last operation.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -26,6 +36,9 @@ from hammer2_spec.vocabulary import (
 
 EDITED = 0x040
 """The offset of the byte that clients change."""
+_OP_FLAGS_OFFSET = 0x051
+_DIRECTDATA = 0x01
+"""The bit of an inode's op_flags that says that the file's data is embedded in the inode."""
 SCAN_LIMIT = 12
 """A scan that exceeds the total number of elements by this many counts as endless."""
 
@@ -52,7 +65,9 @@ class Reader(Judge):
         """Return the root directory's cluster, referenced and unlocked, with only ``nchains`` slots if given."""
         nodes = self.model.nodes[:nchains]
         cluster = self.model.kmalloc()
-        cluster.pmp, cluster.refs, cluster.nchains = self.model.pfs, 1, len(nodes)
+        cluster.pmp = self.model.pfs
+        cluster.refs = 1
+        cluster.nchains = len(nodes)
         cluster.flags = ClusterFlag.NOSYNC
         for i, node in enumerate(nodes):
             cluster.array[i].chain = node.root
@@ -63,7 +78,8 @@ class Reader(Judge):
 
     def lock(self, cluster: Cluster, how: int = Resolve.ALWAYS) -> bool:
         """Check lock, and return whether it succeeded."""
-        refs, flags = cluster.refs, cluster.flags
+        refs = cluster.refs
+        flags = cluster.flags
         error = self.perform(locking.lock, cluster, how)
         self.demand(not self.noted("already locked"), "Only a second lock is reported")
         self.flags_are_kept(flags, cluster, locked=not error)
@@ -82,7 +98,8 @@ class Reader(Judge):
 
     def unlock(self, cluster: Cluster) -> None:
         """Check unlock."""
-        refs, flags = cluster.refs, cluster.flags
+        refs = cluster.refs
+        flags = cluster.flags
         self.perform(locking.unlock, cluster)
         self.demand(not self.noted("not locked"), "Only a second unlock is reported")
         self.is_gone(cluster, last=refs == 1)
@@ -169,6 +186,7 @@ class Reader(Judge):
         before: Before,
         refs: int = 1,
     ) -> None:
+        """Check a search's result against the quorum's element, and the members that remain in its parent."""
         is_agreed, expected = agreed
         self._check_departures(parent, found, before)
         if found is not None:
@@ -179,10 +197,10 @@ class Reader(Judge):
             inodes = all(chain.bref.type == BrefType.INODE for chain in chains)
             self.demand(bool(found.ddflag) == inodes, "The flag ddflag says whether the elements are inodes")
             self.check_derived(found, parent, refs)
-            follows = before.follows
-            if follows is not None and self.was_late(follows) and self.had_answered(found, follows):
-                follows = parent.slot_of(parent.focus)  # it was late while ascending, so the focus moved
-            self.check_resolved(found, follows)
+            focus_slot = before.follows
+            if focus_slot is not None and self.was_late(focus_slot) and self.had_answered(found, focus_slot):
+                focus_slot = parent.slot_of(parent.focus)  # it was late while ascending, so the focus moved
+            self.check_resolved(found, focus_slot)
         if parent.error and self.verdict_on(parent).error == 0:
             self.demand(parent.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
             self.demand(self.bad or not is_agreed, "A lookup returns the quorum's answer, even if that is empty")
@@ -205,11 +223,11 @@ class Reader(Judge):
         asked = [i for i in self.may_be_read(parent) if found is None or found.array[i].chain is not None]
         firsts = {i: self.first_of(self.model.nodes[i], deref(parent.array[i].chain), beg, end) for i in asked}
         return Before(
-            parent.slot_of(parent.focus),
-            tuple(item.chain for item in parent.array),
-            frozenset(i for i, chain in parent.members() if chain.error),
-            {i: None if first is None else lookups.element(first) for i, first in firsts.items()},
-            all(
+            follows=parent.slot_of(parent.focus),
+            members=tuple(item.chain for item in parent.array),
+            unread=frozenset(i for i, chain in parent.members() if chain.error),
+            there={i: None if first is None else lookups.element(first) for i, first in firsts.items()},
+            is_above=all(
                 chain.bref.type != BrefType.INDIRECT
                 or chain.bref.key <= beg <= end < chain.bref.key + 2**chain.bref.keybits
                 for _, chain in parent.members()
@@ -218,38 +236,45 @@ class Reader(Judge):
 
     def _changed_meanwhile(self, parent: Cluster, before: Before, beg: int, end: int) -> Before | None:
         """Return an updated record if another client removed a first element while the search waited for a lock."""
-        there = dict(before.there)
-        for i in there if self.noted("waits") else ():
+        if not self.noted("waits"):
+            return None
+        first_elements = dict(before.there)
+        for i in first_elements:
             first = self.first_of(self.model.nodes[i], parent.array[i].chain or deref(before.members[i]), beg, end)
-            there[i] = None if first is None else lookups.element(first)
-        return None if there == before.there else before._replace(there=there)
+            first_elements[i] = None if first is None else lookups.element(first)
+        return None if first_elements == before.there else before._replace(there=first_elements)
 
     def _check_departures(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
         """Check that exactly the outvoted members left the parent, and that the others are in the result."""
         if parent.error:
             return
-        follows, _, unread, there, _ = before
+        focus_slot = before.follows
+        first_elements = before.there
         self.demand(
-            follows is None
-            or parent.array[follows].chain is None
-            or self.was_late(follows)
-            or parent.slot_of(parent.focus) == follows,
+            focus_slot is None
+            or parent.array[focus_slot].chain is None
+            or self.was_late(focus_slot)
+            or parent.slot_of(parent.focus) == focus_slot,
             "The parent's focus stays where it is while that member stays",
         )
-        holds = [None] if found is None else [lookups.element(chain) for _, chain in found.members()]
-        for i, was in enumerate(before.members):
-            now = parent.array[i].chain
-            if was is not None and i not in there and not self.was_late(i):
+        found_elements = [None] if found is None else [lookups.element(chain) for _, chain in found.members()]
+        for i, old_chain in enumerate(before.members):
+            new_chain = parent.array[i].chain
+            if old_chain is not None and i not in first_elements and not self.was_late(i):
                 # An ascending search reloads unreadable members, and may then have asked them.
-                is_tried_again = i in unread and self.noted("lock")
-                stays = now is not None or is_tried_again or (self.unread_leave and was.error)
+                is_tried_again = i in before.unread and self.noted("lock")
+                stays = new_chain is not None or is_tried_again or (self.unread_leave and old_chain.error)
                 self.demand(stays, "An unreadable member is not asked, and stays", f"member {i}")
-            if now is not None and i in there and not self.was_late(i):
-                has = found is not None and found.array[i].chain is not None
-                self.demand(has or there[i] in holds, "An outvoted member leaves the parent", f"member {i}")
+            if new_chain is not None and i in first_elements and not self.was_late(i):
+                is_in_result = found is not None and found.array[i].chain is not None
+                self.demand(
+                    is_in_result or first_elements[i] in found_elements,
+                    "An outvoted member leaves the parent",
+                    f"member {i}",
+                )
             if found is not None and found.array[i].chain is not None:
-                self.demand(now is not None, "A member in the result stays in the parent", f"member {i}")
-            if now is None and was is not None:
+                self.demand(new_chain is not None, "A member in the result stays in the parent", f"member {i}")
+            if new_chain is None and old_chain is not None:
                 gone = found is None or found.array[i].chain is None
                 self.demand(gone, "A member that leaves the parent leaves the result", f"member {i}")
 
@@ -259,28 +284,30 @@ class Reader(Judge):
         """Check lookup."""
         agreed = self.first_of_quorum(parent, beg, end)
         before = self._before(parent, beg, end)
-        variable = beg if key_next is None else key_next
+        old_key_next = beg if key_next is None else key_next
         parent_flags = parent.flags
-        found, after = self.perform(lookups.lookup, parent, variable, beg, end, flags)
+        found, new_key_next = self.perform(lookups.lookup, parent, old_key_next, beg, end, flags)
         self.flags_are_kept(parent_flags, parent, locked=True)
         self.passes_on("lookup", flags)
-        self.passes_on("range", variable, beg, end)
+        self.passes_on("range", old_key_next, beg, end)
         if found is not None:
             locked = not flags & Lookup.NOLOCK
             self.demand(rules.is_locked(found) == locked, "A result is locked unless NOLOCK is given")
         if changed := self._changed_meanwhile(parent, before, beg, end):
-            agreed, before = self.first_of_quorum(parent, beg, end), changed
+            agreed = self.first_of_quorum(parent, beg, end)
+            before = changed
         if not (parent_flags | parent.flags) & CLUSTER_RDOK:
             agreed = False, None  # an unreadable parent gives no answer
         self._check_found(parent, found, self._unless_unread(agreed, parent, before, beg, end), before)
         self.check_usable(parent)
-        self._check_key_next(parent, found, after)
+        self._check_key_next(parent, found, new_key_next)
         self._check_ascent(parent, found, before, flags)
-        return found, after
+        return found, new_key_next
 
     def overtake_scan(self, top: Cluster, cluster: Cluster, key_next: int) -> Cluster | None:
         """Check next under a parent that a late node has not locked yet, without waiting for that node."""
-        beg, bad = rules.chains_of(cluster)[0].bref.key + 1, self.bad_answers()
+        beg = rules.chains_of(cluster)[0].bref.key + 1
+        bad = self.bad_answers()
         agreed, expected = self.first_of_quorum(top, beg, KEY_MAX)
         found: Cluster | None = cluster
         with self.behind():
@@ -300,7 +327,9 @@ class Reader(Judge):
     ) -> tuple[bool, Chain | None]:
         """Recompute the expected answer without the masters that could not read their directory."""
         stayed = [
-            item.chain is not None for was, item in zip(before.members, parent.array, strict=True) if was is not None
+            item.chain is not None
+            for old_chain, item in zip(before.members, parent.array, strict=True)
+            if old_chain is not None
         ]
         if parent.error or all(stayed):
             return agreed
@@ -312,32 +341,46 @@ class Reader(Judge):
         self.demand(not (locks and before.is_above), "A search that need not ascend locks no ancestor")
         as_asked = all(bool(how & Resolve.SHARED) == bool(flags & Lookup.SHARED) for how in locks)
         self.demand(as_asked, "The caller's arguments are passed on", f"lock: {locks}")
+        if self.slot_by_slot:
+            self._check_lock_order(parent, found, before)
+
+    def _check_lock_order(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
+        """Check the locks that a search held whenever it waited for a directory, or ascended."""
         directories = {self.inode_of(chain) for chain in before.members if chain is not None}
         elsewhere = [cluster for cluster in self.model.clusters.values() if cluster not in (parent, found)]
-        callers = {chain for cluster in elsewhere for chain in self.model.members_of(cluster)}
-        for waits_for, *held in self.noted("waits") if self.slot_by_slot else ():
-            is_safe = waits_for not in directories or (directories | callers).issuperset(held)
+        held_by_caller = {chain for cluster in elsewhere for chain in self.model.members_of(cluster)}
+        for waits_for, *held in self.noted("waits"):
+            is_safe = waits_for not in directories or (directories | held_by_caller).issuperset(held)
             self.demand(is_safe, "An ascending search holds no lock that a descending client needs")
         # On nodes asked earlier, nothing below the directory may be held. On later ones, nothing at all.
-        for was, *held in self.noted("goes up") if self.slot_by_slot else ():
-            assert isinstance(was, Chain)  # noqa: S101 - the model logs a chain
-            others = [c for c in held if isinstance(c, Chain) and c.hmp != was.hmp]
-            waited_for = [c for c in others if deref(c.hmp) > deref(was.hmp) or c.bref.type == BrefType.INDIRECT]
+        for start, *held in self.noted("goes up"):
+            assert isinstance(start, Chain)  # noqa: S101 - the model logs a chain
+            others = [other for other in held if isinstance(other, Chain) and other.hmp != start.hmp]
+            waited_for = [
+                other for other in others if deref(other.hmp) > deref(start.hmp) or other.bref.type == BrefType.INDIRECT
+            ]
             self.demand(not waited_for, "An ascending search holds no lock that a descending client needs")
 
-    def _check_key_next(self, parent: Cluster, found: Cluster | None, after: int) -> None:
-        nowhere = found is not None or parent.error or after == 0
+    def _check_key_next(self, parent: Cluster, found: Cluster | None, new_key_next: int) -> None:
+        """Check that a scan which continues at key_next makes progress and skips no element."""
+        nowhere = found is not None or parent.error or new_key_next == 0
         self.demand(nowhere, "key_next is 0 if nothing is found")
         if found is None or found.focus is None or found.focus is parent.focus:
             return
-        key, end = found.focus.bref.key, found.focus.bref.key + 2**found.focus.bref.keybits
-        self.demand(after == 0 or after > key, "key_next is after the element found", f"{after:#x}")
+        key = found.focus.bref.key
+        end = found.focus.bref.key + 2**found.focus.bref.keybits
+        self.demand(
+            new_key_next == 0 or new_key_next > key, "key_next is after the element found", f"{new_key_next:#x}"
+        )
         for node, chain in self.deciding(parent):
             inode = self.inode_of(chain)
-            held = [c for c in node.elements(inode) if c.bref.key >= end]
-            if held and after:
-                self.demand(after <= held[0].bref.key, "No element lies between what was found and the next key")
-            self.demand(after or not held, "The next key is 0 only at the end of the key space")
+            later_elements = [element for element in node.elements(inode) if element.bref.key >= end]
+            if later_elements and new_key_next:
+                self.demand(
+                    new_key_next <= later_elements[0].bref.key,
+                    "No element lies between what was found and the next key",
+                )
+            self.demand(new_key_next or not later_elements, "The next key is 0 only at the end of the key space")
 
     def next(
         self, parent: Cluster, cluster: Cluster, end: int, key_next: int, flags: int = 0
@@ -346,16 +389,20 @@ class Reader(Judge):
         focus = cluster.focus or next((chain for _, chain in cluster.members()), None)
         assert focus is not None  # noqa: S101 - a cluster found has members
         beg = focus.bref.key + 2**focus.bref.keybits
-        agreed, before = self.first_of_quorum(parent, beg, end), self._before(parent, beg, end, cluster)
+        agreed = self.first_of_quorum(parent, beg, end)
+        before = self._before(parent, beg, end, cluster)
         if any(self.inode_of(chain) is focus for _, chain in parent.members()):
             agreed, before = (True, None), before._replace(there={})  # embedded data is the only element
-        decides = self.deciding_type(parent)
+        deciding_type = self.deciding_type(parent)
         held = [
-            cluster.array[n.number].chain is not None for n, c in self.deciding(parent) if self.answer_counts(parent, c)
+            cluster.array[node.number].chain is not None
+            for node, member in self.deciding(parent)
+            if self.answer_counts(parent, member)
         ]
-        is_held = sum(held) >= self.needed(decides)
-        parent_flags, refs = parent.flags, cluster.refs
-        found, after = self.perform(lookups.next, parent, cluster, key_next, beg & KEY_MAX, end, flags)
+        is_held = sum(held) >= self.needed(deciding_type)
+        parent_flags = parent.flags
+        refs = cluster.refs
+        found, new_key_next = self.perform(lookups.next, parent, cluster, key_next, beg & KEY_MAX, end, flags)
         self.flags_are_kept(parent_flags, parent, locked=True)
         self.passes_on("lookup", flags)
         self.demand(found is None or found is cluster, "The next element replaces the one before in its cluster")
@@ -364,34 +411,38 @@ class Reader(Judge):
         self.is_gone(cluster, last=found is None and refs == 1)
         self.demand(found or refs == 1 or rules.is_not_locked(cluster), "A scan that ends leaves nothing locked")
         if changed := self._changed_meanwhile(parent, before, beg, end):
-            agreed, before = self.first_of_quorum(parent, beg, end), changed
+            agreed = self.first_of_quorum(parent, beg, end)
+            before = changed
         agreed = self._unless_unread(agreed if is_held else (False, None), parent, before, beg, end)
         self._check_found(parent, found, agreed, before, refs)
         self.check_usable(parent)
-        self._check_key_next(parent, found, after)
+        self._check_key_next(parent, found, new_key_next)
         self._check_ascent(parent, found, before, flags)
-        return found, after
+        return found, new_key_next
 
     def scan(
         self, parent: Cluster, beg: int = 0, end: int = KEY_MAX, *, by_key: bool = False, flags: int = 0
     ) -> list[int]:
         """Check a scan of a range, by next or by lookups at key_next, and return its keys."""
         expected = self._keys_of_a_quorum(parent, beg, end)
-        embedded = any(c.data is not None and c.data[0x051] & 1 for _, c in parent.members())
-        most = SCAN_LIMIT + sum(1 for node in self.model.nodes for _ in node.elements())
+        embedded = any(
+            chain.data is not None and chain.data[_OP_FLAGS_OFFSET] & _DIRECTDATA for _, chain in parent.members()
+        )
+        max_keys = SCAN_LIMIT + sum(1 for node in self.model.nodes for _ in node.elements())
         seen: list[int] = []
-        cluster, after = self.lookup(parent, beg, end, flags)
+        cluster, new_key_next = self.lookup(parent, beg, end, flags)
         while cluster is not None:
             chains = rules.chains_of(cluster)
             seen.append(chains[0].bref.key)
-            self.demand(len(seen) < most, "A scan ends")
+            self.demand(len(seen) < max_keys, "A scan ends")
             if by_key:
-                (self.drop if flags & Lookup.NOLOCK else self.unlock)(cluster)
-                if after == 0 or after > end:
+                release = self.drop if flags & Lookup.NOLOCK else self.unlock
+                release(cluster)
+                if new_key_next == 0 or new_key_next > end:
                     break
-                cluster, after = self.lookup(parent, after, end, flags)
+                cluster, new_key_next = self.lookup(parent, new_key_next, end, flags)
             else:
-                cluster, after = self.next(parent, cluster, end, after, flags)
+                cluster, new_key_next = self.next(parent, cluster, end, new_key_next, flags)
         if parent.error == 0 and not embedded:
             stayed = {*self._keys_of_a_quorum(parent, beg, end)}  # others may delete elements ahead of the scan
             self.demand(
@@ -402,18 +453,21 @@ class Reader(Judge):
         return seen
 
     def _keys_of_a_quorum(self, parent: Cluster, beg: int, end: int) -> list[int]:
-        held = Counter(
-            lookups.element(c)
+        votes = Counter(
+            lookups.element(child)
             for node, chain in self.deciding(parent)
             if self.answer_counts(parent, chain)
-            for c in node.elements(self.inode_of(chain))
-            if beg <= c.bref.key <= end
+            for child in node.elements(self.inode_of(chain))
+            if beg <= child.bref.key <= end
         )
-        return sorted(e.key for e, n in held.items() if n >= self.needed(self.deciding_type(parent)))
+        return sorted(
+            element.key for element, count in votes.items() if count >= self.needed(self.deciding_type(parent))
+        )
 
     def parent(self, cluster: Cluster) -> Cluster:
         """Check parent."""
-        follows, before = cluster.slot_of(cluster.focus), dict(cluster.members())
+        focus_slot = cluster.slot_of(cluster.focus)
+        before = dict(cluster.members())
         above: Cluster = self.perform(lookups.parent, cluster)
         open_to_others = {child for _, *held in self.noted("waits") for child in held if self.slot_by_slot}
         rule = "parent() holds no child while it waits for a parent"
@@ -428,54 +482,62 @@ class Reader(Judge):
             self.demand(same, "The parent holds the parent of each member")
         self.passes_on("lock", Resolve.ALWAYS)
         self.demand(above.ddflag == 0, "parent() clears ddflag")
-        if self._check_directories(before, cluster, above, follows):
-            self.check_resolved(above, follows)
-        self.check_resolved(cluster, follows)
+        if self._check_directories(before, cluster, above, focus_slot):
+            self.check_resolved(above, focus_slot)
+        self.check_resolved(cluster, focus_slot)
         return above
 
     def _check_directories(
         self, before: Mapping[int, Chain], cluster: Cluster, above: Cluster, follows: int | None
     ) -> bool:
         """Check that the parent's members are all one directory. Return False if it rightly reports no agreement."""
-        there = {i: inode_above(chain) for i, chain in before.items()}
-        said = {
+        inodes = {i: inode_above(chain) for i, chain in before.items()}
+        answers = {
             i: None if inode is self.model.nodes[i].root else lookups.element(inode)  # a PFS root's key is per node
-            for i, inode in there.items()
+            for i, inode in inodes.items()
             if inode is not None and not deref(before[i].parent).error and self.had_answered(above, i)
         }
-        masters = Counter(what for i, what in said.items() if self.model.types[i] == PfsType.MASTER)
-        agreed = [what for what, n in masters.items() if n >= self.needed()]
+        votes = Counter(directory for i, directory in answers.items() if self.model.types[i] == PfsType.MASTER)
+        agreed = [directory for directory, count in votes.items() if count >= self.needed()]
         if follows is not None and self.model.types[follows] in ALONE:
-            agreed = [said[follows]] if follows in said else []
-        for i, what in said.items() if agreed else ():
+            agreed = [answers[follows]] if follows in answers else []
+        if not agreed:
+            if self.verdict_on(above).error:
+                return True
+            self.demand(self.bad or self.model.moves, "Without concurrent moves, a quorum has one parent")
+            self.demand(above.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
+            self.obeys(rules.an_error_grants_no_access, above)
+            return False
+        for i, directory in answers.items():
             may_leave = self.unread_leave and before[i].error  # reloading it may fail
             stays = above.array[i].chain is not None and (cluster.array[i].chain is not None or may_leave)
             gone = above.array[i].chain is None and cluster.array[i].chain is None
-            self.demand(what not in agreed or stays, "A member in the quorum's directory stays", f"member {i}")
-            self.demand(what in agreed or gone, "A member in another directory leaves child and parent", f"member {i}")
-        if agreed or self.verdict_on(above).error:
-            return True
-        self.demand(self.bad or self.model.moves, "Without concurrent moves, a quorum has one parent")
-        self.demand(above.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
-        self.obeys(rules.an_error_grants_no_access, above)
-        return False
+            self.demand(directory not in agreed or stays, "A member in the quorum's directory stays", f"member {i}")
+            self.demand(
+                directory in agreed or gone, "A member in another directory leaves child and parent", f"member {i}"
+            )
+        return True
 
     # ---- reading
+
+    def _successful_reads(self) -> int:
+        return self.model.given["getblk", "data"] + self.model.given["getblk", "data, later"]
 
     def load(self, cluster: Cluster) -> None:
         """Check load_async."""
         delivered: list[Iocb] = []
         token = object()
-        sound = {chain for _, chain in cluster.members() if not chain.error and self.is_trusted(cluster, chain)}
-        sound = {chain for chain in sound if chain.flags & ChainFlag.MODIFIED} or sound  # slaves lack unflushed writes
-        blank = {chain for chain in sound if chain.data is None and chain.flags & ChainFlag.INITIAL}
-        ready = {chain for chain in sound if chain.data is not None} | blank
-        good = self.model.given["getblk", "data"] + self.model.given["getblk", "data, later"]
+        valid = {chain for _, chain in cluster.members() if not chain.error and self.is_trusted(cluster, chain)}
+        valid = {chain for chain in valid if chain.flags & ChainFlag.MODIFIED} or valid  # slaves lack unflushed writes
+        blank = {chain for chain in valid if chain.data is None and chain.flags & ChainFlag.INITIAL}
+        ready = {chain for chain in valid if chain.data is not None} | blank
+        reads_before = self._successful_reads()
         self.perform(data.load_async, cluster, delivered.append, token)
         self.model.deliver()
         self.judge()
         self.demand(len(delivered) == 1, "The callback is made once", f"{len(delivered)} times")
-        iocb, reads = delivered[0], self.noted("read")
+        iocb = delivered[0]
+        reads = self.noted("read")
         chain = iocb.chain
         self.demand(self.noted("count a read") == reads, "Every read is counted")
         same = iocb.cluster is cluster and iocb.ptr is token and cluster.iocb is iocb and iocb.flags == 0
@@ -492,18 +554,19 @@ class Reader(Judge):
             self.demand(chain in ready and not reads, "Data already resolved is preferred, with no I/O, if it is valid")
             zeroes = None if chain not in blank else bytes(chain.bytes)
             self.demand(iocb.dio == zeroes, "An unwritten block is delivered as zeros")
-        elif self.model.given["getblk", "data"] + self.model.given["getblk", "data, later"] > good:
-            self.demand(chain in sound, "Delivered data is valid")
+        elif self._successful_reads() > reads_before:
+            self.demand(chain in valid, "Delivered data is valid")
         else:
-            why = Error.IO if reads else cluster.error or Error.INCOMPLETE
-            self.demand(chain is None and iocb.error == why, "Without valid data the callback says so")
-            self.demand(len(reads) == len(sound), "Every member that may have valid data is read")
+            expected_error = Error.IO if reads else cluster.error or Error.INCOMPLETE
+            self.demand(chain is None and iocb.error == expected_error, "Without valid data the callback says so")
+            self.demand(len(reads) == len(valid), "Every member that may have valid data is read")
 
     def look(self, cluster: Cluster) -> None:
         """Check the accessors on a locked cluster."""
         focus = cluster.focus
         chains = [chain for _, chain in cluster.members() if not (self.checks_version_2 and chain.error)]
-        perform, demand = self.perform, self.demand
+        perform = self.perform
+        demand = self.demand
         demand(focus is not None, "A locked cluster without an error has a focus")
         assert focus is not None  # noqa: S101 - just demanded
         demand(perform(accessors.type, cluster) == focus.bref.type, "type is the focus's")

@@ -1,4 +1,9 @@
-"""Enumeration of the chain layer's answers, with a limit on the "bad" ones: faults and other unusual answers."""
+"""Enumeration of the chain layer's answers, with a limit on the "bad" ones: faults and other unusual answers.
+
+Whenever the model can behave in several ways, it asks a *question*, and answer 0 is the fault-free one. A run is
+identified by its *picks*, the list of its answers. The search extends a passing run by one bad answer after its last
+pick. So it makes each run once, and the first counterexample has the fewest faults.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -23,8 +28,8 @@ class Script:
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
         """Return the script's next answer, or the fault-free one if the script has ended or does not fit."""
-        at = len(self.trail)
-        pick = self._picks[at] if at < len(self._picks) and self._picks[at] < len(answers) else 0
+        position = len(self.trail)
+        pick = self._picks[position] if position < len(self._picks) and self._picks[position] < len(answers) else 0
         self.trail.append((question, len(answers), pick))
         return answers[pick]
 
@@ -68,7 +73,12 @@ class Coverage:
 
     def never_given(self) -> list[tuple[str, str]]:
         """Return the permitted answers that no run gave."""
-        return [(q, answer) for q, answers in QUESTIONS.items() for answer in answers if not self.given[q, answer]]
+        return [
+            (question, answer)
+            for question, answers in QUESTIONS.items()
+            for answer in answers
+            if not self.given[question, answer]
+        ]
 
 
 @dataclass(frozen=True)
@@ -85,7 +95,8 @@ class Case:
     def run(self, semantics: Semantics, picks: Sequence[int] = ()) -> tuple[Client, Script, Violation | None]:
         """Run one script. Return the client, the script with its questions, and the violation, if any."""
         script = Script(picks)
-        specs, nmasters = self.world.specs, self.world.nmasters
+        specs = self.world.specs
+        nmasters = self.world.nmasters
         client = (
             Client(specs, nmasters, semantics, script)
             if self.late is None
@@ -103,25 +114,32 @@ class Case:
         while picks and picks[-1] == 0:
             picks.pop()
         bad = tuple(f"{question}: {QUESTIONS[question][pick]}" for question, _, pick in script.trail if pick)
-        program, world = self.program_name, self.world_name
+        program = self.program_name
+        world = self.world_name
         return Counterexample(program, world, tuple(picks), bad, violation.rule, violation.operation, str(violation))
 
 
 def cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> list[Case]:
     """Return every program in every world, simplest worlds first."""
-    return [Case(p, program, w, world) for w, world in worlds.items() for p, program in programs.items()]
+    return [
+        Case(program_name, program, world_name, world)
+        for world_name, world in worlds.items()
+        for program_name, program in programs.items()
+    ]
 
 
 def late_cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> list[Case]:
     """Return every program in every multi-node world, with each node late and with a rotating late node."""
-    return [
-        Case(
-            p, program, f"{w}, {f'node {late}' if late < len(world.specs) else 'one after the other'} late", world, late
-        )
-        for w, world in worlds.items()
-        for late in range(len(world.specs) + 1 if len(world.specs) > 1 else 0)
-        for p, program in programs.items()
-    ]
+    found: list[Case] = []
+    for world_name, world in worlds.items():
+        nodes = len(world.specs)
+        if nodes < 2:
+            continue
+        for late in range(nodes + 1):
+            late_name = f"node {late}" if late < nodes else "one after the other"
+            label = f"{world_name}, {late_name} late"
+            found += [Case(name, program, label, world, late) for name, program in programs.items()]
+    return found
 
 
 class Run(NamedTuple):
@@ -157,9 +175,9 @@ def runs(every: Sequence[Case], semantics: Semantics, most_bad: int | None, cove
             coverage.given.update(client.model.given)
             yield Run(case, picks, script, violation)
             if violation is None:
-                for at in range(len(picks), len(script.trail)):
-                    good = (0,) * (at - len(picks))
-                    following += [(case, (*picks, *good, pick)) for pick in range(1, script.trail[at][1])]
+                for position in range(len(picks), len(script.trail)):
+                    good = (0,) * (position - len(picks))
+                    following += [(case, (*picks, *good, pick)) for pick in range(1, script.trail[position][1])]
         level = following
         bad += 1
     coverage.complete = not level

@@ -4,6 +4,14 @@
 
 A mutant or branch counts for a semantics only if it affects the code that remains. Only unobservable code is removed:
 branches that the switches rule out, unused values and, for sequential runs, whatever that runner ignores.
+
+Three passes rewrite each function: ``_Specialiser`` folds constants, and ``_DeadCodeRemover`` and ``_EmptyListFolder``
+remove the code that this leaves unused. ``Code`` infers ``Facts`` from the result, and starts again from the source
+until the facts no longer change. Keeping dead code only adds mutants that no test can kill. Removing live code would
+hide mutants from the score.
+
+A *step* is a nested function that a runner calls for each member. *Quiet* means free of side effects, and ``straight``
+selects the sequential runner.
 """
 
 import ast
@@ -65,7 +73,8 @@ class Facts:
 
     def summary(self) -> object:
         """Return a comparable value, to detect the fixpoint."""
-        answers, arguments = self.answers.items(), self.arguments.items()
+        answers = self.answers.items()
+        arguments = self.arguments.items()
         constants = {name: answer.value for name, answer in answers}, {name: given.value for name, given in arguments}
         return constants, self.quiet, self.idle, self.something, self.private
 
@@ -115,7 +124,9 @@ class Facts:
             case ast.BoolOp(op=op, values=values):
                 known = [self.truth(value) for value in values]
                 decisive = isinstance(op, ast.Or)
-                return decisive if decisive in known else None if None in known else not decisive
+                if decisive in known:
+                    return decisive
+                return None if None in known else not decisive
         value = self.value_of(node)
         return None if value is None else bool(value.value)
 
@@ -140,12 +151,14 @@ def number_in(node: ast.expr) -> int | None:
             number = number_in(operand)
             return None if number is None else ~number
         case ast.BinOp(left=left, op=op, right=right) if type(op) in BIT_OPERATORS:
-            one, other = number_in(left), number_in(right)
-            return None if one is None or other is None else BIT_OPERATORS[type(op)](one, other)
+            left_value, right_value = number_in(left), number_in(right)
+            return (
+                None if left_value is None or right_value is None else BIT_OPERATORS[type(op)](left_value, right_value)
+            )
     return None
 
 
-def _name_of(statement: ast.stmt) -> tuple[str, ast.expr] | None:
+def _simple_assignment(statement: ast.stmt) -> tuple[str, ast.expr] | None:
     """Return the name and value of a simple assignment."""
     match statement:
         case ast.Assign(targets=[ast.Name(id=name)], value=value):
@@ -192,10 +205,10 @@ class _Specialiser(ast.NodeTransformer):
 
     def __init__(self, semantics: Semantics, straight: bool, facts: Facts) -> None:
         self._semantics = semantics
-        self._straight = straight
+        self._is_sequential = straight
         self._facts = facts
         self._known: dict[str, ast.Constant] = {}
-        self._something: set[str] = set()
+        self._not_none: set[str] = set()
         """Names that are bound once, to a value that is not None."""
         self._is_outermost = True
 
@@ -203,7 +216,7 @@ class _Specialiser(ast.NodeTransformer):
         match node:
             case ast.Attribute(value=ast.Attribute(attr="semantics") | ast.Name(id="semantics"), attr=name):
                 return ast.copy_location(ast.Constant(getattr(self._semantics, name)), node)
-            case ast.Attribute(attr="owes") if self._straight:
+            case ast.Attribute(attr="owes") if self._is_sequential:
                 return ast.copy_location(ast.Constant(0), node)
         return self._number(node) or self.generic_visit(node)
 
@@ -221,7 +234,7 @@ class _Specialiser(ast.NodeTransformer):
         return node
 
     def visit_Call(self, node: ast.Call) -> ast.AST:
-        if not self._straight:
+        if not self._is_sequential:
             return self.generic_visit(node)
         if isinstance(node.func, ast.Attribute) and node.func.attr == "late":
             return ast.copy_location(ast.Tuple([], ast.Load()), node)
@@ -236,8 +249,10 @@ class _Specialiser(ast.NodeTransformer):
         return self._function(node)
 
     def _function(self, node: AnyFunction) -> ast.AST:
-        outer, outer_something = self._known, self._something
-        stored = Counter(n.id for n in ast.walk(node) if isinstance(n, ast.Name) and not isinstance(n.ctx, ast.Load))
+        """Specialise a function in a scope of its own, which inherits the constants that it does not shadow."""
+        outer = self._known
+        outer_not_none = self._not_none
+        stored = _assignment_counts(node)
         stored.update(argument.arg for argument in ast.walk(node) if isinstance(argument, ast.arg))
         self._known = {name: value for name, value in outer.items() if name not in stored}
         if self._is_outermost:
@@ -248,21 +263,25 @@ class _Specialiser(ast.NodeTransformer):
             self._known |= {name: constant for name, constant in given if constant is not None and stored[name] == 1}
         for name, constant in self._bound_once(node, stored):
             self._known[name] = constant
-        bindings = [bound for statement in node.body if (bound := _name_of(statement)) is not None]
+        bindings = [bound for statement in node.body if (bound := _simple_assignment(statement)) is not None]
         own = {name for name, value in bindings if stored[name] == 1 and self._facts.is_something(value)}
-        self._something = own | (outer_something - stored.keys())
+        self._not_none = own | (outer_not_none - stored.keys())
         node.body = self._block(node.body) or [ast.copy_location(ast.Pass(), node)]
-        self._known, self._something = outer, outer_something
+        self._known = outer
+        self._not_none = outer_not_none
         return node
 
     def _bound_once(self, node: AnyFunction, stored: Mapping[str, int]) -> Iterator[tuple[str, ast.Constant]]:
+        """Yield the constant locals. The caller records each before the next is evaluated, so they can chain."""
         steps: dict[str, ast.Constant | None] = {}
         for statement in node.body:
-            bound = _name_of(statement)
-            if bound is not None and stored[bound[0]] == 1:
-                constant = self._facts.value_of(self.visit(copy.deepcopy(bound[1])))
-                if constant is not None:
-                    yield bound[0], constant
+            bound = _simple_assignment(statement)
+            if bound is not None:
+                name, value = bound
+                if stored[name] == 1:
+                    constant = self._facts.value_of(self.visit(copy.deepcopy(value)))
+                    if constant is not None:
+                        yield name, constant
             if isinstance(statement, FUNCTIONS):
                 steps[statement.name] = one_answer(self.visit(copy.deepcopy(statement)))
             match statement:  # a step's constant result is also the loop's answer
@@ -278,7 +297,10 @@ class _Specialiser(ast.NodeTransformer):
         kept: list[ast.stmt] = []
         for statement in body:
             new = self.visit(statement)
-            kept += [] if new is None else new if isinstance(new, list) else [new]
+            if isinstance(new, list):
+                kept += new
+            elif new is not None:
+                kept.append(new)
             if kept and isinstance(kept[-1], ENDS):
                 break
         return [statement for statement in kept if not isinstance(statement, ast.Pass)]
@@ -302,7 +324,7 @@ class _Specialiser(ast.NodeTransformer):
             case (
                 ast.Await(value=ast.Call(func=ast.Attribute(value=ast.Name(id="on"), attr=name)))
                 | ast.Call(func=ast.Attribute(value=ast.Name(id="on"), attr=name))
-            ) if self._straight and name in WAITS:
+            ) if self._is_sequential and name in WAITS:
                 return None
         return self.generic_visit(node)
 
@@ -341,7 +363,7 @@ class _Specialiser(ast.NodeTransformer):
                 return ast.copy_location(ast.Constant((right is None) == isinstance(op, ast.Is)), node)
             case ast.Compare(
                 left=ast.Name(id=name), ops=[ast.Is() | ast.IsNot() as op], comparators=[ast.Constant(value=None)]
-            ) if name in self._something:
+            ) if name in self._not_none:
                 return ast.copy_location(ast.Constant(isinstance(op, ast.IsNot)), node)
         return node
 
@@ -360,7 +382,8 @@ class _Specialiser(ast.NodeTransformer):
         if known is not None:
             evaluated = [] if self._facts.is_quiet(node.test) else [ast.copy_location(ast.Expr(node.test), node)]
             return [*evaluated, *body, *orelse]
-        node.body, node.orelse = body or [ast.copy_location(ast.Pass(), node)], orelse
+        node.body = body or [ast.copy_location(ast.Pass(), node)]
+        node.orelse = orelse
         return node
 
     def visit_comprehension(self, node: ast.comprehension) -> ast.AST:
@@ -369,17 +392,21 @@ class _Specialiser(ast.NodeTransformer):
         return node
 
 
-class _Sweeper(ast.NodeTransformer):
+class _DeadCodeRemover(ast.NodeTransformer):
     """Removes unused values and statements without effect from one function."""
 
     def __init__(self, function: AnyFunction, facts: Facts) -> None:
         self._facts = facts
         self._step = ""
-        names = [n for n in ast.walk(function) if isinstance(n, ast.Name) and isinstance(n.ctx, ast.Load)]
+        names = [
+            variable
+            for variable in ast.walk(function)
+            if isinstance(variable, ast.Name) and isinstance(variable.ctx, ast.Load)
+        ]
         collected = Counter(name for node in ast.walk(function) if (name := self._appended_to(node)))
-        self._read = Counter(n.id for n in names) - collected
+        self._read = Counter(variable.id for variable in names) - collected
         self._function = function
-        self._unheard = {step: parts for node in ast.walk(function) for step, parts in self._unused_answers(node)}
+        self._unused_parts = {step: parts for node in ast.walk(function) for step, parts in self._unused_answers(node)}
 
     def _unused_answers(self, node: ast.AST) -> Iterator[tuple[str, frozenset[int] | None]]:
         """Yield each step that is used once, with the unused parts of its answer (None for all)."""
@@ -389,7 +416,9 @@ class _Sweeper(ast.NodeTransformer):
                     target = target.elts[1]
                 parts = target.elts if isinstance(target, ast.Tuple) else [target]
                 unread = [
-                    n for n, part in enumerate(parts) if isinstance(part, ast.Name) and not self._is_read(part.id)
+                    position
+                    for position, part in enumerate(parts)
+                    if isinstance(part, ast.Name) and not self._is_read(part.id)
                 ]
                 if unread:
                     yield step, None if len(unread) == len(parts) else frozenset(unread)
@@ -406,16 +435,16 @@ class _Sweeper(ast.NodeTransformer):
         return reads(self._function)
 
     def visit_Return(self, node: ast.Return) -> ast.AST | list[ast.stmt]:
-        if self._step not in self._unheard or node.value is None:
+        if self._step not in self._unused_parts or node.value is None:
             return node
-        parts = self._unheard[self._step]
+        parts = self._unused_parts[self._step]
         if parts is None:
             bare_return = ast.copy_location(ast.Return(None), node)
             return bare_return if self._facts.is_quiet(node.value) else [ast.Expr(node.value), bare_return]
         if isinstance(node.value, ast.Tuple):
-            for n in parts:
-                if self._facts.is_quiet(node.value.elts[n]):
-                    node.value.elts[n] = ast.copy_location(ast.Constant(None), node)
+            for position in parts:
+                if self._facts.is_quiet(node.value.elts[position]):
+                    node.value.elts[position] = ast.copy_location(ast.Constant(None), node)
         return node
 
     @staticmethod
@@ -434,26 +463,31 @@ class _Sweeper(ast.NodeTransformer):
     def _inner(self, node: AnyFunction) -> ast.AST | None:
         if node is not self._function and not self._read[node.name]:
             return None
-        outer, self._step = self._step, "" if node is self._function else node.name
+        outer = self._step
+        self._step = "" if node is self._function else node.name
         self.generic_visit(node)
         self._step = outer
         drop_last_return(node.body)
         node.body = node.body or [ast.copy_location(ast.Pass(), node)]
         return node
 
-    def _unread(self, node: ast.Assign | ast.AnnAssign) -> ast.AST | None:
-        bound = _name_of(node)
-        if bound is None or self._read[bound[0]]:
+    def _drop_if_unread(self, node: ast.Assign | ast.AnnAssign) -> ast.AST | None:
+        """Reduce an assignment to a variable that is never read to the side effects of its value."""
+        bound = _simple_assignment(node)
+        if bound is None:
             return node
-        return None if self._facts.is_quiet(bound[1]) else ast.copy_location(ast.Expr(bound[1]), node)
+        name, value = bound
+        if self._read[name]:
+            return node
+        return None if self._facts.is_quiet(value) else ast.copy_location(ast.Expr(value), node)
 
     def visit_Assign(self, node: ast.Assign) -> ast.AST | None:
-        return self._unread(node) if self._counts(node.targets[0], node.value) else None
+        return self._drop_if_unread(node) if self._assignment_matters(node.targets[0], node.value) else None
 
     def visit_AnnAssign(self, node: ast.AnnAssign) -> ast.AST | None:
-        return self._unread(node) if self._counts(node.target, node.value) else None
+        return self._drop_if_unread(node) if self._assignment_matters(node.target, node.value) else None
 
-    def _counts(self, target: ast.expr, value: ast.expr | None) -> bool:
+    def _assignment_matters(self, target: ast.expr, value: ast.expr | None) -> bool:
         """Return whether an assignment matters, which it does not if the attribute is never read."""
         is_private = isinstance(target, ast.Attribute) and target.attr in self._facts.private
         return not is_private or not self._facts.is_quiet(value)
@@ -485,24 +519,31 @@ class _Sweeper(ast.NodeTransformer):
     def visit_AsyncFor(self, node: ast.AsyncFor) -> ast.AST | None:
         match node:
             case ast.AsyncFor(target=ast.Tuple(elts=elts), iter=ast.Call(args=[_, ast.Name(id=step), *_])):
-                if step in self._unheard and self._unheard[step] is None:
+                if step in self._unused_parts and self._unused_parts[step] is None:
                     elts[1] = ast.copy_location(ast.Name("_", ast.Store()), elts[1])
         self.generic_visit(node)
         node.body = node.body or [ast.copy_location(ast.Pass(), node)]
         return node
 
 
+def _assignment_counts(function: ast.AST) -> Counter[str]:
+    """Count how often each variable is assigned or deleted, including in nested functions."""
+    return Counter(
+        node.id for node in ast.walk(function) if isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load)
+    )
+
+
 def _stored_in(function: ast.AST) -> set[str]:
     """Return the names that a function binds."""
-    names = {n.id for n in ast.walk(function) if isinstance(n, ast.Name) and not isinstance(n.ctx, ast.Load)}
+    names = set(_assignment_counts(function))
     return names | {argument.arg for argument in ast.walk(function) if isinstance(argument, ast.arg)}
 
 
-class _Emptier(ast.NodeTransformer):
+class _EmptyListFolder(ast.NodeTransformer):
     """Simplifies conditions on a list that starts empty and is used only where it is non-empty."""
 
     def __init__(self, function: AnyFunction) -> None:
-        bound = Counter(n.id for n in ast.walk(function) if isinstance(n, ast.Name) and not isinstance(n.ctx, ast.Load))
+        bound = _assignment_counts(function)
         self._empty: set[str] = set()
         for node in ast.walk(function):
             match node:
@@ -513,6 +554,7 @@ class _Emptier(ast.NodeTransformer):
                     self._empty.add(name)
 
     def _unguarded(self, node: ast.AST, name: str) -> bool:
+        """Return whether a list is read anywhere but in the test or first branch of ``... if name else ...``."""
         match node:
             case ast.Name(id=found, ctx=ast.Load()):
                 return found == name
@@ -531,10 +573,10 @@ def drop_last_return(body: list[ast.stmt]) -> None:
         case [*_, ast.Return(value=None)]:
             body.pop()
             drop_last_return(body)
-        case [*_, ast.If(body=yes, orelse=no)]:
-            if not isinstance(yes[0], ast.Return):
-                drop_last_return(yes)
-            drop_last_return(no)
+        case [*_, ast.If(body=if_true, orelse=if_false)]:
+            if not isinstance(if_true[0], ast.Return):
+                drop_last_return(if_true)
+            drop_last_return(if_false)
 
 
 def bare(text: str) -> ast.Module:
@@ -559,15 +601,21 @@ def functions_of(tree: ast.Module) -> dict[str, AnyFunction]:
 
 def _always_given(function: AnyFunction, calls: Sequence[ast.Call]) -> Iterator[tuple[str, ast.Constant]]:
     """Yield the parameters that get the same constant in all calls, including by default."""
-    arguments, defaults = function.args.args, function.args.defaults
-    for at, argument in enumerate(arguments):
-        default = defaults[at - len(arguments)] if at >= len(arguments) - len(defaults) else None
+    arguments = function.args.args
+    defaults = function.args.defaults
+    for position, argument in enumerate(arguments):
+        default = defaults[position - len(arguments)] if position >= len(arguments) - len(defaults) else None
         given = [
-            call.args[at] if at < len(call.args) else {k.arg: k.value for k in call.keywords}.get(argument.arg, default)
+            call.args[position]
+            if position < len(call.args)
+            else {keyword.arg: keyword.value for keyword in call.keywords}.get(argument.arg, default)
             for call in calls
         ]
         constants = [value for value in given if isinstance(value, ast.Constant)]
-        if len(constants) == len(calls) and len({(type(c.value), c.value) for c in constants}) == 1:
+        if (
+            len(constants) == len(calls)
+            and len({(type(constant.value), constant.value) for constant in constants}) == 1
+        ):
             yield argument.arg, constants[0]
 
 
@@ -578,13 +626,13 @@ class Code:
         self, texts: Mapping[str, str], semantics: Semantics, roots: Sequence[str], *, straight: bool = True
     ) -> None:
         self.semantics = semantics
-        self._straight = straight
+        self._is_sequential = straight
         self._roots = frozenset(roots)
         self._facts = Facts()
         while True:  # facts about a function yield more about its callers
             trees = {module: functions_of(bare(text)) for module, text in texts.items()}
-            self._left = {
-                module: {name: self._special(function) for name, function in functions.items()}
+            self._remaining = {
+                module: {name: self._specialise(function) for name, function in functions.items()}
                 for module, functions in trees.items()
             }
             facts = self._learn()
@@ -594,41 +642,54 @@ class Code:
         self.functions = self._reached(roots)
         """The functions reachable from the roots, by module and qualified name."""
 
-    def _special(self, function: AnyFunction) -> AnyFunction:
-        new: AnyFunction = _Specialiser(self.semantics, self._straight, self._facts).visit(function)
+    def _specialise(self, function: AnyFunction) -> AnyFunction:
+        new: AnyFunction = _Specialiser(self.semantics, self._is_sequential, self._facts).visit(function)
         while True:
             before = ast.dump(new)
-            new = _Emptier(new).visit(_Sweeper(new, self._facts).visit(new))
+            new = _EmptyListFolder(new).visit(_DeadCodeRemover(new, self._facts).visit(new))
             if ast.dump(new) == before:
                 return new
 
     def _learn(self) -> Facts:
+        """Infer the next round's facts from the code that is left."""
         facts = Facts(quiet={*self._facts.quiet}, something={*self._facts.something})
-        everything = [n for functions in self._left.values() for f in functions.values() for n in ast.walk(f)]
-        attributes = [n for n in everything if isinstance(n, ast.Attribute) and n.attr.startswith("_")]
-        read = {n.attr for n in attributes if isinstance(n.ctx, ast.Load)}
-        facts.private = (self._facts.private | {n.attr for n in attributes}) - read
-        mentions = Counter(map(_mentioned, everything))
+        nodes = [
+            inner
+            for functions in self._remaining.values()
+            for definition in functions.values()
+            for inner in ast.walk(definition)
+        ]
+        attributes = [inner for inner in nodes if isinstance(inner, ast.Attribute) and inner.attr.startswith("_")]
+        read = {inner.attr for inner in attributes if isinstance(inner.ctx, ast.Load)}
+        facts.private = (self._facts.private | {inner.attr for inner in attributes}) - read
+        mentions = Counter(map(_mentioned, nodes))
         calls: defaultdict[str | None, list[ast.Call]] = defaultdict(list)
-        for node in everything:
+        for node in nodes:
             if isinstance(node, ast.Call):
                 calls[_mentioned(node.func)].append(node)
-        for functions in self._left.values():
+        for functions in self._remaining.values():
             for name, function in functions.items():
-                answer = one_answer(function)
-                if answer is not None and "." not in name:
-                    facts.answers[name] = answer
-                if "." not in name and all(facts.is_something(value) for value in returned(function)):
-                    facts.something.add(name)
-                ends = [s for s in function.body if not isinstance(s, ast.Pass)]
-                if not ends or (isinstance(ends[0], ast.Return) and ends[0].value is None):
-                    facts.idle.add(name)
-                if self._changes_nothing(function):
-                    facts.quiet.add(name.rpartition(".")[2])
+                self._learn_from_body(name, function, facts)
+                # All callers are known only if the function is no entry point, and is never passed as a value.
                 if "." not in name and name not in self._roots and len(calls[name]) == mentions[name]:
                     given = _always_given(function, calls[name])
                     facts.arguments |= {(name, argument): constant for argument, constant in given}
         return facts
+
+    def _learn_from_body(self, name: str, function: AnyFunction, facts: Facts) -> None:
+        """Add the facts about a function's result and side effects."""
+        is_method = "." in name
+        if not is_method:
+            answer = one_answer(function)
+            if answer is not None:
+                facts.answers[name] = answer
+            if all(facts.is_something(value) for value in returned(function)):
+                facts.something.add(name)
+        body = [statement for statement in function.body if not isinstance(statement, ast.Pass)]
+        if not body or (isinstance(body[0], ast.Return) and body[0].value is None):
+            facts.idle.add(name)
+        if self._changes_nothing(function):
+            facts.quiet.add(name.rpartition(".")[2])
 
     def _changes_nothing(self, function: AnyFunction) -> bool:
         harmless = (ast.Return, ast.If, ast.For, ast.Pass, ast.Continue, ast.While)
@@ -638,33 +699,39 @@ class Code:
             if isinstance(node, (*FUNCTIONS, ast.Raise, ast.AugAssign)):
                 return False
             if isinstance(node, ast.Assign | ast.AnnAssign):
-                if _name_of(node) is None:
+                if _simple_assignment(node) is None:
                     return False
             elif isinstance(node, ast.stmt) and not isinstance(node, harmless):
                 return False
-        return all(self._facts.is_quiet(n) for s in function.body for n in ast.walk(s) if isinstance(n, ast.expr))
+        return all(
+            self._facts.is_quiet(inner)
+            for statement in function.body
+            for inner in ast.walk(statement)
+            if isinstance(inner, ast.expr)
+        )
 
     def _reached(self, roots: Sequence[str]) -> dict[str, dict[str, AnyFunction]]:
         """Return the functions that the roots can reach through any name that they mention."""
-        mentioned, more = set(roots), True
-        found: dict[str, dict[str, AnyFunction]] = {module: {} for module in self._left}
-        while more:
-            more = False
-            for module, functions in self._left.items():
+        mentioned = set(roots)
+        has_grown = True
+        found: dict[str, dict[str, AnyFunction]] = {module: {} for module in self._remaining}
+        while has_grown:
+            has_grown = False
+            for module, functions in self._remaining.items():
                 for name, function in functions.items():
                     owner, _, simple = name.rpartition(".")
                     is_known = simple in mentioned or (simple == "__init__" and owner in mentioned)
                     if is_known and name not in found[module]:
                         found[module][name] = function
-                        mentioned |= {n.id for n in ast.walk(function) if isinstance(n, ast.Name)}
-                        mentioned |= {n.attr for n in ast.walk(function) if isinstance(n, ast.Attribute)}
-                        more = True
+                        mentioned |= {node.id for node in ast.walk(function) if isinstance(node, ast.Name)}
+                        mentioned |= {node.attr for node in ast.walk(function) if isinstance(node, ast.Attribute)}
+                        has_grown = True
         return found
 
     def is_changed_by(self, module: str, name: str, text: str) -> bool:
         """Return whether a module's new text changes the live code of a function."""
         ours = self.functions[module].get(name)
-        return ours is not None and ast.dump(self._special(functions_of(bare(text))[name])) != ast.dump(ours)
+        return ours is not None and ast.dump(self._specialise(functions_of(bare(text))[name])) != ast.dump(ours)
 
 
 def branch_points(function: ast.AST) -> Sequence[tuple[ast.AST, str]]:
@@ -682,5 +749,6 @@ def branch_points(function: ast.AST) -> Sequence[tuple[ast.AST, str]]:
                 points.append((node, "loop"))
             case ast.match_case(guard=guard, body=body):
                 points.append((body[0], "case"))
-                points += [(guard, "condition")] if guard else []
+                if guard:
+                    points.append((guard, "condition"))
     return points
