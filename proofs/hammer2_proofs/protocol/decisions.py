@@ -234,7 +234,8 @@ def main() -> None:
     """Compare in all states of all clusters. Exit with 1 on a difference."""
     result = Comparison()
     for cluster in CLUSTERS:
-        model, before = cluster.model(), result.states
+        model = cluster.model()
+        before = result.states
         for state in states_of(model):
             result.look_at(model.setup, state)
         print(f"{cluster.name}: {result.states - before:,} states", flush=True)

@@ -35,14 +35,16 @@ def changed_by(mutant: Mutant) -> dict[Name, FunctionType]:
 
 def runs(action: Action[Any, Any], function: Callable[..., Any]) -> bool:
     """Return whether an action calls a function, directly or indirectly."""
-    waiting, seen = [action.step], set()
+    waiting = [action.step]
+    seen = set()
     while waiting:
-        one = waiting.pop()
-        if one is function:
+        current = waiting.pop()
+        if current is function:
             return True
-        if one not in seen:
-            seen.add(one)
-            known, names = one.__globals__, called(ast.parse(inspect.getsource(one)))
+        if current not in seen:
+            seen.add(current)
+            known = current.__globals__
+            names = called(ast.parse(inspect.getsource(current)))
             waiting.extend(known[name] for name in names if isfunction(known.get(name)))
     return False
 
@@ -63,8 +65,8 @@ def obligations(mutant: Mutant, function: Callable[..., Any]) -> Iterator[Obliga
             step = functions[action.step.__module__, action.step.__name__]
             mutated: Action[Any, Any] = Action(action.name, step, action.over)
             pairs = [
-                (lifted(SETUP, action, induction.state, at), lifted(SETUP, mutated, induction.state, at))
-                for at in indices(action)
+                (lifted(SETUP, action, induction.state, arguments), lifted(SETUP, mutated, induction.state, arguments))
+                for arguments in indices(action)
             ]
             yield Obligation(
                 f"{action.name}: {mutant.description}", induction.before, conjunction(*starmap(same, pairs))

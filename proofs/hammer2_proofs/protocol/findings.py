@@ -76,7 +76,8 @@ def recurring(row: Mapping[str, Any]) -> list[Any]:
     Raises:
         ValueError: a step cannot be taken.
     """
-    model, steps = model_of(row), row["steps"]
+    model = model_of(row)
+    steps = row["steps"]
     return followed(model, [*steps, *row.get("cycle", ())])[len(steps) :]
 
 

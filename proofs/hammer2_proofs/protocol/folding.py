@@ -16,7 +16,8 @@ class _Folded(ast.NodeTransformer):
     """Replaces the switches of one record by their values, and simplifies."""
 
     def __init__(self, record: str, switches: Mapping[str, bool]) -> None:
-        self.record, self.switches = record, switches
+        self.record = record
+        self.switches = switches
         self.known: dict[str, ast.Constant] = {}
 
     def visit_Assign(self, node: ast.Assign) -> ast.stmt | None:

@@ -76,7 +76,9 @@ PROTOCOL_SWITCHES = {
 
 
 def _protocol(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[Any, Any]:
-    masters, slaves, clients = bounds["masters"], bounds["slaves"], bounds["clients"]
+    masters = bounds["masters"]
+    slaves = bounds["slaves"]
+    clients = bounds["clients"]
     if masters + slaves > PROTOCOL_NODES:
         raise ValueError(f"{masters} masters and {slaves} slaves: expected at most {PROTOCOL_NODES} nodes")
     everything = (1 << masters + slaves) - 1

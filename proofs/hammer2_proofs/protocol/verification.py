@@ -137,8 +137,10 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
     checked += [stable_name(step.holds) for step in found.model.step_invariants]
     if run.live and found.complete:
         # An omitted successor could complete a cycle.
-        problems += [f"{found.outside} successors left out"] * bool(found.outside)
-        problems += [failure.what for failure in check(found)] if not found.outside else []
+        if found.outside:
+            problems.append(f"{found.outside} successors left out")
+        else:
+            problems += [failure.what for failure in check(found)]
         checked.append(f"once faults stop, eventually: {stable_name(found.model.goal or check)}")
     if found.complete:
         problems += [f"never: {name}" for name in result["never"] if name not in run.never]
@@ -187,7 +189,8 @@ def tally(results: Iterable[Mapping[str, Any]]) -> Counter[str]:
 def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) -> None:
     """Explore all runs, or those of the named models. Exit with 1 on a violation, and with 3 at a limit."""
     runs = [run for run in (DEEP if deep else STANDARD) if not models or run.model in models]
-    record, results = recorded(), []
+    record = recorded()
+    results = []
     for run in runs:
         result = explore(run, MEMORY, None if write else record.get(key(run)))
         results.append(result)
