@@ -79,7 +79,9 @@ def trial(*, deep: bool) -> Iterator[str]:
 
 
 def _reductions() -> Iterator[str]:
-    began, caught, schedules = time.process_time(), set[str](), 0
+    began = time.process_time()
+    caught = set[str]()
+    schedules = 0
     scenarios = (*soundness.SMALL, *soundness.LARGER)
     reduced = (*soundness.REDUCED, *soundness.REDUCED_LARGER)
     for scenario in reduced:

@@ -178,7 +178,8 @@ def _with(setup: Setup, ingredient: str) -> Setup:
 def bite(repair: str, seconds: float, seed: int = 0, *, shrinks: bool = True) -> Tooth:
     """Search for a violation without a mechanism, for ``seconds`` in each scenario and in walks."""
     with without_halves(repair):
-        began, ablation = time.process_time(), _Ablation(repair, seconds, seed)
+        began = time.process_time()
+        ablation = _Ablation(repair, seconds, seed)
         with patch.dict(STEPS, {action: partial(ablation.compared, action) for action in STEPS}):
             found = ablation.replayed() or ablation.explored() or ablation.walked() or ablation.guided()
         spent = round(time.process_time() - began, 1)
@@ -193,7 +194,8 @@ def bite(repair: str, seconds: float, seed: int = 0, *, shrinks: bool = True) ->
 
 def bite_operations(repair: str) -> Tooth:
     """Search for a violation without a repair of the operations, under every answer of the chain layer."""
-    began, coverage = time.process_time(), Coverage()
+    began = time.process_time()
+    coverage = Coverage()
     without = all_but(repair)
     found = next(search_operations(cases(PROGRAMS, WORLDS), without, MAX_BAD, coverage), None)
     spent = round(time.process_time() - began, 1)
@@ -236,8 +238,8 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
         steps = f", {result.steps} steps" if result.steps else ""
         where = f"{result.scenario}{steps}: " if result.scenario else ""
         drawn_too = result.picture if repairs else ()
-        told = f"{result.repair:24} {result.verdict:9} {schedules_of(result)}  {where}{result.what}"
-        print(told, *drawn_too, sep="\n", flush=True)
+        summary = f"{result.repair:24} {result.verdict:9} {schedules_of(result)}  {where}{result.what}"
+        print(summary, *drawn_too, sep="\n", flush=True)
         if result.verdict == "undecided":
             wrong.append(f"{result.repair} shows no violation, and no reason is known")
 

@@ -49,7 +49,8 @@ def visited(found: Found) -> Visited:
     explored = explore(model, symmetry=True, memory=MEMORY)
     alike = explored.kernels.alike
     code = {explored.layout.pack(_ranked(setup, state), alike) for state in found.abstract}
-    width, outside = explored.layout.words, set(code)
+    width = explored.layout.words
+    outside = set(code)
     first_words = np.array([words[0] for words in code], dtype=np.uint64)
     for pool in explored.pools:
         known = pool.store[: pool.known * width].reshape(-1, width)
@@ -71,8 +72,8 @@ def never_done(found: Found) -> list[str]:
     """Return the operations that succeed in no schedule, and are therefore not checked."""
     heard = {text for end in found.ends for text in end}
     every = [f"{c}: {operation}" for c, program in enumerate(found.scenario.programs) for operation in program]
-    told = [f"{operation} {number}" for number, operation in enumerate(every)]
-    return [operation for operation in told if f"{operation} {Outcome.DONE.value}" not in heard]
+    labels = [f"{operation} {number}" for number, operation in enumerate(every)]
+    return [operation for operation in labels if f"{operation} {Outcome.DONE.value}" not in heard]
 
 
 def never_taken(runs: Sequence[Found]) -> list[str]:

@@ -56,15 +56,16 @@ def shortened(scenario: Scenario, found: Counterexample) -> Counterexample:
     """
     if len(found.moves) > NO_END:
         return found
-    at_first, size = found, len(found.moves) // 2
+    at_first = found
+    size = len(found.moves) // 2
     while size:
-        at = 0
-        while at < len(found.moves):
-            shorter = run(scenario, found.moves[:at] + found.moves[at + size :])
+        position = 0
+        while position < len(found.moves):
+            shorter = run(scenario, found.moves[:position] + found.moves[position + size :])
             if shorter is not None and len(shorter.moves) < len(found.moves):
                 found = shorter
             else:
-                at += size
+                position += size
         size //= 2
     return found if found is at_first else shortened(scenario, found)  # more moves may have become redundant
 
@@ -81,19 +82,22 @@ class Row(NamedTuple):
     @property
     def is_quiet(self) -> bool:
         """Whether the step runs on one node and leaves the control state unchanged."""
-        told = [cell for cell in (*self.nodes, *self.clients) if cell]
-        return self.move.isdigit() and len(told) == 1 and "; " not in told[0]
+        filled_cells = [cell for cell in (*self.nodes, *self.clients) if cell]
+        return self.move.isdigit() and len(filled_cells) == 1 and "; " not in filled_cells[0]
 
 
 def rows(scenario: Scenario, moves: Sequence[Move]) -> list[Row]:
     """Return a row for each step of a run."""
-    world, found = World(scenario), []
+    world = World(scenario)
+    found = []
     for move in moves:
-        before, heard = world.judge.state, len(world.judge.outcomes)
+        before = world.judge.state
+        heard = len(world.judge.outcomes)
         does = _does(world, move)
         with suppress(Violation, Void):
             world.make(move)
-        after, sizes = world.control.state, (len(world.media), len(scenario.programs))
+        after = world.control.state
+        sizes = (len(world.media), len(scenario.programs))
         cells = _cells(world, changes(before, after._replace(elections=before.elections, faults=before.faults)))
         nodes = ["; ".join([*does.get(n, []), *cells.get(f"nodes[{n}]", [])]) for n in range(sizes[0])]
         clients = ["; ".join(cells.get(f"clients[{c}]", [])) for c in range(sizes[1])]

@@ -3,7 +3,7 @@
 The traversal starts at the clients, nodes, volumes and ghost state. It covers the fields of objects, the closures of
 functions, and the position, locals and value stack of coroutines; the iterator of a ``for`` loop exists only on that
 stack. An object of an unknown type is an error, so nothing is omitted silently. Objects are numbered in the order of
-the traversal, so aliasing counts and addresses do not. Each deliberate omission has its reason beside it.
+the traversal, so aliasing counts and addresses do not. Each deliberate omission has its reason beside obj.
 """
 
 # ruff: noqa: SLF001 - the fingerprint includes private state
@@ -92,15 +92,15 @@ class Canon:
         self._kept: list[object] = []
         self.control_state: State | None = None
 
-    def __call__(self, it: object) -> Form:
+    def __call__(self, obj: object) -> Form:
         """Return the form of an object."""
-        return it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it)
+        return obj if type(obj) in ATOMS else _HANDLER_OF[type(obj)](self, obj)
 
     def each(self, them: Iterable[object]) -> list[Form]:
         """Return the forms of several objects. Most are atoms, which need no call."""
         forms = []
-        for it in them:
-            forms.append(it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it))  # noqa: PERF401 - before Python 3.12, a comprehension costs a call
+        for value in them:
+            forms.append(value if type(value) in ATOMS else _HANDLER_OF[type(value)](self, value))  # noqa: PERF401 - before Python 3.12, a comprehension costs a call
         return forms
 
     def frame(self, it: Any, code: types.CodeType, frame: types.FrameType | None) -> Form:  # noqa: ANN401 - any coroutine
@@ -121,17 +121,17 @@ Handler = Callable[[Canon, Any], Form]
 
 
 _HANDLER_SOURCE: Final = """
-def handler(canon, it):
+def handler(canon, obj):
     met = len(canon._kept)
-    if (number := canon._numbers.setdefault(id(it), met)) < met:
+    if (number := canon._numbers.setdefault(id(obj), met)) < met:
         return ("=", number)
-    canon._kept.append(it)  # keeps its id from being reused
+    canon._kept.append(obj)  # keeps its id from being reused
     return {}
 """
 
 
 def _numbered(form: str, **names: object) -> Handler:
-    """Compile a handler that returns an expression of ``canon`` and ``it``, or the number of a repeated object.
+    """Compile a handler that returns an expression of ``canon`` and ``obj``, or the number of a repeated object.
 
     Most of a fingerprint's time goes into Python calls. Generated source, as in dataclasses, needs one per object.
     """
@@ -143,58 +143,63 @@ def _numbered(form: str, **names: object) -> Handler:
 
 def _inlined(value: str) -> str:
     """Return source that is equivalent to ``canon(value)``."""
-    return f"(one if type(one := {value}) in ATOMS else HANDLER_OF[type(one)](canon, one))"
+    return f"(part if type(part := {value}) in ATOMS else HANDLER_OF[type(part)](canon, part))"
 
 
 def _once(visit: Handler) -> Handler:
     """Wrap a handler so that a repeated object is represented by its number."""
-    return _numbered("(number, visit(canon, it))", visit=visit)
+    return _numbered("(number, visit(canon, obj))", visit=visit)
 
 
 def _container(kind: type, visit: Handler) -> Handler:
     """Return the handler for a mutable container. Most are empty, and need no visit."""
-    return _numbered(f"({kind.__name__!r}, visit(canon, it) if it else None)", visit=visit)
+    return _numbered(f"({kind.__name__!r}, visit(canon, obj) if obj else None)", visit=visit)
 
 
-def _mapping(canon: Canon, it: dict[Any, Any]) -> Form:
+def _mapping(canon: Canon, mapping: dict[Any, Any]) -> Form:
     """Return the form of a dict. Integer keys (nodes, slots, epochs) are sorted, since no code uses their order."""
-    items = sorted(it.items()) if {*map(type, it)} == {int} else it.items()
+    items = sorted(mapping.items()) if {*map(type, mapping)} == {int} else mapping.items()
     return canon.each(chain.from_iterable(items))
 
 
-def _set(canon: Canon, it: Iterable[Any]) -> Form:
+def _set(canon: Canon, members: Iterable[Any]) -> Form:
     """Return the form of a set, in an order that is the same in every run."""
-    return ("set", canon.each(sorted(it, key=_order)) if it else None)
+    return ("set", canon.each(sorted(members, key=_order)) if members else None)
 
 
 def _order(member: Any) -> Any:  # noqa: ANN401 - members of sets
     return member.id if isinstance(member, StoredChain) else member
 
 
-def _function(canon: Canon, it: types.FunctionType) -> Form:
-    code = it.__code__
-    return ("def", code.co_qualname, code.co_firstlineno, canon.each((it.__defaults__, *(it.__closure__ or ()))))
+def _function(canon: Canon, function: types.FunctionType) -> Form:
+    code = function.__code__
+    return (
+        "def",
+        code.co_qualname,
+        code.co_firstlineno,
+        canon.each((function.__defaults__, *(function.__closure__ or ()))),
+    )
 
 
-def _method(canon: Canon, it: types.MethodType) -> Form:
-    return ("method", it.__func__.__qualname__, canon(it.__self__))
+def _method(canon: Canon, method: types.MethodType) -> Form:
+    return ("method", method.__func__.__qualname__, canon(method.__self__))
 
 
-def _builtin(canon: Canon, it: types.BuiltinMethodType) -> Form:
-    owner = it.__self__
-    return ("builtin", it.__qualname__, None if isinstance(owner, types.ModuleType) else canon(owner))
+def _builtin(canon: Canon, method: types.BuiltinMethodType) -> Form:
+    owner = method.__self__
+    return ("builtin", method.__qualname__, None if isinstance(owner, types.ModuleType) else canon(owner))
 
 
-def _iterator(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - one of ITERATORS
-    rest = it.__reduce__()[1:]
-    return ("iterator", type(it).__name__, *[canon(part) for part in rest if part is not None])
+def _iterator(canon: Canon, iterator: Any) -> Form:  # noqa: ANN401 - one of ITERATORS
+    rest = iterator.__reduce__()[1:]
+    return ("iterator", type(iterator).__name__, *[canon(part) for part in rest if part is not None])
 
 
 def _object(kind: type, **special: Handler) -> Handler:
     """Return the handler for a dataclass or a class with slots. ``special`` has handlers for single fields."""
     names = [field.name for field in fields(kind)] if is_dataclass(kind) else vars(kind)["__slots__"]
     forms = [
-        f"{name}(canon, it.{name})" if name in special else _inlined(f"it.{name}")
+        f"{name}(canon, obj.{name})" if name in special else _inlined(f"obj.{name}")
         for name in names
         if name not in LEFT_OUT.get(kind, ())
     ]
@@ -204,8 +209,8 @@ def _object(kind: type, **special: Handler) -> Handler:
 def _attributes(kind: type) -> Handler:
     without = LEFT_OUT.get(kind, set())
 
-    def visit(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - of this kind
-        values = vars(it).copy()
+    def visit(canon: Canon, instance: Any) -> Form:  # noqa: ANN401 - of this kind
+        values = vars(instance).copy()
         for name in without:
             values.pop(name, None)
         return (kind.__name__, " ".join(values), canon.each(values.values()))
@@ -218,13 +223,13 @@ def _find_handler(kind: type) -> Handler:
     if kind in HANDLERS:
         return HANDLERS[kind]
     if issubclass(kind, tuple):
-        return lambda canon, it: (kind.__name__, *canon.each(it))
+        return lambda canon, value: (kind.__name__, *canon.each(value))
     if issubclass(kind, Enum):
-        return lambda _, it: (kind.__name__, it._name_)
+        return lambda _, value: (kind.__name__, value._name_)
     if issubclass(kind, type):
-        return lambda _, it: ("class", it.__qualname__)
+        return lambda _, value: ("class", value.__qualname__)
     if issubclass(kind, BaseException):
-        return lambda canon, it: (kind.__name__, canon(it.args))
+        return lambda canon, value: (kind.__name__, canon(value.args))
     if kind in FIXED:
         return lambda _, __: (kind.__name__,)
     if is_dataclass(kind):
@@ -232,7 +237,7 @@ def _find_handler(kind: type) -> Handler:
     if kind.__module__.startswith("hammer2_"):
         return _object(kind) if hasattr(kind, "__slots__") else _attributes(kind)
     if kind.__name__ == "coroutine_wrapper" or kind.__name__.startswith("async_generator_"):
-        return _once(lambda canon, it: (kind.__name__, *map(canon, gc.get_referents(it))))
+        return _once(lambda canon, value: (kind.__name__, *map(canon, gc.get_referents(value))))
     raise TypeError(f"fingerprint: no handler for objects of {kind}")
 
 
@@ -246,27 +251,33 @@ handler_for: Final = _HANDLER_OF.__getitem__
 """Returns the handler for a type."""
 
 
-def _question(canon: Canon, it: _Question[Any]) -> Form:
+def _question(canon: Canon, question: _Question[Any]) -> Form:
     """Return the form of a request. The sender is known, and ``Until`` ignores the order of the answers."""
-    return ("question", canon(it.until), canon(it.outstanding), tuple(sorted(it.answered)), canon(it.arrived))
+    return (
+        "question",
+        canon(question.until),
+        canon(question.outstanding),
+        tuple(sorted(question.answered)),
+        canon(question.arrived),
+    )
 
 
-def _question_of_a_step(canon: Canon, it: _Question[Any] | None) -> Form:
+def _question_of_a_step(canon: Canon, question: _Question[Any] | None) -> Form:
     """Return the form of a step's request. Once its client has moved on, the answer never reaches the request."""
-    return canon(it) if it is None or it is it.client._question else "over"
+    return canon(question) if question is None or question is question.client._question else "over"
 
 
-def _lock(canon: Canon, it: ChainLock) -> Form:
+def _lock(canon: Canon, lock: ChainLock) -> Form:
     """Return the form of a lock that is in use. No other object refers to its containers."""
-    return _mapping(canon, it._holders), canon.each(it._queue)
+    return _mapping(canon, lock._holders), canon.each(lock._queue)
 
 
-def _front_end(canon: Canon, it: FrontEnd) -> Form:
+def _front_end(canon: Canon, front_end: FrontEnd) -> Form:
     """Return the form of a front end, without its request if that can deliver nothing more."""
-    question = it._question
-    is_over = question is None or not (question.outstanding or question.arrived or it._raised)
+    question = front_end._question
+    is_over = question is None or not (question.outstanding or question.arrived or front_end._raised)
     without = LEFT_OUT[FrontEnd]
-    values = canon.each([value for name, value in vars(it).items() if name not in without])
+    values = canon.each([value for name, value in vars(front_end).items() if name not in without])
     return ("FrontEnd", values, None if is_over else canon(question))
 
 
@@ -275,43 +286,45 @@ def _state_form(state: State) -> bytes:
     return marshal.dumps(Canon().each(state), 2)
 
 
-def _node(_: Canon, it: Node) -> Form:
-    return ("node", it.number)
+def _node(_: Canon, node: Node) -> Form:
+    return ("node", node.number)
 
 
 HANDLERS: Final[dict[type, Handler]] = {
     list: _container(list, Canon.each),
     deque: _container(deque, Canon.each),
     dict: _container(dict, _mapping),
-    Counter: _once(lambda canon, it: _mapping(canon, {key: n for key, n in it.items() if n > 0})),  # zero equals absent
+    Counter: _once(
+        lambda canon, obj: _mapping(canon, {key: n for key, n in obj.items() if n > 0})
+    ),  # zero equals absent
     set: _container(set, _set),
     frozenset: _set,
-    range: lambda _, it: ("range", it.start, it.stop, it.step),
-    bytearray: _numbered("(number, digest(it))", digest=xxh3_128_digest),
+    range: lambda _, obj: ("range", obj.start, obj.stop, obj.step),
+    bytearray: _numbered("(number, digest(obj))", digest=xxh3_128_digest),
     object: _once(lambda _, __: "object"),
     types.FunctionType: _function,
     types.MethodType: _method,
     types.BuiltinMethodType: _builtin,
-    types.MethodDescriptorType: lambda _, it: it.__qualname__,
-    types.CellType: _numbered(f"() if it == EMPTY else ({_inlined('it.cell_contents')},)", EMPTY=types.CellType()),
-    types.CoroutineType: _numbered("(number, canon.frame(it, it.cr_code, it.cr_frame))"),
-    types.GeneratorType: _numbered("(number, canon.frame(it, it.gi_code, it.gi_frame))"),
-    types.AsyncGeneratorType: _numbered("(number, canon.frame(it, it.ag_code, it.ag_frame))"),
-    partial: _once(lambda canon, it: ("partial", canon(it.func), canon(it.args), canon(it.keywords))),
-    _GeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
-    _AsyncGeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
-    suppress: lambda canon, it: canon(it._exceptions),
+    types.MethodDescriptorType: lambda _, obj: obj.__qualname__,
+    types.CellType: _numbered(f"() if obj == EMPTY else ({_inlined('obj.cell_contents')},)", EMPTY=types.CellType()),
+    types.CoroutineType: _numbered("(number, canon.frame(obj, obj.cr_code, obj.cr_frame))"),
+    types.GeneratorType: _numbered("(number, canon.frame(obj, obj.gi_code, obj.gi_frame))"),
+    types.AsyncGeneratorType: _numbered("(number, canon.frame(obj, obj.ag_code, obj.ag_frame))"),
+    partial: _once(lambda canon, obj: ("partial", canon(obj.func), canon(obj.args), canon(obj.keywords))),
+    _GeneratorContextManager: _once(lambda canon, obj: canon(obj.gen)),
+    _AsyncGeneratorContextManager: _once(lambda canon, obj: canon(obj.gen)),
+    suppress: lambda canon, obj: canon(obj._exceptions),
     _Ending: lambda _, __: "empty between events",
     Context: lambda _, __: "the calls in progress, which the coroutine's frames show too",
-    State: lambda canon, it: (it is canon.control_state, _state_form(it)),  # a resync waits for a new object
+    State: lambda canon, obj: (obj is canon.control_state, _state_form(obj)),  # a resync waits for a new object
     Progress: lambda _, __: "statistics",
     _Question: _once(_question),
-    Suspended: lambda canon, it: ("suspended", canon(it.ready), it.wakes),  # its reason is only for messages
+    Suspended: lambda canon, obj: ("suspended", canon(obj.ready), obj.wakes),  # its reason is only for messages
     FrontEnd: _once(_front_end),
     Node: _node,
-    Medium: lambda _, it: (it.digest, it.synced.digest),
-    Children: _numbered("('children', canon.each(it.all()) if it._keys else None)"),
-    ChainLock: _numbered("('lock', visit(canon, it) if it._holders or it._queue else None)", visit=_lock),
+    Medium: lambda _, obj: (obj.digest, obj.synced.digest),
+    Children: _numbered("('children', canon.each(obj.all()) if obj._keys else None)"),
+    ChainLock: _numbered("('lock', visit(canon, obj) if obj._holders or obj._queue else None)", visit=_lock),
     Errand: _object(Errand, question=_question_of_a_step),
     StoredChain: _object(StoredChain),
     Cluster: _object(Cluster),
@@ -323,26 +336,34 @@ HANDLERS: Final[dict[type, Handler]] = {
 def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
     """Return the form of each part of a world."""
     canon = Canon() if canon is None else canon
-    sim, failures, control, judge = world.sim, world.failures, world.control, world.judge
+    sim = world.sim
+    failures = world.failures
+    control = world.control
+    judge = world.judge
     canon.control_state = control.state
     # A disconnected node's memory is irrelevant, because it is mounted anew on its return.
-    there = [node.connected for node in sim.nodes]
-    volumes = [canon(volume) for volume, is_there in zip(world.chains.volumes, there, strict=True) if is_there]
-    roots = [canon(root) for n, root in failures._roots.items() if there[n]]
+    connected = [node.connected for node in sim.nodes]
+    volumes = [
+        canon(volume) for volume, is_connected in zip(world.chains.volumes, connected, strict=True) if is_connected
+    ]
+    roots = [canon(root) for node_id, root in failures._roots.items() if connected[node_id]]
     nodes = [
         (node.connected, node.times_lost, canon(node._queue), canon(node._waiting), canon(medium))
         for node, medium in zip(sim.nodes, world.media, strict=True)
     ]
     clients = [
-        (str(me), client.serves, canon(client.mail), canon(client.operation), canon(client.waits), canon(client.on),
+        (str(name), client.serves, canon(client.mail), canon(client.operation), canon(client.waits), canon(client.on),
          [canon(known) for known in client.on._known.values() if known.refs or known.late()])
-        for me, client in sim._clients.items()
+        for name, client in sim._clients.items()
     ]  # fmt: skip
     known = (failures.queue, failures.unreadable, failures.away, failures.successors, failures.making_room)
     failed = [roots, *map(canon, known)]  # the causes are only for messages
-    own = [(canon(client.journal), canon(client.session)) for client in world.clients]
-    watchers = [(canon(it), canon(it._resync), it.has_given_up and it._activity()) for it in world.watchers]
-    said = (
+    sessions = [(canon(client.journal), canon(client.session)) for client in world.clients]
+    watchers = [
+        (canon(watcher), canon(watcher._resync), watcher.has_given_up and watcher._activity())
+        for watcher in world.watchers
+    ]
+    control_form = (
         _state_form(control.state),
         control.is_half_done,
         canon(control.queue.turns),
@@ -351,16 +372,16 @@ def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
         canon(control.now.tids),
     )
     ghosts = judge.known, judge.refused, judge.like_others, canon(judge.bits), tuple(judge.outcomes)
-    struck = world.scenario.struck_only and canon(world.struck)
-    left = sim.now, canon(sim.stalled), canon(world.slow), struck, world.left_faults
+    faulted = world.scenario.struck_only and canon(world.struck)
+    left = sim.now, canon(sim.stalled), canon(world.slow), faulted, world.left_faults
     return {
         "memory of the nodes": volumes,
         "queues and media of the nodes": nodes,
         "clients": clients,
         "failures": failed,
-        "sessions and journals": own,
+        "sessions and journals": sessions,
         "synchronization threads": watchers,
-        "control state": said,
+        "control state": control_form,
         "ghosts": ghosts,
         "time and what is left": left,
     }

@@ -1,4 +1,9 @@
-"""Find the state of a suspended coroutine: its live locals and its value stack."""
+"""Find the state of a suspended coroutine: its live locals and its value stack.
+
+Python does not expose a frame's value stack, but the garbage collector lists it among the coroutine's referents. A
+local is *dead* if every path writes it before reading it. Dead locals are left out, since they would make states with
+the same future look different. In doubt a local counts as live, which can only add states.
+"""
 
 import dis
 import gc
@@ -43,21 +48,22 @@ def state_of(coroutine: Any, code: types.CodeType, frame: types.FrameType) -> tu
 
 
 def _layout(coroutine: Any, code: types.CodeType, frame: types.FrameType) -> Layout:  # noqa: ANN401 - or a generator
-    bound, alive = frame.f_locals, live_after(code, frame.f_lasti)
-    left = [name for name in code.co_varnames if name in bound and name not in code.co_cellvars]
-    names = [name for name in left if name in alive]
+    bound = frame.f_locals
+    alive = live_after(code, frame.f_lasti)
+    unmatched = [name for name in code.co_varnames if name in bound and name not in code.co_cellvars]
+    names = [name for name in unmatched if name in alive]
     labels = [coroutine.__name__, coroutine.__qualname__]
     is_state = []
     for value in gc.get_referents(coroutine):
         if labels and value is labels[0]:
             del labels[0]
             is_state.append(False)
-        elif left and value is bound[left[0]]:
-            is_state.append(left.pop(0) in alive)
+        elif unmatched and value is bound[unmatched[0]]:
+            is_state.append(unmatched.pop(0) in alive)
         else:
             is_own = value is bound or value is frame or value is code or getattr(value, "__code__", None) is code
             is_state.append(not is_own)
-    if left:
+    if unmatched:
         raise TypeError(f"{code.co_qualname}: this Python stores a frame's locals in an unknown order")
     return Layout(code, f"{code.co_qualname}:{code.co_firstlineno}+{frame.f_lasti} {names}", names, is_state)
 
@@ -88,10 +94,10 @@ def _names(instruction: dis.Instruction) -> frozenset[str]:
 def _instructions(code: types.CodeType) -> dict[int, _Instruction]:
     """Return the locals that each instruction reads and writes. An unknown access counts as a read."""
     found = {}
-    for one in dis.get_instructions(code):
-        names = _names(one) if "_FAST" in one.opname else frozenset[str]()
-        writes = names if one.opname in ("STORE_FAST", "DELETE_FAST") else frozenset[str]()
-        found[one.offset] = _Instruction(names - writes, writes)
+    for instruction in dis.get_instructions(code):
+        names = _names(instruction) if "_FAST" in instruction.opname else frozenset[str]()
+        writes = names if instruction.opname in ("STORE_FAST", "DELETE_FAST") else frozenset[str]()
+        found[instruction.offset] = _Instruction(names - writes, writes)
     return found
 
 
@@ -102,33 +108,34 @@ _ALWAYS = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
 @cache
 def _successors(code: types.CodeType) -> dict[int, frozenset[int]]:
     """Return the possible successors of each instruction, including exception handlers."""
-    every = list(dis.get_instructions(code))
+    instructions = list(dis.get_instructions(code))
     handlers = cast("Any", dis.Bytecode(code)).exception_entries  # missing from the type stubs
-    offsets = [one.offset for one in every]
+    offsets = [instruction.offset for instruction in instructions]
     found = {}
-    for one, following in zip(every, [*offsets[1:], None], strict=True):
-        leads = set()
-        if one.opname not in (*_ENDS, *_ALWAYS) and following is not None:
-            leads.add(following)
-        if one.opcode in dis.hasjrel or one.opcode in dis.hasjabs:
-            leads.add(one.argval)
-        leads.update(entry.target for entry in handlers if entry.start <= one.offset < entry.end)
-        found[one.offset] = frozenset(leads)
+    for instruction, following in zip(instructions, [*offsets[1:], None], strict=True):
+        targets = set()
+        if instruction.opname not in (*_ENDS, *_ALWAYS) and following is not None:
+            targets.add(following)
+        if instruction.opcode in dis.hasjrel or instruction.opcode in dis.hasjabs:
+            targets.add(instruction.argval)
+        targets.update(entry.target for entry in handlers if entry.start <= instruction.offset < entry.end)
+        found[instruction.offset] = frozenset(targets)
     return found
 
 
 @cache
 def _live(code: types.CodeType) -> dict[int, frozenset[str]]:
     """Return the live locals before each instruction, by backward data-flow analysis."""
-    instructions, successors = _instructions(code), _successors(code)
-    live = {offset: one.reads for offset, one in instructions.items()}
+    instructions = _instructions(code)
+    successors = _successors(code)
+    live = {offset: instruction.reads for offset, instruction in instructions.items()}
     changed = True
     while changed:
         changed = False
         for offset in reversed(live):
-            one = instructions[offset]
-            after = frozenset().union(*(live[to] for to in successors[offset]))
-            before = one.reads | (after - one.writes)
+            instruction = instructions[offset]
+            after = frozenset().union(*(live[successor] for successor in successors[offset]))
+            before = instruction.reads | (after - instruction.writes)
             if before != live[offset]:
                 live[offset], changed = before, True
     return live

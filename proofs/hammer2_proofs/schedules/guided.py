@@ -97,7 +97,8 @@ def _by_priority(world: World, chance: random.Random) -> Iterator[Move]:
         if len(moves) == 1:
             yield moves[0]
             continue
-        has_acted, actions = len(world.control.actions) > actions, len(world.control.actions)
+        has_acted = len(world.control.actions) > actions
+        actions = len(world.control.actions)
         if has_acted and chance.random() < new_order:
             priority.clear()
         plain = [move for move in moves if move.what not in FAULTS]

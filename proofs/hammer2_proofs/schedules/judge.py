@@ -1,4 +1,12 @@
-"""The properties that are checked after every step of every schedule, against the checker's own ghost state."""
+"""The properties that are checked after every step of every schedule, against the checker's own ghost state.
+
+*Ghost state* is bookkeeping that the code under test does not use. Writes are numbered, and a set of them is a bit
+mask. A write is *known* once it is acknowledged or read; from then on every majority of the disks must yield it.
+
+Three views must agree: the store's control state, a copy that repeats the same actions in the specification, and the
+bytes on the disks. Without the last, the store could follow the protocol in its bookkeeping and still write something
+else.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
@@ -129,7 +137,7 @@ class Judge:
         self._chains: Final = chains
         self._nodes: Final = nodes
         self._media: Final = media
-        self._first: Final = [sum(programs[:c]) for c in range(len(programs))]
+        self._first: Final = [sum(programs[:client_id]) for client_id in range(len(programs))]
         self.known = 0
         """The writes that were acknowledged or read, and must not be lost."""
         self.refused = STRANGE
@@ -167,15 +175,19 @@ class Judge:
     def came_to_nothing(self, number: int) -> None:
         """Record a write that failed midway. Its version may still be flushed, without its change."""
         if number in self.bits.values():
-            del self.bits[max(bit for bit, of in self.bits.items() if of == number)]  # earlier attempts keep their bits
+            del self.bits[
+                max(bit for bit, write in self.bits.items() if write == number)
+            ]  # earlier attempts keep their bits
 
     def ended(self, c: int, j: int, operation: str, outcome: Outcome) -> None:
         """Record the outcome of an operation."""
         number = self._first[c] + j
         self.outcomes.append(f"{c}: {operation} {number} {outcome.value}")
         if operation in WRITE:
-            self.known |= (1 << number) * (outcome is Outcome.DONE)
-            self.refused |= (1 << number) * (outcome is Outcome.REFUSED)
+            if outcome is Outcome.DONE:
+                self.known |= 1 << number
+            elif outcome is Outcome.REFUSED:
+                self.refused |= 1 << number
 
     def read(self, found: int, known: int) -> None:
         """A read returns every write that was known when it began, and no refused write (C97).
@@ -185,11 +197,11 @@ class Judge:
         self._must_be_right(found, known, "the read")
         self.known |= found
 
-    def _must_be_right(self, found: int, known: int, what: str) -> None:
+    def _must_be_right(self, found: int, known: int, subject: str) -> None:
         if known & ~found:
-            raise Violation(f"{what} lacks {shown(known & ~found)}, which was acknowledged or read")
+            raise Violation(f"{subject} lacks {shown(known & ~found)}, which was acknowledged or read")
         if found & self.refused:
-            raise Violation(f"{what} is {shown(found)}: with {shown(found & self.refused)}, which was refused")
+            raise Violation(f"{subject} is {shown(found)}: with {shown(found & self.refused)}, which was refused")
 
     def written(self, node: Node) -> None:
         """Record a write to a node's medium. Remounting writes outside the node's steps, and is allowed."""
@@ -204,7 +216,7 @@ class Judge:
             raise Violation(self._control.broken)
         self._follow()
         self.disabled_nodes_write_nothing()
-        seen = (*((medium.digest, medium.synced.digest) for medium in self._media), self.known, self.refused)
+        seen = (*((disk.digest, disk.synced.digest) for disk in self._media), self.known, self.refused)
         if seen != self._seen:
             self._seen = seen
             self.nothing_is_lost()
@@ -225,8 +237,8 @@ class Judge:
         """A write-disabled node writes nothing to its medium, and the control state does not rely on it (C82, C86)."""
         if self._written_when_disabled is not None:
             raise Violation(f"node {self._written_when_disabled} is write-disabled but writes to its medium")
-        for node, said in zip(self._nodes, self._control.state.nodes, strict=True):
-            if said.connected and said.eligible and not node.connected:
+        for node, recorded in zip(self._nodes, self._control.state.nodes, strict=True):
+            if recorded.connected and recorded.eligible and not node.connected:
                 raise Violation(f"node {node.number} is write-disabled but eligible in the control state")
 
     def media_agree(self) -> None:
@@ -234,33 +246,34 @@ class Judge:
 
         Blank media are exempt.
         """
-        for n, node in enumerate(self._control.state.nodes):
-            volume = self._chains.volumes[n]
+        for node_id, node in enumerate(self._control.state.nodes):
+            volume = self._chains.volumes[node_id]
             if volume is None or not node.connected:
                 continue
-            found = after_power_loss([self._media[n]])  # read from its headers, not from the node's memory
+            found = after_power_loss([self._media[node_id]])  # read from its headers, not from the node's memory
             if node.blank:  # until it is filled and flushed
                 continue
             if found is None:
-                raise Violation(f"the medium of node {n} is blank but counts as a voter")
+                raise Violation(f"the medium of node {node_id} is blank but counts as a voter")
             if volume.failed and found.tid == volume.header.mirror_tid > self._control.now.tids[node.durable_tid]:
                 continue  # its flush failed after the header, and is undone by the next mount
-            said = self._control.now.tids[node.durable_tid], self.as_writes(node.durable_content)
-            if (found.tid, found.content & ~self.like_others) != said:
+            expected_tid = self._control.now.tids[node.durable_tid]
+            expected_writes = self.as_writes(node.durable_content)
+            if (found.tid, found.content & ~self.like_others) != (expected_tid, expected_writes):
                 raise Violation(
-                    f"node {n} has tid {shown_tid(found[0])} with {shown(found[1])} on its medium, "
-                    f"but the control state says {shown_tid(said[0])} with {shown(said[1])}"
+                    f"node {node_id} has tid {shown_tid(found.tid)} with {shown(found.content)} on its medium, "
+                    f"but the control state says {shown_tid(expected_tid)} with {shown(expected_writes)}"
                 )
             for other in self._recorded_as_new(node.durable_content):
                 name = deref(self._chains.volumes[other]).header.volume_id.hex().encode()
-                if name not in names_at(self._media[n], volume.header):
-                    raise Violation(f"node {n} lacks the record that the medium of node {other} was replaced")
+                if name not in names_at(self._media[node_id], volume.header):
+                    raise Violation(f"node {node_id} lacks the record that the medium of node {other} was replaced")
 
     def _recorded_as_new(self, content: int) -> Iterator[int]:
         """Yield the nodes whose current, replaced medium is recorded in this ghost content (P11)."""
-        for n, node in enumerate(self._control.state.nodes):
+        for node_id, node in enumerate(self._control.state.nodes):
             if content & replacement(self._control.setup, node.media_lost):
-                yield n
+                yield node_id
 
     def as_writes(self, content: int) -> int:
         """Translate ghost content of the control state into a set of write numbers."""
@@ -275,39 +288,44 @@ class Judge:
         needed = masters // 2 + 1
         contents: dict[int, int] = {}
         filled = []
-        for n, medium in enumerate(self._media):
-            if (version := after_power_loss([medium])) is not None:
+        for node_id, disk in enumerate(self._media):
+            if (version := after_power_loss([disk])) is not None:
                 tid, content = version
-                filled += [n] * (n < masters)
+                if node_id < masters:
+                    filled.append(node_id)
                 if contents.setdefault(tid, content) != content:
-                    one, other = shown(contents[tid]), shown(content)
-                    raise Violation(f"tid {shown_tid(tid)} is {one}, and on node {n} it is {other}")
+                    first, other = shown(contents[tid]), shown(content)
+                    raise Violation(f"tid {shown_tid(tid)} is {first}, and on node {node_id} it is {other}")
         for size in range(needed, len(filled) + 1):
-            for left in combinations(filled, size):
-                if (found := after_power_loss([self._media[n] for n in left])) is not None:
-                    names = ", ".join(map(str, left))
+            for survivors in combinations(filled, size):
+                if (found := after_power_loss([self._media[node_id] for node_id in survivors])) is not None:
+                    names = ", ".join(map(str, survivors))
                     self._must_be_right(found.content, self.known, f"the data on nodes {names}")
 
-                if (found := after_power_loss([self._media[n].synced for n in left])) is not None:
-                    self._must_be_right(found.content, self.known, f"the data on nodes {left} after a power loss")
+                if (found := after_power_loss([self._media[node_id].synced for node_id in survivors])) is not None:
+                    self._must_be_right(found.content, self.known, f"the data on nodes {survivors} after a power loss")
 
     def restart_loses_nothing(self) -> None:
         """After a power loss, a session on any majority gets a new epoch and reads all that is known."""
-        masters, (state, epochs, _) = self._control.setup.masters, self._control.now
-        won = max(
+        masters = self._control.setup.masters
+        state, epochs, _ = self._control.now
+        highest_epoch = max(
             (epochs[client.epoch] for client in state.clients if client.phase not in (Phase.IDLE, Phase.ELECT)),
             default=0,
         )
-        for left in combinations(range(masters), masters // 2 + 1):
+        for survivors in combinations(range(masters), masters // 2 + 1):
             try:
                 epoch, found = restarted(
-                    [disk if n in left or n >= masters else None for n, disk in enumerate(self._media)]
+                    [
+                        disk if node_id in survivors or node_id >= masters else None
+                        for node_id, disk in enumerate(self._media)
+                    ]
                 )
             except FilesystemError as error:
-                raise Violation(f"nodes {left} cannot restart: {error}") from error
-            if epoch <= won:
-                raise Violation(f"epoch {epoch} is used again after a restart of nodes {left}")
-            self._must_be_right(found, self.known, f"the read from nodes {left} after a restart")
+                raise Violation(f"nodes {survivors} cannot restart: {error}") from error
+            if epoch <= highest_epoch:
+                raise Violation(f"epoch {epoch} is used again after a restart of nodes {survivors}")
+            self._must_be_right(found, self.known, f"the read from nodes {survivors} after a restart")
 
     # ---- at the end
 
@@ -328,10 +346,10 @@ class Judge:
         state = self._control.state
         in_sync = {node.durable_tid for node in state.nodes if node.eligible}
         serving = [client.epoch for client in state.clients if client.phase is Phase.READY and client.tid in in_sync]
-        for n in nodes:
-            node = state.nodes[n]
+        for node_id in nodes:
+            node = state.nodes[node_id]
             if node.promised <= max(serving, default=-1) and not (node.eligible or node.blank):
-                raise Violation(f"node {n} stays out of sync")
+                raise Violation(f"node {node_id} stays out of sync")
 
     def nothing_is_held(self, roots: Sequence[StoredChain], clusters: Sequence[Cluster]) -> None:
         """In a final state, all locks and references are accounted for (C22, C25).
@@ -339,22 +357,22 @@ class Judge:
         ``roots`` are the nodes' roots, referenced once each. ``clusters`` are the clients' clusters over them.
         """
         nodes = self._control.state.nodes
-        there = [
+        live_volumes = [
             volume
-            for n, volume in enumerate(self._chains.volumes)
-            if volume and not volume.failed and nodes[n].connected
+            for node_id, volume in enumerate(self._chains.volumes)
+            if volume and not volume.failed and nodes[node_id].connected
         ]
-        held = [*unaccounted(there, roots, clusters), *self._running_passes()]
+        held = [*unaccounted(live_volumes, roots, clusters), *self._running_passes()]
         if held:
             raise Violation("; ".join(held))
 
     def _running_passes(self) -> Iterator[str]:
         """Yield the resync passes and pinned snapshots that have no owner."""
-        for n, volume in enumerate(self._chains.volumes):
-            if syncing(self._control.state.nodes[n]):
-                yield f"node {n} has a resync without a worker"
+        for node_id, volume in enumerate(self._chains.volumes):
+            if syncing(self._control.state.nodes[node_id]):
+                yield f"node {node_id} has a resync without a worker"
             if volume is not None and volume.pins:
-                yield f"node {n} keeps a pinned snapshot without an owner"
+                yield f"node {node_id} keeps a pinned snapshot without an owner"
 
 
 SENTENCES: Final = (
@@ -383,10 +401,10 @@ def unaccounted(volumes: Iterable[Volume], roots: Sequence[StoredChain], cluster
             owned[chain] = owned.get(chain, 0) + cluster.refs
     for volume in volumes:
         for chain in volume.vchain.subtree():
-            own = owned.get(chain, 0) + (chain is volume.super_root) + (chain is volume.vchain)
-            own += bool(chain.flags & ChainFlag.MODIFIED) + bool(chain.flags & ChainFlag.UPDATE)
-            if chain.locks or chain.refs != own:
-                yield f"{chain.name}: {chain.locks} locks, {chain.refs} references, {own} accounted for"
+            expected_refs = owned.get(chain, 0) + (chain is volume.super_root) + (chain is volume.vchain)
+            expected_refs += bool(chain.flags & ChainFlag.MODIFIED) + bool(chain.flags & ChainFlag.UPDATE)
+            if chain.locks or chain.refs != expected_refs:
+                yield f"{chain.name}: {chain.locks} locks, {chain.refs} references, {expected_refs} accounted for"
 
 
 def shown_tid(tid: int) -> str:
@@ -396,6 +414,6 @@ def shown_tid(tid: int) -> str:
 
 def shown(content: int) -> str:
     """Format a set of writes."""
-    names = [str(k) for k in range(WRITES) if content >> k & 1]
+    names = [str(number) for number in range(WRITES) if content >> number & 1]
     writes = f"write{'s' if len(names) > 1 else ''} {', '.join(names)}" if names else "no write"
     return f"{writes}, and corrupt bytes" if content & STRANGE else writes

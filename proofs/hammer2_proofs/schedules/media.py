@@ -1,4 +1,9 @@
-"""The devices of the schedule explorer, and an independent reader of their contents."""
+"""The devices of the schedule explorer, and an independent reader of their contents.
+
+A ``Medium`` is a simulated disk that loses its unsynced writes at a power loss. The workload has one file, in which
+each write sets a byte of its own, so the file's content reduces to a bit set of writes. The bit ``STRANGE`` stands for
+content that no set of writes explains.
+"""
 
 import marshal
 from collections.abc import Callable, Iterator, Sequence
@@ -79,7 +84,9 @@ class Medium:
     def copy(self) -> "Medium":
         """Return an independent medium with the same content."""
         twin = Medium(self._image)
-        twin._pages, twin._digest, twin._synced = dict(self._pages), self._digest, self._synced
+        twin._pages = dict(self._pages)
+        twin._digest = self._digest
+        twin._synced = self._synced
         return twin
 
     def lose_cache(self) -> None:
@@ -126,7 +133,8 @@ def images(masters: int, slaves: int = 0) -> tuple[bytes, ...]:
 
 @cache
 def _images(masters: int, slaves: int) -> tuple[bytes, ...]:
-    types, numbers = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, count(1)
+    types = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves
+    numbers = count(1)
     memories = [MemoryDevice(SIZE) for _ in types]
     to_all = REPAIRED_2._replace(believed_writes=not slaves)  # so that slaves start in sync
     store = Store.make(memories, types, lambda: next(numbers).to_bytes(16, "big"), semantics=to_all)
@@ -145,7 +153,8 @@ def _name_of(image: bytes) -> bytes:
 def new_image(n: int, masters: int, number: int) -> bytes:
     """Return an empty image, formatted for a node of this cluster. ``number`` makes its id unique."""
     old = at_once(generations(Medium(images(masters)[n]))).current(0)
-    memory, name = MemoryDevice(SIZE), ((number + 1) << 8 | n).to_bytes(16, "big")
+    memory = MemoryDevice(SIZE)
+    name = ((number + 1) << 8 | n).to_bytes(16, "big")
     at_once(format_volume(memory, name, old.clid, slot=n, nodes=masters))
     return bytes(memory.content)
 

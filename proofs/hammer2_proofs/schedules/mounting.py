@@ -46,7 +46,8 @@ def mounted(devices: Sequence[Device], nodes: Sequence[Waiting], slaves: int = 0
 
 @cache
 def _pickled(count: int, slaves: int) -> bytes:
-    devices, nodes = [Medium(image) for image in images(count - slaves, slaves)], [NeverWaits() for _ in range(count)]
+    devices = [Medium(image) for image in images(count - slaves, slaves)]
+    nodes = [NeverWaits() for _ in range(count)]
     writer = _Writer(file := BytesIO(), pickle.HIGHEST_PROTOCOL)
     writer.outside = [*devices, *nodes]
     writer.dump(mount(devices, nodes))

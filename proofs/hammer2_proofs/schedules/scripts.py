@@ -42,7 +42,7 @@ def _run_line(world: World, line: str) -> bool:
     made, taken = len(world.moves_made), len(world.control.actions)
     while not _has_occurred(end, world.moves_made[made:], world.control.actions[taken:]):
         moves = world.moves()
-        named = (move for one in [end, *who.split()] for move in moves if fnmatchcase(str(move), one))
+        named = (move for pattern in [end, *who.split()] for move in moves if fnmatchcase(str(move), pattern))
         move = next(named, moves[0] if len(moves) == 1 else None)
         if move is None:
             return False

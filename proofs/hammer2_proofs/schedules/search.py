@@ -210,7 +210,9 @@ def what_breaks(world: World, go_on: Callable[[World], None]) -> Counterexample 
 
 def is_vacuous(move: Move, node: int, use: Count, before: Count) -> bool:
     """Return whether a fault would have no effect, given the device's use before and after the fault-free step."""
-    reads, writes, syncs = use.reads - before.reads, use.writes - before.writes, use.syncs - before.syncs
+    reads = use.reads - before.reads
+    writes = use.writes - before.writes
+    syncs = use.syncs - before.syncs
     struck = {"read-error": reads, "write-error": writes + syncs, "sync-error": syncs, "full": writes}
     return move.node == node and move.what in struck and move.after >= struck[move.what]
 
@@ -268,7 +270,8 @@ class _Search:
                 if nearest is None:
                     return
                 self._replay(world, known)
-                choice, before = nearest.untried.pop(0), len(world.moves_made)
+                choice = nearest.untried.pop(0)
+                before = len(world.moves_made)
                 self._make(world, choice.move, nearest.untried)
                 state = self._arrive(world, choice.delays)
                 if self._follow:

@@ -23,7 +23,11 @@ class Shortest(NamedTuple):
 
 
 def shortest(scenario: Scenario, known: Counterexample, most_runs: int) -> Shortest:
-    """Search at most ``most_runs`` runs for a shorter counterexample, which may violate another property."""
+    """Search at most ``most_runs`` runs for a shorter counterexample, which may violate another property.
+
+    Untried choices are queued by the length of the run that they make. Forced moves are taken at once, so a state can
+    be reached again by a shorter path, and is then expanded again.
+    """
     untried = defaultdict[int, list[tuple[tuple[Move, ...], Choice]]](list)
     reached: dict[tuple[bytes, int | None], int] = {}
 
@@ -32,7 +36,8 @@ def shortest(scenario: Scenario, known: Counterexample, most_runs: int) -> Short
             world.make(moves[0])
         if not moves:
             world.end()
-        path, state = tuple(world.moves_made), (fingerprint(world), delays)
+        path = tuple(world.moves_made)
+        state = (fingerprint(world), delays)
         if len(path) < reached.get(state, len(known.moves)):
             reached[state] = len(path)
             untried[len(path) + 1] += [(path, choice) for choice in choices(moves, delays)]

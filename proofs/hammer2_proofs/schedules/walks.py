@@ -32,7 +32,8 @@ def drawn(chance: random.Random) -> list[Turn]:
 
 def drawn_for(seconds: float, first: int) -> Iterator[tuple[Scenario, list[Turn]]]:
     """Yield the scenarios in turn, each with a walk, for so much CPU time. ``first`` is the first seed."""
-    end, seed = time.process_time() + seconds, first
+    end = time.process_time() + seconds
+    seed = first
     while time.process_time() < end:
         yield WALKS[seed % len(WALKS)], drawn(random.Random(seed))  # noqa: S311 - reproducible, not secret
         seed += 1
@@ -44,7 +45,8 @@ def walk(
     """Run a walk to its end, and return its violation, if any. ``note`` is called after every step."""
 
     def go_on(world: World) -> None:
-        left, plain = list(turns), 0
+        left = list(turns)
+        plain = 0
         while moves := world.moves():
             turns_now = bool(left) and plain == left[0].after
             move = moves[left.pop(0).choice % len(moves)] if turns_now else moves[0]

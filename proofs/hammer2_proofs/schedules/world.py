@@ -1,4 +1,12 @@
-"""A small cluster that runs the real code, and lists the steps and faults that can come next."""
+"""A small cluster that runs the real code, and lists the steps and faults that can come next.
+
+A search drives a ``World``: ``moves`` lists the choices, ``make`` takes one and checks the invariants, and ``end``
+checks a final state. Suspended coroutines cannot be copied, so a state is identified by the moves that lead to it. A
+world must therefore be deterministic: the same scenario and moves always give the same state.
+
+A *silent* step is one that no client waits for. Partial-order reduction takes it first and tries no other order. That
+is sound only if the step changes nothing outside its node, which is checked when it is taken.
+"""
 
 import re
 from collections.abc import Callable, Coroutine, Hashable, Sequence
@@ -87,17 +95,17 @@ class Move(NamedTuple):
         """Parse a move. Raise ValueError if it is invalid."""
         if text.isdigit():
             return cls("step", int(text))
-        what, _, whom = text.partition(":")
-        if what == "tick" and not whom:
+        kind, _, target = text.partition(":")
+        if kind == "tick" and not target:
             return cls("tick")
-        if what in ("client", "cancel"):
-            return cls(what, client=_client(whom))
-        node, _, client = whom.partition("/")
-        if what in _DEVICE_FAULTS and (later := re.fullmatch(r"(\d+)\+(\d+)", whom)):
-            return cls(what, int(later[1]), after=int(later[2]))
-        if what not in ("answer", *FAULTS, "back") or not node.isdigit():
+        if kind in ("client", "cancel"):
+            return cls(kind, client=_client(target))
+        node, _, client = target.partition("/")
+        if kind in _DEVICE_FAULTS and (later := re.fullmatch(r"(\d+)\+(\d+)", target)):
+            return cls(kind, int(later[1]), after=int(later[2]))
+        if kind not in ("answer", *FAULTS, "back") or not node.isdigit():
             raise ValueError(f"{text!r} is no step")
-        return cls(what, int(node), _client(client) if what == "answer" else None)
+        return cls(kind, int(node), _client(client) if kind == "answer" else None)
 
 
 def _client(text: str) -> Hashable:
@@ -176,25 +184,33 @@ class Scenario:
     @property
     def bounds(self) -> str:
         """The bounds in words."""
-        clients = "; ".join(f"client {c}: {', '.join(program)}" for c, program in enumerate(self.programs))
+        clients = "; ".join(
+            f"client {client_id}: {', '.join(program)}" for client_id, program in enumerate(self.programs)
+        )
         kinds = f" ({', '.join(self.kinds)})" if self.faults else ""
-        more = [
+        resync = "resync" if self.watched else "no resync"
+        if self.struck_only:
+            resync += " of failed nodes only"
+        parts = [
             f"{self.masters} masters",
             clients,
             f"{self.faults} fault{'' if self.faults == 1 else 's'}{kinds}",
-            ("" if self.watched else "no ") + "resync" + " of failed nodes only" * self.struck_only,
+            resync,
             "answers in flight" if self.in_flight else "instant answers",
         ]
-        more += ["a fault at every device call"] if self.every_call else []
-        more += [f"slaves: {self.slaves}"] if self.slaves else []
-        more += ["a power loss and restart in every state"] if self.restarts else []
-        more += ["a checkpoint after every block"] if self.checkpoints else []
-        more += ["pauses between operations"] if self.pausing else []
-        more += ["retries"] if self.again else []
-        more += [] if self.told_apart is None else [f"distinguished writes: {self.told_apart}"]
-        more += [f"without {self.without}"] if self.without else []
-        more += [] if self.delays is None else [f"{self.delays} delay{'' if self.delays == 1 else 's'}"]
-        return ", ".join(more)
+        options = [
+            (self.every_call, "a fault at every device call"),
+            (self.slaves, f"slaves: {self.slaves}"),
+            (self.restarts, "a power loss and restart in every state"),
+            (self.checkpoints, "a checkpoint after every block"),
+            (self.pausing, "pauses between operations"),
+            (self.again, "retries"),
+            (self.told_apart is not None, f"distinguished writes: {self.told_apart}"),
+            (self.without, f"without {self.without}"),
+            (self.delays is not None, f"{self.delays} delay{'' if self.delays == 1 else 's'}"),
+        ]
+        parts += [text for applies, text in options if applies]
+        return ", ".join(parts)
 
 
 @dataclass(slots=True)
@@ -240,14 +256,15 @@ class World:
         self.devices = [FaultyDevice(cast("Device", disk), node) for disk, node in zip(self.media, nodes, strict=True)]
         self.chains, self.root, inode = mounted(self.devices, nodes, scenario.slaves)
         without = scenario.without
-        of_operations = without in Semantics._fields and without not in MECHANISMS
-        self.semantics = all_but(without) if of_operations else REPAIRED_2
-        straight = Sequential(self.chains, REPAIRED_2)
+        is_operation_repair = without in Semantics._fields and without not in MECHANISMS
+        self.semantics = all_but(without) if is_operation_repair else REPAIRED_2
+        sequential = Sequential(self.chains, REPAIRED_2)
         tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in self.root.array[: len(nodes)]]
         count = len(scenario.programs)
         losses = scenario.faults if "new-medium" in scenario.kinds else 0
-        most_writes = sum(map(len, scenario.programs)) + scenario.again * scenario.faults
-        writes = most_writes if scenario.told_apart is None else scenario.told_apart
+        retries = scenario.faults if scenario.again else 0
+        max_writes = sum(map(len, scenario.programs)) + retries
+        writes = max_writes if scenario.told_apart is None else scenario.told_apart
         self.control = Recorded(tids, masters, count, writes=writes, replacements=losses)
         if without in MECHANISMS:
             self.control.weaken(without)
@@ -257,7 +274,7 @@ class World:
             self.control, self.sim.shared, self.chains, self.root, inode, self._spoil, self.devices
         )
         self.sim.shared.state = lambda: self.control.state
-        self.clients = [self._client(c, straight) for c in range(count)]
+        self.clients = [self._client(client_id, sequential) for client_id in range(count)]
         self.left_faults = scenario.faults
         self.slow: set[int] = set()
         self.struck: set[int] = set()
@@ -271,92 +288,92 @@ class World:
         for volume in self.chains.volumes:
             if volume is not None:
                 lock_order.watch(volume)
-        self.watchers = [self._watch(n) for n in range(len(nodes) if scenario.watched else 0)]
-        for c, program in enumerate(scenario.programs):
-            self.sim.start(c, self._program(c, program))
+        self.watchers = [self._watch(node_id) for node_id in range(len(nodes) if scenario.watched else 0)]
+        for client_id, program in enumerate(scenario.programs):
+            self.sim.start(client_id, self._program(client_id, program))
 
     # ---- setup
 
-    def _client(self, c: int, straight: Sequential) -> Client:
+    def _client(self, client_id: int, sequential: Sequential) -> Client:
         journal = Journal(cast("ChainLayer", self.chains))
-        numbers = iter(range(1000 * (c + 1), 1000 * (c + 2)))
+        numbers = iter(range(1000 * (client_id + 1), 1000 * (client_id + 2)))
         # Cluster ids must not depend on what other clients do.
         journal.kmalloc = lambda: Cluster(next(numbers))  # type: ignore[attr-defined]  # overrides the layer below
-        on = self.sim.client(c, cast("ChainLayer", journal), self.semantics)
-        root = straight.run(life_cycle.copy(straight, self.root))
+        on = self.sim.client(client_id, cast("ChainLayer", journal), self.semantics)
+        root = sequential.run(life_cycle.copy(sequential, self.root))
         on.keep(root)
-        session = Session(on, c, root, journal, self.control, self.failures, GRACE)
+        session = Session(on, client_id, root, journal, self.control, self.failures, GRACE)
         return Client(on, session, Served(on, self.chains, LABEL, root, []), journal, root)
 
-    def _watch(self, n: int) -> Watcher:
-        me = f"sync{n}"
-        on = self.sim.client(me, self.chains)
+    def _watch(self, node_id: int) -> Watcher:
+        name = f"sync{node_id}"
+        on = self.sim.client(name, self.chains)
         pmp = self.clients[0].filesystem.pmp
         every = 1 if self.scenario.checkpoints else CHECKPOINT_EVERY
         resync = Resync(
-            on, n, pmp, self.chains, self.control, self.failures, RECOVERIES * GRACE, checkpoint_every=every
+            on, node_id, pmp, self.chains, self.control, self.failures, RECOVERIES * GRACE, checkpoint_every=every
         )
-        watcher = Watcher(resync, lambda: n in self.struck or not self.scenario.struck_only)
-        self.sim.serve(me, watcher.run())
+        watcher = Watcher(resync, lambda: node_id in self.struck or not self.scenario.struck_only)
+        self.sim.serve(name, watcher.run())
         return watcher
 
-    def _spoil(self, client: Hashable, n: int) -> None:
+    def _spoil(self, client: Hashable, node_id: int) -> None:
         if isinstance(client, int):
-            self.clients[client].journal.spoil(n)
+            self.clients[client].journal.spoil(node_id)
 
     # ---- client programs
 
-    async def _program(self, c: int, program: tuple[str, ...]) -> None:
-        patience = PATIENCE._replace(again=self.scenario.again)
-        for j, operation in enumerate(program):
+    async def _program(self, client_id: int, program: tuple[str, ...]) -> None:
+        retry_policy = PATIENCE._replace(again=self.scenario.again)
+        for position, operation in enumerate(program):
             work: dict[str, Callable[[], Coroutine[Any, Any, None]]] = {
-                "write": self._writing(c, j, _overwrite),
-                "replace": self._writing(c, j, _replace),
-                "read": partial(self._read, c),
-                "lock": partial(self._lock, c, 1),
-                "lock twice": partial(self._lock, c, 2),
-                "record": self.clients[c].session.record_replacements,
+                "write": self._writing(client_id, position, _overwrite),
+                "replace": self._writing(client_id, position, _replace),
+                "read": partial(self._read, client_id),
+                "lock": partial(self._lock, client_id, 1),
+                "lock twice": partial(self._lock, client_id, 2),
+                "record": self.clients[client_id].session.record_replacements,
             }
             if operation in MARKS:
-                work[operation] = self._writing(c, j, partial(_marked, operation))
-            self.clients[c].on.begin()  # a cancellation ends one operation, not the whole program
+                work[operation] = self._writing(client_id, position, partial(_marked, operation))
+            self.clients[client_id].on.begin()  # a cancellation ends one operation, not the whole program
             if self.scenario.pausing:
-                self.pausing.add(c)
-                await suspended(Suspended(partial(self._may_continue, c), "its next operation"))
+                self.pausing.add(client_id)
+                await suspended(Suspended(partial(self._may_continue, client_id), "its next operation"))
             try:
-                await self.clients[c].on.perform(work[operation], LOST, patience)
+                await self.clients[client_id].on.perform(work[operation], LOST, retry_policy)
                 outcome = Outcome.DONE
             except (Unwritten, Cancelled):
                 outcome = Outcome.UNKNOWN
             except FilesystemError:
                 outcome = Outcome.REFUSED
-            self.judge.ended(c, j, operation, outcome)
+            self.judge.ended(client_id, position, operation, outcome)
 
-    def _may_continue(self, c: int) -> bool:
-        return c not in self.pausing
+    def _may_continue(self, client_id: int) -> bool:
+        return client_id not in self.pausing
 
     def _writing(
-        self, c: int, j: int, put: Callable[[Filesystem, int], Coroutine[Any, Any, None]]
+        self, client_id: int, position: int, put: Callable[[Filesystem, int], Coroutine[Any, Any, None]]
     ) -> Callable[[], Coroutine[Any, Any, None]]:
-        client = self.clients[c]
+        client = self.clients[client_id]
 
         async def change() -> None:
-            k = self.judge.begun(c, j)
+            write_number = self.judge.begun(client_id, position)
             try:
-                await put(client.filesystem, k)
+                await put(client.filesystem, write_number)
             except Exception:
-                self.judge.came_to_nothing(k)
+                self.judge.came_to_nothing(write_number)
                 raise
 
         return client.session.writing(change)
 
-    async def _read(self, c: int) -> None:
-        known, client = self.judge.known, self.clients[c]
+    async def _read(self, client_id: int) -> None:
+        known, client = self.judge.known, self.clients[client_id]
         found = await client.session.read(partial(_content_of, client.filesystem))
         self.judge.read(content_in(found), known)
 
-    async def _lock(self, c: int, times: int) -> None:
-        client = self.clients[c]
+    async def _lock(self, client_id: int, times: int) -> None:
+        client = self.clients[client_id]
         for _ in range(times):  # the loop count is on the value stack only, which tests the fingerprint
             await lookup_done(client.on, await lock_again(client.on, client.root, 0))
 
@@ -371,8 +388,10 @@ class World:
             if self.scenario.reduced and self.sim.is_silent(event):
                 return [Move("step", event.node), *self._step_faults(("no-room", "read-error"), [event])]
         moves = [Move(event.what, event.node, event.client) for event in events]
-        moves += [Move("client", client=c) for c in range(len(self.clients)) if c in self.pausing]
-        moves += [Move("back", n) for n in sorted(self.failures.away) if self.watchers]
+        moves += [
+            Move("client", client=client_id) for client_id in range(len(self.clients)) if client_id in self.pausing
+        ]
+        moves += [Move("back", node_id) for node_id in sorted(self.failures.away) if self.watchers]
         if not self._has_ended(moves):
             moves += self._faults(events)
         return moves
@@ -380,9 +399,10 @@ class World:
     def _has_ended(self, moves: list[Move]) -> bool:
         """Return whether only silent steps are left. No fault strikes then, whether or not they were taken first."""
         is_silent = all(move.what == "step" and self.sim.is_silent(Event("step", move.node)) for move in moves)
-        return is_silent and all(self.sim.has_ended(c) for c in range(len(self.clients)))
+        return is_silent and all(self.sim.has_ended(client_id) for client_id in range(len(self.clients)))
 
     def _faults(self, events: list[Event]) -> list[Move]:
+        """Return the faults that can come next. A node can be late only if nothing else can happen."""
         kinds = self.scenario.kinds if self.left_faults else ()
         moves = []
         busy = {event.node for event in events if event.what in ("step", "answer")}
@@ -391,15 +411,21 @@ class World:
             if ("late" in kinds or late in self.slow) and self.sim.has_sleepers:
                 moves.append(Move("late", late))
         for kind in ("gone", "new-medium", "power-loss"):
-            moves += [Move(kind, n) for n, node in enumerate(self.sim.nodes) if kind in kinds and node.connected]
+            moves += [
+                Move(kind, node_id) for node_id, node in enumerate(self.sim.nodes) if kind in kinds and node.connected
+            ]
         moves += self._step_faults(STRIKES, events)
         if "cancel" in kinds:
-            moves += [Move("cancel", client=c) for c in range(len(self.clients)) if not self.sim.has_ended(c)]
+            moves += [
+                Move("cancel", client=client_id)
+                for client_id in range(len(self.clients))
+                if not self.sim.has_ended(client_id)
+            ]
         return moves
 
-    def _step_faults(self, of: Sequence[str], events: Sequence[Event]) -> list[Move]:
+    def _step_faults(self, candidates: Sequence[str], events: Sequence[Event]) -> list[Move]:
         """Return the faults that could occur during these steps."""
-        kinds = [kind for kind in of if self.left_faults and kind in self.scenario.kinds]
+        kinds = [kind for kind in candidates if self.left_faults and kind in self.scenario.kinds]
         return [
             Move(kind, event.node, after=after)
             for kind in kinds
@@ -432,7 +458,8 @@ class World:
     def _apply(self, move: Move) -> None:
         match move.what:
             case "late":
-                self.left_faults -= move.node not in self.slow
+                if move.node not in self.slow:  # a slow node counts as one fault, however often it is late
+                    self.left_faults -= 1
                 self.slow.add(move.node)
                 self.sim.take(Event("tick"))
             case "gone" | "power-loss":
@@ -454,23 +481,30 @@ class World:
                 self._step_on_a_full_volume(move)
             case "read-error" | "write-error" | "sync-error" | "full":
                 self.left_faults -= 1
-                fault = _DEVICE_FAULTS[move.what](after=move.after)
-                self.devices[move.node].faults.append(fault)
-                self.sim.take(Event("step", move.node))
-                if fault.times:
-                    raise Void(move)
-                if move.after == MAX_CALLS:
-                    raise Violation("a step makes more device calls than MAX_CALLS")
-                self.devices[move.node].faults.clear()
+                self._step_with_device_fault(move)
             case "step" if self.control.judged and self.sim.is_silent(Event("step", move.node)):
-                before = self._shared_state()
-                self.sim.take(Event("step", move.node))
-                if self._shared_state() != before:
-                    raise Violation("a silent step has an effect outside its node")
+                self._check_silent_step(move)
             case _:
                 if move.what == "client":
                     self.pausing.discard(move.client)
                 self.sim.take(Event(move.what, move.node, move.client))
+
+    def _step_with_device_fault(self, move: Move) -> None:
+        fault = _DEVICE_FAULTS[move.what](after=move.after)
+        self.devices[move.node].faults.append(fault)
+        self.sim.take(Event("step", move.node))
+        if fault.times:  # the step never made the call that was to fail
+            raise Void(move)
+        if move.after == MAX_CALLS:
+            raise Violation("a step makes more device calls than MAX_CALLS")
+        self.devices[move.node].faults.clear()
+
+    def _check_silent_step(self, move: Move) -> None:
+        """Take a silent step, and check the assumption of the partial-order reduction."""
+        before = self._shared_state()
+        self.sim.take(Event("step", move.node))
+        if self._shared_state() != before:
+            raise Violation("a silent step has an effect outside its node")
 
     def _shared_state(self) -> Hashable:
         """Return the state that a silent step must not change: control state, media and the clients' positions."""
@@ -478,6 +512,7 @@ class World:
         return len(self.control.actions), tuple(counts), self.sim.waits_of_clients()
 
     def _step_on_a_full_volume(self, move: Move) -> None:
+        """Take a step while all free space is reserved. Raise Void unless that makes the volume fail."""
         volume = self.chains.volumes[move.node]
         if volume is None or volume.failed is not None:
             raise Void(move)
@@ -496,35 +531,37 @@ class World:
         self.sim.close()
 
     def _raise_client_errors(self) -> None:
-        for me, raised in self.sim.died():
+        for name, raised in self.sim.died():
             if isinstance(raised, Violation):
                 raise raised
-            raise Violation(f"client {me}: {type(raised).__name__}: {raised}") from raised
+            raise Violation(f"client {name}: {type(raised).__name__}: {raised}") from raised
 
     def end(self) -> None:
         """Check a final state: no client is stuck, and locks and references balance. Raise Violation."""
-        all_ended = all(self.sim.has_ended(c) for c in range(len(self.clients)))
+        all_ended = all(self.sim.has_ended(client_id) for client_id in range(len(self.clients)))
         self.judge.nobody_is_stuck("" if all_ended else self.sim.describe_waits())
-        roots = [self.failures.root(n) for n in range(len(self.media))]
+        roots = [self.failures.root(node_id) for node_id in range(len(self.media))]
         self.judge.nothing_is_held(roots, [client.root for client in self.clients])
         tried = [
-            n for n, watcher in enumerate(self.watchers) if watcher.is_within_bounds() and not watcher.has_given_up
+            node_id
+            for node_id, watcher in enumerate(self.watchers)
+            if watcher.is_within_bounds() and not watcher.has_given_up
         ]
         self.judge.nobody_is_left_behind(tried)
 
 
-# ---- file operations; write k sets byte k
+# ---- file operations; each write sets the byte at its own number, so a read shows which writes it includes
 
 
 async def _content_of(filesystem: Filesystem) -> bytes:
     return b"".join([piece async for piece in filesystem.read(FILE)])
 
 
-async def _overwrite(filesystem: Filesystem, k: int) -> None:
-    await filesystem.write(FILE, k, b"\1")
+async def _overwrite(filesystem: Filesystem, write_number: int) -> None:
+    await filesystem.write(FILE, write_number, b"\1")
 
 
-async def _marked(operation: str, filesystem: Filesystem, k: int) -> None:
+async def _marked(operation: str, filesystem: Filesystem, write_number: int) -> None:
     match operation:
         case "create":
             await filesystem.put(EXTRA, [], 0)
@@ -534,16 +571,16 @@ async def _marked(operation: str, filesystem: Filesystem, k: int) -> None:
             await filesystem.snapshot(EXTRA)
         case _:
             await filesystem.remove_snapshot(EXTRA)
-    await filesystem.write(FILE, k, bytes([MARKS[operation]]))
+    await filesystem.write(FILE, write_number, bytes([MARKS[operation]]))
 
 
-async def _replace(filesystem: Filesystem, k: int) -> None:
+async def _replace(filesystem: Filesystem, write_number: int) -> None:
     """Replace the file by a new one that outgrows its inode, and then its first block."""
     writes = (await _content_of(filesystem))[:WRITES]
     size = WRITES + EMBEDDED_BYTES
     await filesystem.put(OTHER, [writes, FILLING * EMBEDDED_BYTES], size)
     await filesystem.write(OTHER, size, FILLING * (LONG - size))
-    await filesystem.write(OTHER, k, b"\1")
+    await filesystem.write(OTHER, write_number, b"\1")
     await filesystem.remove(FILE)
     await filesystem.rename(OTHER, FILE)
 
