@@ -3,6 +3,10 @@
 The dialect is stricter than Python. ``and``, ``or`` and ``not`` give bools, ``is`` tests only for None, and bools are
 not numbers. An index must be in 0..len-1. Every element of a generator must be defined, even one that ``any`` or
 ``all`` would skip.
+
+Each expression is evaluated under a *path condition*, which says when CPython reaches it. A possible exception is
+recorded together with that condition. So in ``x is not None and x > 0``, the comparison needs a number only where the
+first operand is true.
 """
 
 import ast
@@ -114,9 +118,9 @@ class Expressions:
                 return self._logic(isinstance(op, ast.And), operands, here, self.truth)
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 return negation(self.truth(operand, here))
-        x = self.value(node, here)
+        value = self.value(node, here)
         try:
-            return values.truth(x)
+            return values.truth(value)
         except Unliftable as reason:
             raise here.source.refuse(node, str(reason)) from None
 
@@ -128,10 +132,10 @@ class Expressions:
             case ast.Constant(value=None | bool() | int() as constant):
                 return constant
             case ast.Name():
-                thing = self.look_up(node, here)
-                if callable(thing):
+                resolved = self.look_up(node, here)
+                if callable(resolved):
                     raise Unliftable(f"{node.id} used as a value")
-                return thing
+                return resolved
             case ast.Attribute():
                 return self._attribute(node, here)
             case ast.Tuple(elts=elements):
@@ -165,11 +169,11 @@ class Expressions:
     def look_up(self, node: ast.Name, here: Here) -> Value | Callable[..., object]:
         """Resolve a name, and require that it is bound."""
         if node.id in here.names:
-            thing = here.names[node.id]
-            if isinstance(thing, Partial):
-                self.demand(node, here)(thing.bound, f"{node.id!r} is not bound")
-                return thing.value
-            return thing
+            resolved = here.names[node.id]
+            if isinstance(resolved, Partial):
+                self.demand(node, here)(resolved.bound, f"{node.id!r} is not bound")
+                return resolved.value
+            return resolved
         if node.id in here.source.locals:
             self.demand(node, here)(False, f"{node.id!r} is not bound")
             raise Undefined
@@ -178,11 +182,11 @@ class Expressions:
 
     def _attribute(self, node: ast.Attribute, here: Here) -> Value:
         if isinstance(node.value, ast.Name):
-            thing = self.look_up(node.value, here)
-            if isinstance(thing, type) and issubclass(thing, IntEnum):
-                if node.attr not in thing.__members__:
-                    raise Unliftable(f"{thing.__name__} has no member {node.attr!r}")
-                return int(thing.__members__[node.attr])
+            resolved = self.look_up(node.value, here)
+            if isinstance(resolved, type) and issubclass(resolved, IntEnum):
+                if node.attr not in resolved.__members__:
+                    raise Unliftable(f"{resolved.__name__} has no member {node.attr!r}")
+                return int(resolved.__members__[node.attr])
         return self._field(self.value(node.value, here), node, here)
 
     def _field(self, owner: Value, node: ast.Attribute, here: Here) -> Value:
@@ -196,7 +200,7 @@ class Expressions:
         return field
 
     def _set(self, elements: list[Value]) -> Value:
-        return _members([(True, x) for x in elements])
+        return _members([(True, member) for member in elements])
 
     def _element(self, sequence: Value, index: Value, demand: values.Demand) -> Value:
         return _subscript(sequence, index, demand)
@@ -206,23 +210,23 @@ class Expressions:
         found: list[Value] = []
         for element in elements:
             if isinstance(element, ast.Starred):
-                found += [x for _, x in self.items(element.value, here, ordered=True)]
+                found += [member for _, member in self.items(element.value, here, ordered=True)]
             else:
                 found.append(self.value(element, here))
         return tuple(found)
 
     def _bound(self, node: ast.expr | None, here: Here) -> int | None:
         """Evaluate a slice bound."""
-        x = None if node is None else self.value(node, here)
-        if x is not None and not (isinstance(x, int) and not isinstance(x, bool) and x >= 0):
+        value = None if node is None else self.value(node, here)
+        if value is not None and not (isinstance(value, int) and not isinstance(value, bool) and value >= 0):
             raise Unliftable("a slice whose bounds are no constants of at least 0")
-        return x
+        return value
 
     def _bool(self, node: ast.expr, here: Here) -> Truth:
-        x = self.value(node, here)
-        if not values.is_truth(x):
-            raise here.source.refuse(node, f"and/or used for the value of {values.kind(x)}")
-        return values.truth(x)
+        value = self.value(node, here)
+        if not values.is_truth(value):
+            raise here.source.refuse(node, f"and/or used for the value of {values.kind(value)}")
+        return values.truth(value)
 
     def _logic(
         self, is_and: bool, operands: list[ast.expr], here: Here, read: Callable[[ast.expr, Here], Truth]
@@ -236,37 +240,37 @@ class Expressions:
                 if not found:
                     raise
                 break
-            goes_on = found[-1] if is_and else negation(found[-1])
-            if goes_on is False:
+            is_undecided = found[-1] if is_and else negation(found[-1])
+            if is_undecided is False:
                 break
-            here = here.under(goes_on)
+            here = here.under(is_undecided)
         return conjunction(*found) if is_and else disjunction(*found)
 
     def _compare(self, op: ast.cmpop, left: ast.expr, right: ast.expr, here: Here) -> Truth:
-        x, y = self.value(left, here), self.value(right, here)
+        left_value, right_value = self.value(left, here), self.value(right, here)
         demand = self.demand(left, here)
         match op:
             case ast.Is() | ast.IsNot():
                 if not (isinstance(right, ast.Constant) and right.value is None):
                     raise Unliftable("is, with anything but None on its right")
-                none = values.optional(x).none
+                none = values.optional(left_value).none
                 return none if isinstance(op, ast.Is) else negation(none)
             case ast.Eq():
-                return values.equal(x, y)
+                return values.equal(left_value, right_value)
             case ast.NotEq():
-                return negation(values.equal(x, y))
+                return negation(values.equal(left_value, right_value))
             case ast.In():
-                return values.contains(y, x)
+                return values.contains(right_value, left_value)
             case ast.NotIn():
-                return negation(values.contains(y, x))
+                return negation(values.contains(right_value, left_value))
             case ast.Lt():
-                return values.less(x, y, demand)
+                return values.less(left_value, right_value, demand)
             case ast.LtE():
-                return values.less_or_equal(x, y, demand)
+                return values.less_or_equal(left_value, right_value, demand)
             case ast.Gt():
-                return values.less(y, x, demand)
+                return values.less(right_value, left_value, demand)
             case ast.GtE():
-                return values.less_or_equal(y, x, demand)
+                return values.less_or_equal(right_value, left_value, demand)
         raise Unliftable("not in the dialect")
 
     def _conditional(self, node: ast.IfExp, here: Here) -> Value:
@@ -295,25 +299,27 @@ class Expressions:
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
             function = self.look_up(node.func, here)
             if function is enumerate or function is range or function is zip:
-                return [(True, x) for x in self._run_over(function, node, here)]
-        x = self.value(node, here)
-        if isinstance(x, tuple):
-            return [(True, y) for y in x]
-        if isinstance(x, Members) and not ordered:
-            return [(there, k) for k, there in sorted(x.holds.items())]
-        raise here.source.refuse(node, f"iteration over {values.kind(x)}" + " where order matters" * ordered)
+                return [(True, value) for value in self._run_over(function, node, here)]
+        value = self.value(node, here)
+        if isinstance(value, tuple):
+            return [(True, member) for member in value]
+        if isinstance(value, Members) and not ordered:
+            return [(is_present, k) for k, is_present in sorted(value.holds.items())]
+        detail = " where order matters" if ordered else ""
+        raise here.source.refuse(node, f"iteration over {values.kind(value)}{detail}")
 
     def _run_over(self, function: object, node: ast.Call, here: Here) -> Sequence[Value]:
+        """Evaluate a call of enumerate, range or zip, whose length must be constant."""
         found = [self.value(argument, here) for argument in node.args]
         options = {keyword.arg: self.value(keyword.value, here) for keyword in node.keywords}
-        tuples = [x for x in found if isinstance(x, tuple)]
-        numbers = [x for x in found if isinstance(x, int) and not isinstance(x, bool)]
+        tuples = [value for value in found if isinstance(value, tuple)]
+        numbers = [value for value in found if isinstance(value, int) and not isinstance(value, bool)]
         if function is enumerate and len(tuples) == len(found) == 1 and not options:
             return list(enumerate(tuples[0]))
         if function is range and len(numbers) == len(found) and not options:
             return range(*numbers)
         if function is zip and len(tuples) == len(found) and options == {"strict": True}:
-            if len({len(x) for x in tuples}) == 1:
+            if len({len(value) for value in tuples}) == 1:
                 return list(zip(*tuples, strict=True))
         raise here.source.refuse(
             node, "not enumerate(tuple), range(constants), or zip(tuples, strict=True) of one length"
@@ -329,15 +335,15 @@ class Expressions:
     ) -> Iterator[tuple[Truth, T]]:
         """Evaluate a comprehension's elements with ``read``, each with the condition under which it is present."""
 
-        def each(generators: list[ast.comprehension], here: Here, there: Truth) -> Iterator[tuple[Truth, T]]:
+        def each(generators: list[ast.comprehension], here: Here, is_present: Truth) -> Iterator[tuple[Truth, T]]:
             if not generators:
-                yield there, read(node.elt, here)
+                yield is_present, read(node.elt, here)
                 return
             generator, *inner = generators
-            for guard, x in self.items(generator.iter, here, ordered=ordered):
+            for guard, member in self.items(generator.iter, here, ordered=ordered):
                 try:
-                    inside = here.binding(self.bind(generator.target, x, here.source)).under(guard)
-                    condition = conjunction(there, guard)
+                    inside = here.binding(self.bind(generator.target, member, here.source)).under(guard)
+                    condition = conjunction(is_present, guard)
                     for test in generator.ifs:
                         holds = self.truth(test, inside)
                         condition, inside = conjunction(condition, holds), inside.under(holds)
@@ -354,7 +360,10 @@ class Expressions:
             case ast.Name(id=name):
                 return {name: x}
             case ast.Tuple(elts=targets) if isinstance(x, tuple) and len(x) == len(targets):
-                return {k: v for t, y in zip(targets, x, strict=True) for k, v in self.bind(t, y, source).items()}
+                bindings: dict[str, Value] = {}
+                for inner_target, part in zip(targets, x, strict=True):
+                    bindings |= self.bind(inner_target, part, source)
+                return bindings
         raise source.refuse(target, f"assignment of {values.kind(x)} to this target")
 
     # ------------------------------------------------------------ calls
@@ -388,7 +397,10 @@ class Expressions:
         self, node: ast.Call, parameters: Sequence[str], here: Here, defaults: Sequence[str] = ()
     ) -> dict[str, Value | FunctionType]:
         """Match a call's arguments to parameter names. Only those in ``defaults`` may be missing."""
-        given = [*zip(parameters, node.args, strict=False), *((k.arg or "**", k.value) for k in node.keywords)]
+        given = [
+            *zip(parameters, node.args, strict=False),
+            *((keyword.arg or "**", keyword.value) for keyword in node.keywords),
+        ]
         names = [name for name, _ in given]
         missing = [name for name in parameters if name not in names and name in defaults]
         if sorted([*names, *missing]) != sorted(parameters) or len(node.args) > len(parameters):
@@ -397,9 +409,9 @@ class Expressions:
 
     def _argument(self, node: ast.expr, here: Here) -> Value | FunctionType:
         if isinstance(node, ast.Name):
-            thing = self.look_up(node, here)
-            if isinstance(thing, FunctionType):
-                return thing
+            resolved = self.look_up(node, here)
+            if isinstance(resolved, FunctionType):
+                return resolved
         return self.value(node, here)
 
     def _replace(self, record: Value, node: ast.Call, here: Here) -> Value:
@@ -408,14 +420,18 @@ class Expressions:
         known = getattr(record, "_fields", ())
         if node.args or not set(fields) <= set(known) or not isinstance(record, tuple):
             raise Unliftable(f"_replace of {values.kind(record)} with {', '.join(map(str, fields))}")
-        return values.rebuilt(record, [fields.get(name, x) for name, x in zip(known, record, strict=True)])
+        return values.rebuilt(record, [fields.get(name, value) for name, value in zip(known, record, strict=True)])
 
     def _aggregate(self, function: object, argument: ast.expr, here: Here) -> Value:
         """Evaluate a one-argument builtin."""
         if function is any:
-            return disjunction(*(conjunction(there, x) for there, x in self._conditions(argument, here)))
+            return disjunction(
+                *(conjunction(is_present, member) for is_present, member in self._conditions(argument, here))
+            )
         if function is all:
-            return conjunction(*(disjunction(negation(there), x) for there, x in self._conditions(argument, here)))
+            return conjunction(
+                *(disjunction(negation(is_present), member) for is_present, member in self._conditions(argument, here))
+            )
         if function is bool:
             return self.truth(argument, here)
         if function is frozenset and isinstance(argument, ast.Set | ast.SetComp):
@@ -426,70 +442,79 @@ class Expressions:
             return self._sum(argument, here)
         if function is tuple:
             items = self.items(argument, here, ordered=True)
-            if not all(there is True for there, _ in items):
+            if not all(is_present is True for is_present, _ in items):
                 raise Unliftable("a tuple whose length depends on a condition")
-            return tuple(x for _, x in items)
+            return tuple(member for _, member in items)
         raise Unliftable("not in the dialect")
 
     def _conditions(self, node: ast.expr, here: Here) -> list[tuple[Truth, Truth]]:
         if isinstance(node, ast.GeneratorExp):
             return list(self.elements(node, here, self.truth))
-        return [(there, values.truth(x)) for there, x in self.items(node, here)]
+        return [(is_present, values.truth(member)) for is_present, member in self.items(node, here)]
 
     def _extreme(self, is_max: bool, node: ast.Call, here: Here) -> Value:
         """Evaluate max or min of a collection or of several numbers."""
-        if len(node.args) == 1 and [k.arg for k in node.keywords] in ([], ["default"]):
+        if len(node.args) == 1 and [keyword.arg for keyword in node.keywords] in ([], ["default"]):
             items = self.items(node.args[0], here)
         elif len(node.args) > 1 and not node.keywords:
             items = [(True, self.value(argument, here)) for argument in node.args]
         else:
             raise Unliftable("max and min take a collection and perhaps a default, or several numbers")
         demand = self.demand(node, here)
-        some: Truth = False
+        has_any: Truth = False
         best: Value = None
-        for there, item in items:
-            x = item if isinstance(item, values.Bits) else values.number(item, self.demand(node, here.under(there)))
-            if some is not False:
-                better = values.less(best, x, demand) if is_max else values.less(x, best, demand)
-                x = choose(conjunction(there, disjunction(negation(some), better)), x, best)
-            best, some = x, disjunction(some, there)
+        for is_present, item in items:
+            candidate = (
+                item
+                if isinstance(item, values.Bits)
+                else values.number(item, self.demand(node, here.under(is_present)))
+            )
+            if has_any is not False:
+                better = values.less(best, candidate, demand) if is_max else values.less(candidate, best, demand)
+                candidate = choose(conjunction(is_present, disjunction(negation(has_any), better)), candidate, best)
+            best = candidate
+            has_any = disjunction(has_any, is_present)
         if node.keywords:
             default = self.value(node.keywords[0].value, here)
-            return default if some is False else choose(some, best, default)
-        demand(some, f"{'max' if is_max else 'min'} of nothing")
-        if some is False:
+            return default if has_any is False else choose(has_any, best, default)
+        demand(has_any, f"{'max' if is_max else 'min'} of nothing")
+        if has_any is False:
             raise Undefined
         return best
 
     def _sum(self, node: ast.expr, here: Here) -> Value:
         total: Value = 0
-        for there, item in self.items(node, here):
-            x = values.number(item, self.demand(node, here.under(there)))
-            total = values.add(total, choose(there, x, 0), self.demand(node, here))
+        for is_present, item in self.items(node, here):
+            value = values.number(item, self.demand(node, here.under(is_present)))
+            total = values.add(total, choose(is_present, value, 0), self.demand(node, here))
         return total
 
 
 def _members(items: list[tuple[Truth, Value]]) -> Members:
     """Build a set from conditionally present elements."""
     holds: dict[int, Truth] = {}
-    for there, x in items:
-        if isinstance(x, values.Bits) and x.sign is False and max(x.bit, default=0) <= values.MAX_SHIFT_BIT:
-            candidates: Sequence[int] = range(2 << max(x.bit, default=0))
-        elif isinstance(x, int) and not isinstance(x, bool):
-            candidates = [x]
+    for is_present, member in items:
+        if (
+            isinstance(member, values.Bits)
+            and member.sign is False
+            and max(member.bit, default=0) <= values.MAX_SHIFT_BIT
+        ):
+            candidates: Sequence[int] = range(2 << max(member.bit, default=0))
+        elif isinstance(member, int) and not isinstance(member, bool):
+            candidates = [member]
         else:
-            raise Unliftable(f"{values.kind(x)} that is no constant number, as the element of a set")
+            raise Unliftable(f"{values.kind(member)} that is no constant number, as the element of a set")
         for k in candidates:
-            holds[k] = disjunction(holds.get(k, False), conjunction(there, values.equal(x, k)))
+            holds[k] = disjunction(holds.get(k, False), conjunction(is_present, values.equal(member, k)))
     return Members(holds)
 
 
-def _length(x: Value) -> Value:
-    if isinstance(x, Members):
-        return values.count([there for _, there in sorted(x.holds.items())])
-    if isinstance(x, tuple) and not hasattr(x, "_fields"):
-        return len(x)
-    raise Unliftable(f"the length of {values.kind(x)}")
+def _length(value: Value) -> Value:
+    if isinstance(value, Members):
+        return values.count([is_present for _, is_present in sorted(value.holds.items())])
+    if isinstance(value, tuple) and not hasattr(value, "_fields"):
+        return len(value)
+    raise Unliftable(f"the length of {values.kind(value)}")
 
 
 def _cut(sequence: Value, lower: int | None, upper: int | None) -> Value:
@@ -499,15 +524,19 @@ def _cut(sequence: Value, lower: int | None, upper: int | None) -> Value:
 
 
 def _subscript(sequence: Value, index: Value, demand: values.Demand) -> Value:
+    """Select a tuple's element by a chain of choices. The index must be in range, so the last needs no test."""
     if not isinstance(sequence, tuple) or hasattr(sequence, "_fields"):
         raise Unliftable(f"a subscript of {values.kind(sequence)}")
-    i = values.number(index, demand)
-    within = [k for k in range(len(sequence)) if not isinstance(i, int) or i == k]
-    demand(disjunction(*(values.equal(i, k) for k in within)), f"an index outside 0..{len(sequence) - 1}")
+    position = values.number(index, demand)
+    within = [candidate for candidate in range(len(sequence)) if not isinstance(position, int) or position == candidate]
+    demand(
+        disjunction(*(values.equal(position, candidate) for candidate in within)),
+        f"an index outside 0..{len(sequence) - 1}",
+    )
     if not within:
         raise Undefined
     *others, last = within
     result = sequence[last]
-    for k in reversed(others):
-        result = choose(values.equal(i, k), sequence[k], result)
+    for candidate in reversed(others):
+        result = choose(values.equal(position, candidate), sequence[candidate], result)
     return result

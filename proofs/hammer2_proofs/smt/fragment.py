@@ -20,7 +20,9 @@ def outside_fragment(conditions: Iterable[Truth]) -> str:
     """Return the reason why the conjunction of the conditions is not stratified, or an empty string."""
     order: TopologicalSorter[str] = TopologicalSorter()
     for condition in conditions:
-        for source, target in () if isinstance(condition, bool) else sorted(_edges(_Key(condition))):
+        if isinstance(condition, bool):
+            continue
+        for source, target in sorted(_edges(_Key(condition))):
             if not source:
                 return f"it uses the sort {target}"
             order.add(target, source)
@@ -35,7 +37,8 @@ class _Key:
     """A term as the key of a cache. z3's own == builds a formula."""
 
     def __init__(self, term: z3.ExprRef) -> None:
-        self.term, self._id = term, term.get_id()
+        self.term = term
+        self._id = term.get_id()
 
     def __hash__(self) -> int:
         return int(self._id)
@@ -63,8 +66,8 @@ def _below(key: _Key) -> tuple[bool, Edges]:
     children = [(child, *_below(_Key(child))) for child in term.children()]
     edges = frozenset().union(*(below for _, _, below in children))
     if not z3.is_bool(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED:
-        edges |= {(child.sort().name(), term.sort().name()) for child, is_open, _ in children if is_open}
-    return any(is_open for _, is_open, _ in children), edges
+        edges |= {(child.sort().name(), term.sort().name()) for child, has_variable, _ in children if has_variable}
+    return any(has_variable for _, has_variable, _ in children), edges
 
 
 class Finite:
@@ -86,10 +89,10 @@ class Finite:
     def _closure(self, function: z3.FuncDeclRef) -> Truth:
         """Return the condition that a function's values are members."""
         if function not in self._closed:
-            everywhere = product(*(self._members[function.domain(k)] for k in range(function.arity())))
+            everywhere = product(*(self._members[function.domain(position)] for position in range(function.arity())))
             results = self._members[function.range()]
             self._closed[function] = conjunction(
-                *(disjunction(*(function(*at) == x for x in results)) for at in everywhere)
+                *(disjunction(*(function(*arguments) == member for member in results)) for arguments in everywhere)
             )
         return self._closed[function]
 
@@ -99,12 +102,12 @@ class Finite:
         return self._expanded[key]
 
     def _quantifier(self, term: z3.QuantifierRef) -> tuple[z3.ExprRef, frozenset[z3.FuncDeclRef]]:
-        variables = [z3.FreshConst(term.var_sort(k)) for k in range(term.num_vars())]
+        variables = [z3.FreshConst(term.var_sort(position)) for position in range(term.num_vars())]
         body, functions = self._expand(z3.substitute_vars(term.body(), *reversed(variables)))
         join = conjunction if term.is_forall() else disjunction
-        for x in variables:
-            body = join(*(z3.substitute(body, (x, member)) for member in self._members[x.sort()]))
-        return body, functions - {x.decl() for x in variables}
+        for variable in variables:
+            body = join(*(z3.substitute(body, (variable, member)) for member in self._members[variable.sort()]))
+        return body, functions - {variable.decl() for variable in variables}
 
     def _application(self, term: z3.ExprRef) -> tuple[z3.ExprRef, frozenset[z3.FuncDeclRef]]:
         children = term.children()

@@ -6,6 +6,9 @@
 
 It follows all paths and merges them at join points. It never approximates: a construct that it cannot translate exactly
 raises ``Refused`` with its location. A lifted value is meaningful only where no condition in ``demanded`` holds.
+
+Loops are unrolled, since every iterable has a known length. A call is lifted once for the same arguments, without the
+caller's path condition; each call site then adds its own to the conditions under which the callee raises.
 """
 
 import ast
@@ -70,10 +73,10 @@ class Lifter(Expressions):
     def __init__(self, standing_in: Mapping[Callable[..., object], Stand] | None = None) -> None:
         """Optionally replace the functions in ``standing_in`` with stubs."""
         super().__init__(self._follow)
-        self._standing_in = standing_in or {}
+        self._stubs = standing_in or {}
         self._sources: dict[Callable[..., object], Source] = {}
-        self._calling: list[Callable[..., object]] = []
-        self._called: dict[tuple[object, ...], Called] = {}
+        self._call_stack: list[Callable[..., object]] = []
+        self._call_cache: dict[tuple[object, ...], Called] = {}
 
     def lift(
         self, function: Callable[..., object], *arguments: Value | FunctionType, **named: Value | FunctionType
@@ -95,22 +98,23 @@ class Lifter(Expressions):
     # ------------------------------------------------------------ calls
 
     def _follow(self, function: FunctionType, arguments: Mapping[str, Value | FunctionType], here: Here) -> Value:
-        if function in self._standing_in:
-            return self._standing_in[function](**arguments)
-        if function in self._calling:
+        if function in self._stubs:
+            return self._stubs[function](**arguments)
+        if function in self._call_stack:
             raise Unliftable(f"recursion: {function.__name__} calls itself")
-        key = (function, *((name, id(x)) for name, x in arguments.items()))
-        if key not in self._called:
-            self._called[key] = self._call_anywhere(function, arguments)
-        called = self._called[key]
-        for place, what, when in called.demanded:
-            self.demand_never(place, what, when, here)
+        key = (function, *((name, id(value)) for name, value in arguments.items()))
+        if key not in self._call_cache:
+            self._call_cache[key] = self._lift_without_path(function, arguments)
+        called = self._call_cache[key]
+        for place, reason, when in called.demanded:
+            self.demand_never(place, reason, when, here)
         if called.value is Undefined:
             raise Undefined
         return called.value
 
-    def _call_anywhere(self, function: FunctionType, arguments: Mapping[str, Value | FunctionType]) -> Called:
-        before, self.demanded = self.demanded, []
+    def _lift_without_path(self, function: FunctionType, arguments: Mapping[str, Value | FunctionType]) -> Called:
+        before = self.demanded
+        self.demanded = []
         try:
             value = self._run(self._source(function), arguments)
         except Undefined:
@@ -125,19 +129,19 @@ class Lifter(Expressions):
         return self._sources[function]
 
     def _run(self, source: Source, arguments: Mapping[str, Value | FunctionType]) -> Value:
-        self._calling.append(source.function)
+        self._call_stack.append(source.function)
         try:
             flow = self._block(source.tree.body, Here(source, arguments))
         finally:
-            self._calling.pop()
+            self._call_stack.pop()
         if flow.onward is not False:
             raise source.refuse(source.tree, "a path that ends without return")
         if not flow.returns:
             raise Undefined
         *others, (_, result) = flow.returns
-        for condition, x in reversed(others):
+        for condition, value in reversed(others):
             try:
-                result = choose(condition, x, result)
+                result = choose(condition, value, result)
             except Unliftable as reason:
                 raise source.refuse(source.tree, f"returns {reason}") from None
         return result
@@ -145,6 +149,7 @@ class Lifter(Expressions):
     # ------------------------------------------------------------ statements
 
     def _block(self, body: Sequence[ast.stmt], here: Here) -> Flow:
+        """Lift statements in sequence, each under the condition that the earlier ones ended normally."""
         flow = Flow(True, here.names)
         for statement in body:
             if flow.onward is False:
@@ -160,7 +165,7 @@ class Lifter(Expressions):
                 conjunction(flow.onward, step.onward),
                 step.names,
                 flow.continues + [(conjunction(flow.onward, when), names) for when, names in step.continues],
-                flow.returns + [(conjunction(flow.onward, when), x) for when, x in step.returns],
+                flow.returns + [(conjunction(flow.onward, when), value) for when, value in step.returns],
             )
         return flow
 
@@ -195,19 +200,24 @@ class Lifter(Expressions):
     def _branch(
         self, node: ast.AST, test: Truth, body: Sequence[ast.stmt], otherwise: Callable[[Here], Flow], here: Here
     ) -> Flow:
+        """Lift both sides of a test, and merge the variables of those that can end normally."""
         if isinstance(test, bool):
             return self._block(body, here) if test else otherwise(here)
-        yes = self._block(body, here.under(test))
-        no = otherwise(here.under(negation(test)))
-        meet = [(c, flow.names) for c, flow in ((test, yes), (negation(test), no)) if flow.onward is not False]
-        always = yes.onward is True and no.onward is True
+        if_true = self._block(body, here.under(test))
+        if_false = otherwise(here.under(negation(test)))
+        arriving = [
+            (when, flow.names)
+            for when, flow in ((test, if_true), (negation(test), if_false))
+            if flow.onward is not False
+        ]
+        always = if_true.onward is True and if_false.onward is True
         return Flow(
-            always or disjunction(conjunction(test, yes.onward), conjunction(negation(test), no.onward)),
-            self._merged(meet, node, here.source),
-            [(conjunction(test, c), names) for c, names in yes.continues]
-            + [(conjunction(negation(test), c), names) for c, names in no.continues],
-            [(conjunction(test, c), x) for c, x in yes.returns]
-            + [(conjunction(negation(test), c), x) for c, x in no.returns],
+            always or disjunction(conjunction(test, if_true.onward), conjunction(negation(test), if_false.onward)),
+            self._merged(arriving, node, here.source),
+            [(conjunction(test, when), names) for when, names in if_true.continues]
+            + [(conjunction(negation(test), when), names) for when, names in if_false.continues],
+            [(conjunction(test, when), value) for when, value in if_true.returns]
+            + [(conjunction(negation(test), when), value) for when, value in if_false.returns],
         )
 
     def _match(self, subject: Value, cases: Sequence[ast.match_case], here: Here) -> Flow:
@@ -231,18 +241,21 @@ class Lifter(Expressions):
         raise here.source.refuse(pattern, "not in the dialect")
 
     def _for(self, node: ast.For, here: Here) -> Flow:
+        """Unroll a loop. Each round starts from the merge of the previous round's normal end and its continues."""
         flow = Flow(True, here.names)
-        for _, x in self.items(node.iter, here, ordered=True):
+        for _, element in self.items(node.iter, here, ordered=True):
             if flow.onward is False:
                 break
-            names = {**flow.names, **self.bind(node.target, x, here.source)}
+            names = {**flow.names, **self.bind(node.target, element, here.source)}
             step = self._block(node.body, Here(here.source, names, here.path).under(flow.onward))
-            arriving = [*step.continues, *([(step.onward, step.names)] if step.onward is not False else [])]
+            arriving = list(step.continues)
+            if step.onward is not False:
+                arriving.append((step.onward, step.names))
             returned = disjunction(*(when for when, _ in step.returns))
             flow = Flow(
                 conjunction(flow.onward, negation(returned)) if arriving else False,
                 self._merged(arriving, node, here.source),
-                returns=flow.returns + [(conjunction(flow.onward, when), y) for when, y in step.returns],
+                returns=flow.returns + [(conjunction(flow.onward, when), value) for when, value in step.returns],
             )
         return flow
 
@@ -251,11 +264,11 @@ class Lifter(Expressions):
         if not arriving:
             return {}
         *others, (_, names) = arriving
-        for condition, mine in reversed(others):
+        for condition, other_names in reversed(others):
             merged = {}
-            for name in {**mine, **names}:
+            for name in {**other_names, **names}:
                 try:
-                    merged[name] = _join(condition, mine.get(name, UNBOUND), names.get(name, UNBOUND))
+                    merged[name] = _join(condition, other_names.get(name, UNBOUND), names.get(name, UNBOUND))
                 except Unliftable as reason:
                     raise source.refuse(node, f"{name!r} is {reason}") from None
             names = merged
@@ -275,7 +288,12 @@ def _join(
         raise Unliftable("one function on one path, something else on another")
     if not isinstance(x, Partial) and not isinstance(y, Partial):
         return choose(condition, x, y)
-    a = x if isinstance(x, Partial) else Partial(True, x)
-    b = y if isinstance(y, Partial) else Partial(True, y)
-    value = b.value if a.bound is False else a.value if b.bound is False else choose(condition, a.value, b.value)
-    return Partial(choose_truth(condition, a.bound, b.bound), value)
+    left = x if isinstance(x, Partial) else Partial(True, x)
+    right = y if isinstance(y, Partial) else Partial(True, y)
+    if left.bound is False:
+        value = right.value
+    elif right.bound is False:
+        value = left.value
+    else:
+        value = choose(condition, left.value, right.value)
+    return Partial(choose_truth(condition, left.bound, right.bound), value)

@@ -209,7 +209,8 @@ def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure:
     """Query a solver. Solvers limit wall-clock time, so a query that was short of CPU time is repeated with more."""
     limit = timeout
     while True:
-        wall, cpu = time.monotonic(), time.process_time()
+        wall = time.monotonic()
+        cpu = time.process_time()
         found = (procedure or ASK[solver])(conditions, limit)
         if not isinstance(found, str) or time.monotonic() - wall < 0.9 * limit:
             return found
@@ -263,7 +264,8 @@ def _model_of_cvc5(solver: Any, symbols: Any) -> Found:  # noqa: ANN401 - cvc5 h
     copy = z3.Solver()
     copy.set("ctrl_c", False)
     for term in symbols.getDeclaredTerms():
-        value, name = solver.getValue(term), term.getSymbol()
+        value = solver.getValue(term)
+        name = term.getSymbol()
         if term.getSort().isBoolean():
             copy.add(z3.Bool(name) == value.getBooleanValue())
         elif term.getSort().isInteger():

@@ -48,7 +48,9 @@ class Refused(DialectError):
 
     def __init__(self, place: Place, construct: str, reason: str) -> None:
         super().__init__(f"{place}: {construct}: {reason}")
-        self.place, self.construct, self.reason = place, construct, reason
+        self.place = place
+        self.construct = construct
+        self.reason = reason
 
     def __reduce__(self) -> tuple[object, ...]:
         return type(self), (self.place, self.construct, self.reason)  # for the way back from a worker process
@@ -81,16 +83,16 @@ class Source:
         if name in self.function.__globals__:
             if self.bindings.get(name, 0) != 1:
                 raise self.refuse(node, f"global {name!r} is bound {self.bindings.get(name, 0)} times in its module")
-            thing = self.function.__globals__[name]
+            value = self.function.__globals__[name]
         elif getattr(builtins, name, None) in BUILTINS:
             return getattr(builtins, name)
         else:
             raise self.refuse(node, f"name {name!r} is no local, no global constant and no builtin of the dialect")
-        if not (isinstance(thing, FunctionType) or is_record(thing) or is_enumeration(thing) or is_constant(thing)):
+        if not (isinstance(value, FunctionType) or is_record(value) or is_enumeration(value) or is_constant(value)):
             raise self.refuse(
-                node, f"global {name!r} is a {type(thing).__name__}, which may change or has no meaning here"
+                node, f"global {name!r} is a {type(value).__name__}, which may change or has no meaning here"
             )
-        return thing
+        return value
 
 
 SPECIAL = {"__eq__", "__ne__", "__lt__", "__le__", "__gt__", "__ge__", "__hash__", "__bool__", "__int__", "__index__",
@@ -134,7 +136,7 @@ def _module(file: str, text: str) -> tuple[ast.Module, dict[str, CodeType], dict
     bindings: dict[str, int] = {}
     for name in _global_bindings(tree):
         bindings[name] = bindings.get(name, 0) + 1
-    return tree, {f"{c.co_firstlineno} {c.co_qualname}": c for c in codes(compiled)}, bindings
+    return tree, {f"{nested.co_firstlineno} {nested.co_qualname}": nested for nested in codes(compiled)}, bindings
 
 
 def _global_bindings(tree: ast.Module) -> Iterator[str]:
@@ -180,7 +182,7 @@ def read_source(function: Callable[..., object]) -> Source:
         inner,
         definition,
         code.co_filename,
-        tuple(a.arg for a in arguments.args),
+        tuple(parameter.arg for parameter in arguments.args),
         frozenset(_locals(definition)),
         bindings,
     )
@@ -218,12 +220,12 @@ def load(text: str, file: str) -> dict[str, object]:
 
 def _body(definition: ast.FunctionDef) -> Iterator[ast.AST]:
     """Yield all nodes of a function's body except annotations."""
-    waiting: list[ast.AST] = list(reversed(definition.body))
-    while waiting:
-        node = waiting.pop()
+    stack: list[ast.AST] = list(reversed(definition.body))
+    while stack:
+        node = stack.pop()
         yield node
         skip = node.annotation if isinstance(node, ast.AnnAssign) else None
-        waiting += [child for child in ast.iter_child_nodes(node) if child is not skip]
+        stack += [child for child in ast.iter_child_nodes(node) if child is not skip]
 
 
 def _check_definition(source: Source) -> None:
@@ -274,29 +276,36 @@ def _check_syntax(source: Source, node: ast.AST) -> None:
 
 
 def _bound(target: ast.AST) -> Iterator[ast.Name]:
-    return (n for n in ast.walk(target) if isinstance(n, ast.Name) and not isinstance(n.ctx, ast.Load))
+    return (node for node in ast.walk(target) if isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load))
 
 
 def _comprehensions(tree: ast.AST) -> Iterator[ast.GeneratorExp | ast.SetComp]:
-    return (n for n in ast.walk(tree) if isinstance(n, ast.GeneratorExp | ast.SetComp))
+    return (node for node in ast.walk(tree) if isinstance(node, ast.GeneratorExp | ast.SetComp))
+
+
+def _loop_variables(comprehension: ast.GeneratorExp | ast.SetComp) -> Iterator[ast.Name]:
+    for generator in comprehension.generators:
+        yield from _bound(generator.target)
 
 
 def _locals(definition: ast.FunctionDef) -> set[str]:
     arguments = definition.args
-    parameters = {a.arg for a in ast.walk(arguments) if isinstance(a, ast.arg)}
-    inner = {id(n) for c in _comprehensions(definition) for g in c.generators for n in _bound(g.target)}
-    return parameters | {n.id for n in _bound(definition) if id(n) not in inner}
+    parameters = {parameter.arg for parameter in ast.walk(arguments) if isinstance(parameter, ast.arg)}
+    inner = {id(variable) for nested in _comprehensions(definition) for variable in _loop_variables(nested)}
+    return parameters | {variable.id for variable in _bound(definition) if id(variable) not in inner}
 
 
 def _check_shadowing(source: Source) -> None:
     """Refuse names that have two meanings in a function, including its comprehensions."""
-    taken = {*source.function.__globals__, *(f.__name__ for f in BUILTINS)}
+    taken = {*source.function.__globals__, *(builtin.__name__ for builtin in BUILTINS)}
     parameters = [node for node in ast.walk(source.tree.args) if isinstance(node, ast.arg)]
-    for name, node in (*((a.arg, a) for a in parameters), *((n.id, n) for n in _bound(source.tree))):
+    bindings: list[tuple[str, ast.AST]] = [(parameter.arg, parameter) for parameter in parameters]
+    bindings += [(variable.id, variable) for variable in _bound(source.tree)]
+    for name, node in bindings:
         if name in taken:
             raise source.refuse(node, f"{name!r} shadows a global or a builtin")
     for comprehension in _comprehensions(source.tree):
-        inner = [n.id for c in _comprehensions(comprehension) for g in c.generators for n in _bound(g.target)]
-        for target in (n for g in comprehension.generators for n in _bound(g.target)):
+        inner = [variable.id for nested in _comprehensions(comprehension) for variable in _loop_variables(nested)]
+        for target in _loop_variables(comprehension):
             if target.id in source.locals or inner.count(target.id) > 1:
                 raise source.refuse(target, f"{target.id!r} shadows another variable of the function")

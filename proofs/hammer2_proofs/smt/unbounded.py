@@ -23,9 +23,14 @@ class Domain:
 
     def __init__(self, name: str, least: Value = None, fields: Mapping[str, "Domain"] | None = None) -> None:
         """``fields`` are the attributes that can be read from an element."""
-        self.name, self.least, self.sort = name, least, z3.DeclareSort(name)
+        self.name = name
+        self.least = least
+        self.sort = z3.DeclareSort(name)
         self.at_most = z3.Function(f"{name}.at_most", self.sort, self.sort, z3.BoolSort())
-        self.fields = {k: (z3.Function(f"{name}.{k}", self.sort, to.sort), to) for k, to in (fields or {}).items()}
+        self.fields = {
+            attribute: (z3.Function(f"{name}.{attribute}", self.sort, target.sort), target)
+            for attribute, target in (fields or {}).items()
+        }
 
     def named(self, name: str) -> "Element":
         """Return the constant of this name."""
@@ -45,7 +50,8 @@ class Domain:
 
     def order(self) -> list[Truth]:
         """Return the axioms of a total order with a minimum."""
-        (x, y, z), at_most = z3.Consts("x y z", self.sort), self.at_most
+        x, y, z = z3.Consts("x y z", self.sort)
+        at_most = self.at_most
         return [
             z3.ForAll([x, y, z], z3.Implies(z3.And(at_most(x, y), at_most(y, z)), at_most(x, z))),
             z3.ForAll([x, y], z3.Implies(z3.And(at_most(x, y), at_most(y, x)), x == y)),
@@ -56,12 +62,16 @@ class Domain:
 
 def for_all(variables: list["Element"], body: Truth) -> Truth:
     """Quantify a condition. No domain is empty."""
-    return body if isinstance(body, bool) or not variables else z3.ForAll([x.term for x in variables], body)
+    return (
+        body if isinstance(body, bool) or not variables else z3.ForAll([variable.term for variable in variables], body)
+    )
 
 
 def exists(variables: list["Element"], body: Truth) -> Truth:
     """Quantify a condition. No domain is empty."""
-    return body if isinstance(body, bool) or not variables else z3.Exists([x.term for x in variables], body)
+    return (
+        body if isinstance(body, bool) or not variables else z3.Exists([variable.term for variable in variables], body)
+    )
 
 
 @dataclass(frozen=True, repr=False, eq=False)
@@ -76,17 +86,17 @@ class Element(Unbounded):
 
     def operate(self, operator: str, x: Value, y: Value) -> Value:
         """Compare two elements."""
-        p, q = self.domain.term(x), self.domain.term(y)
+        left, right = self.domain.term(x), self.domain.term(y)
         if operator == "==":
-            return p.eq(q) or p == q
+            return left.eq(right) or left == right
         if operator not in ("<", "<=") or self.domain.least is None:
             raise Unliftable(f"{operator} on {self}")
-        return self.domain.at_most(p, q) if operator == "<=" else z3.Not(self.domain.at_most(q, p))
+        return self.domain.at_most(left, right) if operator == "<=" else z3.Not(self.domain.at_most(right, left))
 
     def choose(self, condition: Truth, x: Value, y: Value) -> Value:
         """Choose between two elements."""
-        p, q = self.domain.term(x), self.domain.term(y)
-        return Element(self.domain, p if p.eq(q) else z3.If(condition, p, q))
+        left, right = self.domain.term(x), self.domain.term(y)
+        return Element(self.domain, left if left.eq(right) else z3.If(condition, left, right))
 
 
 @dataclass(frozen=True, repr=False, eq=False)
@@ -110,22 +120,24 @@ class Subset(Unbounded):
         """Test membership, or combine or compare two sets."""
         if operator == "in":
             return self.has(Element(self.domain, self.domain.term(x)))
-        p, q, k = self._predicate(x), self._predicate(y), self.domain.fresh()
+        left = self._predicate(x)
+        right = self._predicate(y)
+        member = self.domain.fresh()
         match operator:
             case "|":
-                return Subset(self.domain, lambda z: disjunction(p(z), q(z)))
+                return Subset(self.domain, lambda element: disjunction(left(element), right(element)))
             case "&":
-                return Subset(self.domain, lambda z: conjunction(p(z), q(z)))
+                return Subset(self.domain, lambda element: conjunction(left(element), right(element)))
             case "<=":
-                return for_all([k], disjunction(negation(p(k)), q(k)))
+                return for_all([member], disjunction(negation(left(member)), right(member)))
             case "==":
-                return for_all([k], values.same_truth(p(k), q(k)))
+                return for_all([member], values.same_truth(left(member), right(member)))
         raise Unliftable(f"{operator} on {self}")
 
     def choose(self, condition: Truth, x: Value, y: Value) -> Value:
         """Choose between two sets."""
-        p, q = self._predicate(x), self._predicate(y)
-        return Subset(self.domain, lambda z: values.choose_truth(condition, p(z), q(z)))
+        left, right = self._predicate(x), self._predicate(y)
+        return Subset(self.domain, lambda element: values.choose_truth(condition, left(element), right(element)))
 
 
 @dataclass(frozen=True, repr=False, eq=False)
@@ -141,10 +153,10 @@ class Table(Unbounded):
 
     def at(self, index: Value) -> Any:  # noqa: ANN401 - a record, whose fields the caller knows
         """Return the value at an index."""
-        k = Element(self.domain, self.domain.term(index))
-        if k.term.get_id() not in self.computed:
-            self.computed[k.term.get_id()] = k, self.compute(k)  # k keeps its id in use
-        return self.computed[k.term.get_id()][1]
+        member = Element(self.domain, self.domain.term(index))
+        if member.term.get_id() not in self.computed:
+            self.computed[member.term.get_id()] = member, self.compute(member)  # k keeps its id in use
+        return self.computed[member.term.get_id()][1]
 
     def operate(self, operator: str, x: Value, y: Value) -> Value:  # noqa: ARG002 - a tuple has no operators
         """Refuse."""
@@ -154,16 +166,18 @@ class Table(Unbounded):
         """Choose between two tuples."""
         if not (isinstance(x, Table) and isinstance(y, Table) and x.domain is y.domain):
             raise Unliftable(f"{values.kind(x)} on one path, {values.kind(y)} on another")
-        return Table(self.domain, lambda k: values.choose(condition, x.at(k), y.at(k)))
+        return Table(self.domain, lambda member: values.choose(condition, x.at(member), y.at(member)))
 
 
 def replaced(records: Value, index: Value, record: Value) -> Value:
     """Stand in for ``transition_system.replaced``, with a symbolic index that is in range."""
     if isinstance(records, Table):
-        return Table(records.domain, lambda k: values.choose(values.equal(k, index), record, records.at(k)))
+        return Table(
+            records.domain, lambda position: values.choose(values.equal(position, index), record, records.at(position))
+        )
     if not isinstance(records, tuple):
         raise Unliftable(f"a replacement in {values.kind(records)}")
-    return tuple(values.choose(values.equal(index, k), record, x) for k, x in enumerate(records))
+    return tuple(values.choose(values.equal(index, position), record, old) for position, old in enumerate(records))
 
 
 class UnboundedLifter(Lifter):
@@ -183,16 +197,17 @@ class UnboundedLifter(Lifter):
 
     def _set(self, elements: list[Value]) -> Value:
         if isinstance(elements[0], Element):
-            return Subset(elements[0].domain, lambda k: values.contains(tuple(elements), k))
+            return Subset(elements[0].domain, lambda member: values.contains(tuple(elements), member))
         return super()._set(elements)
 
     def _value(self, node: ast.expr, here: Here) -> Value:
         if isinstance(node, ast.SetComp):
-            (generator, *more), (domain, enter) = node.generators, self._range(node.generators[0], here)
+            generator, *more = node.generators
+            domain, enter = self._range(generator, here)
             probe = domain.fresh()
             if more or self.value(node.elt, enter(probe)[1]) is not probe:
                 raise Unliftable(f"a set of anything but the members of {ast.unparse(generator.iter)}")
-            return Subset(domain, lambda k: enter(k)[0])
+            return Subset(domain, lambda member: enter(member)[0])
         return super()._value(node, here)
 
     def _aggregate(self, function: object, argument: ast.expr, here: Here) -> Value:
@@ -202,8 +217,9 @@ class UnboundedLifter(Lifter):
             domain, enter = self._range(argument.generators[0], here)
             if len(argument.generators) > 1 or enter(domain.fresh())[0] is not True:
                 raise Unliftable("a tuple whose length depends on a condition")
-            return Table(domain, lambda k: self.value(argument.elt, enter(k)[1]))
-        variables, guards = [], []
+            return Table(domain, lambda member: self.value(argument.elt, enter(member)[1]))
+        variables = []
+        guards = []
         for generator in argument.generators:
             domain, enter = self._range(generator, here)
             variables.append(domain.fresh())
@@ -218,17 +234,21 @@ class UnboundedLifter(Lifter):
         """Return a generator's domain, and a function that gives a member's condition and variables."""
         match loop.iter:
             case ast.Call(func=ast.Name(id="enumerate") as name, args=[inner], keywords=[]):
-                numbered, over = self.look_up(name, here) is enumerate, self.value(inner, here)
-                if not numbered or not isinstance(over, Table):
-                    raise Unliftable(f"enumerate of {values.kind(over)}")
+                numbered = self.look_up(name, here) is enumerate
+                collection = self.value(inner, here)
+                if not numbered or not isinstance(collection, Table):
+                    raise Unliftable(f"enumerate of {values.kind(collection)}")
             case _:
-                numbered, over = False, self.value(loop.iter, here)
-        if not isinstance(over, Table | Subset):
-            raise Unliftable(f"a generator over {values.kind(over)}, whose domain is unknown")
+                numbered = False
+                collection = self.value(loop.iter, here)
+        if not isinstance(collection, Table | Subset):
+            raise Unliftable(f"a generator over {values.kind(collection)}, whose domain is unknown")
 
-        def enter(k: Element) -> tuple[Truth, Here]:
-            there, x = (over.has(k), k) if isinstance(over, Subset) else (True, over.at(k))
-            inside = here.binding(self.bind(loop.target, (k, x) if numbered else x, here.source))
-            return conjunction(there, *(self.truth(test, inside) for test in loop.ifs)), inside
+        def enter(member: Element) -> tuple[Truth, Here]:
+            is_present, item = (
+                (collection.has(member), member) if isinstance(collection, Subset) else (True, collection.at(member))
+            )
+            inside = here.binding(self.bind(loop.target, (member, item) if numbered else item, here.source))
+            return conjunction(is_present, *(self.truth(test, inside) for test in loop.ifs)), inside
 
-        return over.domain, enter
+        return collection.domain, enter

@@ -3,6 +3,11 @@
 A value is concrete (a bool, int, None or tuple) or symbolic (a z3 term, or one of the classes below). Every operation
 folds concrete operands, is exact on symbolic ones, and otherwise raises ``Unliftable``. Integers are unbounded, as in
 Python. Flag words are held bit by bit.
+
+Every proof that uses the lifter rests on one invariant: applying an operator here and then substituting values for the
+variables gives the same as substituting first and applying Python's operator. Where Python would raise, the operator
+passes its precondition to the ``demand`` callback. ``x`` and ``y`` are the operands, and ``k`` is the position of a bit
+or an element of a set.
 """
 
 from abc import ABC, abstractmethod
@@ -83,18 +88,22 @@ class Undefined(Exception):
 
 def conjunction(*conditions: Truth) -> Truth:
     """Return the conjunction of the conditions."""
-    if any(c is False for c in conditions):
+    if any(condition is False for condition in conditions):
         return False
-    open_ = [c for c in conditions if c is not True]
-    return True if not open_ else open_[0] if len(open_) == 1 else _joined(z3.Z3_mk_and, open_)
+    symbolic = [condition for condition in conditions if condition is not True]
+    if not symbolic:
+        return True
+    return symbolic[0] if len(symbolic) == 1 else _joined(z3.Z3_mk_and, symbolic)
 
 
 def disjunction(*conditions: Truth) -> Truth:
     """Return the disjunction of the conditions."""
-    if any(c is True for c in conditions):
+    if any(condition is True for condition in conditions):
         return True
-    open_ = [c for c in conditions if c is not False]
-    return False if not open_ else open_[0] if len(open_) == 1 else _joined(z3.Z3_mk_or, open_)
+    symbolic = [condition for condition in conditions if condition is not False]
+    if not symbolic:
+        return False
+    return symbolic[0] if len(symbolic) == 1 else _joined(z3.Z3_mk_or, symbolic)
 
 
 def _joined(make: Callable[..., z3.Ast], conditions: Sequence[z3.BoolRef]) -> z3.BoolRef:
@@ -166,13 +175,16 @@ def lifted_constant(x: object) -> Value:
     if isinstance(x, frozenset):
         return Members(dict.fromkeys(x, True))
     if isinstance(x, tuple):
-        parts = [lifted_constant(y) for y in x]
-        return x if all(a is b for a, b in zip(x, parts, strict=True)) else rebuilt(x, parts)
+        parts = [lifted_constant(part) for part in x]
+        return x if all(old is new for old, new in zip(x, parts, strict=True)) else rebuilt(x, parts)
     return x
 
 
 def _unbounded(x: Value, y: Value) -> Unbounded | None:
-    return x if isinstance(x, Unbounded) else y if isinstance(y, Unbounded) else None
+    """Return the first operand that is unbounded, if any."""
+    if isinstance(x, Unbounded):
+        return x
+    return y if isinstance(y, Unbounded) else None
 
 
 def number(x: Value, demand: Demand) -> Number:
@@ -188,7 +200,7 @@ def number(x: Value, demand: Demand) -> Number:
     if isinstance(x, Bits):
         width = max(x.bit, default=-1) + 1
         terms = [(x.at(k), 2**k) for k in range(width)] + [(x.sign, -(2**width))]
-        return sum((_if_number(c, weight) for c, weight in terms if c is not False), start=0)
+        return sum((_if_number(bit, weight) for bit, weight in terms if bit is not False), start=0)
     return int(x) if isinstance(x, int) else x
 
 
@@ -239,31 +251,44 @@ def choose(condition: Truth, x: Value, y: Value) -> Value:
     if x is y:
         return x
     if x is None or y is None or isinstance(x, Optional) or isinstance(y, Optional):
-        a, b = optional(x), optional(y)
-        value = b.value if a.none is True else a.value if b.none is True else choose(condition, a.value, b.value)
-        return Optional(choose_truth(condition, a.none, b.none), value)
-    if either := _unbounded(x, y):
-        return either.choose(condition, x, y)
+        return _choose_optional(condition, optional(x), optional(y))
+    if unbounded := _unbounded(x, y):
+        return unbounded.choose(condition, x, y)
     if is_truth(x) and is_truth(y):
         return choose_truth(condition, x, y)
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: choose_truth(condition, x.has(k), y.has(k)) for k in {*x.holds, *y.holds}})
     if isinstance(x, tuple) and isinstance(y, tuple) and type(x) is type(y) and len(x) == len(y):
-        return rebuilt(x, [choose(condition, p, q) for p, q in zip(x, y, strict=True)])
+        return rebuilt(x, [choose(condition, left, right) for left, right in zip(x, y, strict=True)])
     if is_number(x) and is_number(y):
-        if isinstance(x, int) and isinstance(y, int) and x == y:
-            return int(x)
-        if (some := bits(x)) and (other := bits(y)):
-            return choose_bits(condition, some, other)
-        p, q = number(x, _never), number(y, _never)
-        return p if _same_term(p, q) else z3.If(condition, p, q)
+        return _choose_number(condition, x, y)
     raise Unliftable(f"{kind(x)} on one path, {kind(y)} on another")
 
 
-def _same_term(p: Number, q: Number) -> bool:
-    if isinstance(p, int) or isinstance(q, int):
-        return isinstance(p, int) and isinstance(q, int) and p == q
-    return bool(p.eq(q))
+def _choose_optional(condition: Truth, x: Optional, y: Optional) -> Optional:
+    if x.none is True:
+        value = y.value
+    elif y.none is True:
+        value = x.value
+    else:
+        value = choose(condition, x.value, y.value)
+    return Optional(choose_truth(condition, x.none, y.none), value)
+
+
+def _choose_number(condition: Truth, x: Value, y: Value) -> Value:
+    """Choose bit by bit where possible, so that the result still supports every bit operation."""
+    if isinstance(x, int) and isinstance(y, int) and x == y:
+        return int(x)
+    if (x_bits := bits(x)) and (y_bits := bits(y)):
+        return choose_bits(condition, x_bits, y_bits)
+    left, right = number(x, _never), number(y, _never)
+    return left if _same_term(left, right) else z3.If(condition, left, right)
+
+
+def _same_term(left: Number, right: Number) -> bool:
+    if isinstance(left, int) or isinstance(right, int):
+        return isinstance(left, int) and isinstance(right, int) and left == right
+    return bool(left.eq(right))
 
 
 def optional(x: Value) -> Optional:
@@ -281,28 +306,34 @@ def rebuilt(like: tuple[Value, ...], values: list[Value]) -> tuple[Value, ...]:
 def equal(x: Value, y: Value) -> Truth:
     """Return ``x == y``. Operands of different kinds are refused, unless one is None."""
     if x is None or y is None or isinstance(x, Optional) or isinstance(y, Optional):
-        a, b = optional(x), optional(y)
-        both = conjunction(a.none, b.none)
-        if a.none is True or b.none is True:
-            return both
-        return disjunction(both, conjunction(negation(a.none), negation(b.none), equal(a.value, b.value)))
-    if either := _unbounded(x, y):
-        return either.operate("==", x, y)
+        x_optional, y_optional = optional(x), optional(y)
+        both_none = conjunction(x_optional.none, y_optional.none)
+        if x_optional.none is True or y_optional.none is True:
+            return both_none
+        return disjunction(
+            both_none,
+            conjunction(
+                negation(x_optional.none), negation(y_optional.none), equal(x_optional.value, y_optional.value)
+            ),
+        )
+    if unbounded := _unbounded(x, y):
+        return unbounded.operate("==", x, y)
     if is_truth(x) and is_truth(y):
         return same_truth(x, y)
     if isinstance(x, Members) and isinstance(y, Members):
         return conjunction(*(same_truth(x.has(k), y.has(k)) for k in sorted({*x.holds, *y.holds})))
     if isinstance(x, tuple) and isinstance(y, tuple) and type(x) is type(y):
-        return len(x) == len(y) and conjunction(*(equal(p, q) for p, q in zip(x, y, strict=True)))
+        return len(x) == len(y) and conjunction(*(equal(left, right) for left, right in zip(x, y, strict=True)))
     if is_number(x) and is_number(y):
-        if not _constants(x, y) and (some := bits(x)) and (other := bits(y)):
-            same = _bitwise(same_truth, some, other)
+        if not _constants(x, y) and (x_bits := bits(x)) and (y_bits := bits(y)):
+            same = _bitwise(same_truth, x_bits, y_bits)
             return conjunction(*same.bit.values(), same.sign)
         return number(x, _never) == number(y, _never)
     raise Unliftable(f"{kind(x)} compared with {kind(y)}")
 
 
 def _never(condition: Truth, otherwise: str) -> None:
+    """Serve as the ``Demand`` for a value that is known to be a number, and so has no precondition."""
     raise AssertionError(f"demanded of a value that is a number: {otherwise} unless {condition}")
 
 
@@ -319,16 +350,16 @@ def add(x: Value, y: Value, demand: Demand) -> Value:
 def subtract(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x - y`` for numbers or sets."""
     if isinstance(x, Members) and isinstance(y, Members):
-        return Members({k: conjunction(c, negation(y.has(k))) for k, c in x.holds.items()})
+        return Members({k: conjunction(is_member, negation(y.has(k))) for k, is_member in x.holds.items()})
     return number(x, demand) - number(y, demand)
 
 
 def multiply(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x * y``, where one factor is a constant."""
-    p, q = number(x, demand), number(y, demand)
-    if not isinstance(p, int) and not isinstance(q, int):
+    left, right = number(x, demand), number(y, demand)
+    if not isinstance(left, int) and not isinstance(right, int):
         raise Unliftable("the product of two numbers that are not constant")
-    return p * q
+    return left * right
 
 
 def _divisor(y: Value) -> int:
@@ -339,8 +370,9 @@ def _divisor(y: Value) -> int:
 
 def floor_divide(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x // y`` for a positive constant y, for which z3 rounds down as Python does."""
-    p, d = number(x, demand), _divisor(y)
-    return p // d if isinstance(p, int) else p / d
+    dividend = number(x, demand)
+    divisor = _divisor(y)
+    return dividend // divisor if isinstance(dividend, int) else dividend / divisor
 
 
 def modulo(x: Value, y: Value, demand: Demand) -> Value:
@@ -352,20 +384,22 @@ def shift_left(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x << y`` for a y that is constant or has few bits."""
     if isinstance(y, Bits):
         return _shifted_by_bits(shift_left, x, y, demand)
-    n = _distance(y, demand)
+    distance = _distance(y, demand)
     if isinstance(x, Bits):
-        return Bits({**dict.fromkeys(range(n), False), **{k + n: c for k, c in x.bit.items()}}, x.sign)
-    return number(x, demand) * 2**n
+        return Bits(
+            {**dict.fromkeys(range(distance), False), **{k + distance: bit for k, bit in x.bit.items()}}, x.sign
+        )
+    return number(x, demand) * 2**distance
 
 
 def shift_right(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x >> y`` for a y that is constant or has few bits."""
     if isinstance(y, Bits):
         return _shifted_by_bits(shift_right, x, y, demand)
-    n = _distance(y, demand)
+    distance = _distance(y, demand)
     if isinstance(x, Bits):
-        return Bits({k - n: c for k, c in x.bit.items() if k >= n}, x.sign)
-    return floor_divide(x, 2**n, demand)
+        return Bits({k - distance: bit for k, bit in x.bit.items() if k >= distance}, x.sign)
+    return floor_divide(x, 2**distance, demand)
 
 
 def _distance(y: Value, demand: Demand) -> int:
@@ -382,19 +416,19 @@ def _shifted_by_bits(shift: Callable[[Value, Value, Demand], Value], x: Value, y
     if max(y.bit, default=0) > MAX_SHIFT_BIT:
         raise Unliftable("a shift by a number of that many bits")
     demand(negation(y.sign), SHIFT_BELOW_0)
-    for k, c in sorted(y.bit.items()):
-        x = choose(c, shift(x, 2**k, demand), x)
+    for k, bit in sorted(y.bit.items()):
+        x = choose(bit, shift(x, 2**k, demand), x)
     return x
 
 
 def bit_and(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x & y`` for flag words, constants or sets, or for any number and a constant."""
-    if either := _unbounded(x, y):
-        return either.operate("&", x, y)
+    if unbounded := _unbounded(x, y):
+        return unbounded.operate("&", x, y)
     if isinstance(x, Members) and isinstance(y, Members):
-        return Members({k: conjunction(c, y.has(k)) for k, c in x.holds.items()})
-    if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
-        return _bitwise(conjunction, a, b)
+        return Members({k: conjunction(is_member, y.has(k)) for k, is_member in x.holds.items()})
+    if not _constants(x, y) and (x_bits := bits(x)) and (y_bits := bits(y)):
+        return _bitwise(conjunction, x_bits, y_bits)
     return _masked(number(x, demand), number(y, demand))
 
 
@@ -404,28 +438,28 @@ def _constants(x: Value, y: Value) -> bool:
 
 def bit_or(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x | y`` for flag words, constants or sets, or for any number and a constant."""
-    if either := _unbounded(x, y):
-        return either.operate("|", x, y)
+    if unbounded := _unbounded(x, y):
+        return unbounded.operate("|", x, y)
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: disjunction(x.has(k), y.has(k)) for k in {*x.holds, *y.holds}})
-    if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
-        return _bitwise(disjunction, a, b)
-    p, q = number(x, demand), number(y, demand)
-    return p + q - _masked(p, q)
+    if not _constants(x, y) and (x_bits := bits(x)) and (y_bits := bits(y)):
+        return _bitwise(disjunction, x_bits, y_bits)
+    left, right = number(x, demand), number(y, demand)
+    return left + right - _masked(left, right)
 
 
 def bit_xor(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x ^ y`` for flag words or constants, or for any number and a constant."""
-    if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
-        return _bitwise(lambda c, d: negation(same_truth(c, d)), a, b)
-    p, q = number(x, demand), number(y, demand)
-    return p + q - 2 * _masked(p, q)
+    if not _constants(x, y) and (x_bits := bits(x)) and (y_bits := bits(y)):
+        return _bitwise(lambda x_bit, y_bit: negation(same_truth(x_bit, y_bit)), x_bits, y_bits)
+    left, right = number(x, demand), number(y, demand)
+    return left + right - 2 * _masked(left, right)
 
 
 def bit_not(x: Value, demand: Demand) -> Value:
     """Return ``~x``."""
     if isinstance(x, Bits):
-        return Bits({k: negation(c) for k, c in x.bit.items()}, negation(x.sign))
+        return Bits({k: negation(bit) for k, bit in x.bit.items()}, negation(x.sign))
     return -1 - number(x, demand)
 
 
@@ -434,7 +468,7 @@ def bit_count(x: Value) -> Value:
     known = bits(x)
     if known is None or known.sign is not False:
         raise Unliftable(f"the bits of {kind(x)} that is not known bit by bit, or may be less than 0")
-    return count([c for _, c in sorted(known.bit.items())])
+    return count([bit for _, bit in sorted(known.bit.items())])
 
 
 def _masked(x: Number, y: Number) -> Number:
@@ -447,17 +481,21 @@ def _masked(x: Number, y: Number) -> Number:
         return x - _masked(x, ~y)
     kept: Number = 0
     for k in range(y.bit_length()):
-        if y >> k & 1 and not y >> (k + 1) & 1:
+        if not y >> k & 1:
+            continue
+        ends_run = not y >> (k + 1) & 1
+        starts_run = k == 0 or not y >> (k - 1) & 1
+        if ends_run:
             kept = kept + x % 2 ** (k + 1)
-        if y >> k & 1 and not (k and y >> (k - 1) & 1):
+        if starts_run:
             kept = kept - x % 2**k
     return kept
 
 
 def less(x: Value, y: Value, demand: Demand) -> Truth:
     """Return ``x < y`` for numbers, or for records of numbers in lexicographic order."""
-    if either := _unbounded(x, y):
-        return either.operate("<", x, y)
+    if unbounded := _unbounded(x, y):
+        return unbounded.operate("<", x, y)
     if _are_records(x, y):
         return _lexicographic(x, y, False, demand)
     return number(x, demand) < number(y, demand)
@@ -470,19 +508,19 @@ def _are_records(x: Value, y: Value) -> bool:
 def _lexicographic(x: Any, y: Any, if_equal: Truth, demand: Demand) -> Truth:  # noqa: ANN401 - records of one class
     if not all(map(is_number, (*x, *y))):
         raise Unliftable(f"the order of {kind(x)} whose fields are not all numbers")
-    for p, q in reversed(list(zip(x, y, strict=True))):
-        if_equal = disjunction(less(p, q, demand), conjunction(equal(p, q), if_equal))
+    for left, right in reversed(list(zip(x, y, strict=True))):
+        if_equal = disjunction(less(left, right, demand), conjunction(equal(left, right), if_equal))
     return if_equal
 
 
 def less_or_equal(x: Value, y: Value, demand: Demand) -> Truth:
     """Return ``x <= y`` for numbers or records of numbers, or the subset relation for sets."""
-    if either := _unbounded(x, y):
-        return either.operate("<=", x, y)
+    if unbounded := _unbounded(x, y):
+        return unbounded.operate("<=", x, y)
     if _are_records(x, y):
         return _lexicographic(x, y, True, demand)
     if isinstance(x, Members) and isinstance(y, Members):
-        return conjunction(*(disjunction(negation(c), y.has(k)) for k, c in sorted(x.holds.items())))
+        return conjunction(*(disjunction(negation(is_member), y.has(k)) for k, is_member in sorted(x.holds.items())))
     return number(x, demand) <= number(y, demand)
 
 
@@ -491,7 +529,7 @@ def contains(container: Value, x: Value) -> Truth:
     if isinstance(container, Unbounded):
         return container.operate("in", x, container)
     if isinstance(container, Members):
-        return disjunction(*(conjunction(c, equal(x, k)) for k, c in sorted(container.holds.items())))
+        return disjunction(*(conjunction(is_member, equal(x, k)) for k, is_member in sorted(container.holds.items())))
     if isinstance(container, tuple):
         return disjunction(*(equal(x, y) for y in container))
     raise Unliftable(f"membership in {kind(container)}")
@@ -499,20 +537,22 @@ def contains(container: Value, x: Value) -> Truth:
 
 def count(conditions: list[Truth]) -> Number:
     """Count the conditions that hold."""
-    certain = sum(c is True for c in conditions)
-    open_ = [z3.If(c, 1, 0) for c in conditions if not isinstance(c, bool)]
-    return z3.Sum([*open_, certain]) if open_ else certain
+    certain = sum(condition is True for condition in conditions)
+    symbolic = [z3.If(condition, 1, 0) for condition in conditions if not isinstance(condition, bool)]
+    return z3.Sum([*symbolic, certain]) if symbolic else certain
 
 
 def concrete(x: Value, evaluate: Callable[[z3.ExprRef], z3.ExprRef]) -> Value:
     """Return the Python value of x in the model ``evaluate``. Sets stay Members."""
     if isinstance(x, Bits):
-        known = Bits({k: concrete_truth(c, evaluate) for k, c in x.bit.items()}, concrete_truth(x.sign, evaluate))
+        known = Bits(
+            {k: concrete_truth(condition, evaluate) for k, condition in x.bit.items()}, concrete_truth(x.sign, evaluate)
+        )
         return number(known, _never)
     if isinstance(x, Optional):
         return None if concrete_truth(x.none, evaluate) else concrete(x.value, evaluate)
     if isinstance(x, Members):
-        return Members({k: concrete_truth(c, evaluate) for k, c in x.holds.items()})
+        return Members({k: concrete_truth(condition, evaluate) for k, condition in x.holds.items()})
     if isinstance(x, tuple):
         return rebuilt(x, [concrete(y, evaluate) for y in x])
     if is_truth(x):
