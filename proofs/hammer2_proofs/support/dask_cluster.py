@@ -88,7 +88,8 @@ def connected(address: str | None) -> Iterator[DaskCluster | None]:
             client.wait_for_workers(1, timeout=CONNECT_SECONDS)
         except TimeoutError:
             raise click.ClickException(f"the scheduler has no workers; start one with: dask worker {address}") from None
-        cluster, ours = DaskCluster(client), code_hash()
+        cluster = DaskCluster(client)
+        ours = code_hash()
         for worker, theirs in client.run(code_hash, workers=[*cluster.threads], on_error="return").items():
             if theirs != ours:
                 raise click.ClickException(

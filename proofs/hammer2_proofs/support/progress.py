@@ -23,7 +23,9 @@ class _PlainLine:
     """The display of the small install, which lacks rich."""
 
     def __init__(self, text: str, total: int | None) -> None:
-        self._text, self._total, self._done = text, total, 0
+        self._text = text
+        self._total = total
+        self._done = 0
         self._started = self._drawn = time.monotonic()
 
     def update(self, advance: int = 0, text: str | None = None) -> None:

@@ -48,7 +48,8 @@ class Planner(Generic[Input]):
     def __init__(self, checker: Checker[Input], known: Iterable[Input] = ()) -> None:
         self.known = [*known]
         self.searches = 0
-        self._suspects, self._violated = checker.suspects, checker.violated
+        self._suspects = checker.suspects
+        self._violated = checker.violated
         self._violated_by_known = cache(checker.violated)
         self._safe: set[tuple[Switches, Switches]] = set()
 

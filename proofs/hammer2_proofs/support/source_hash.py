@@ -28,8 +28,12 @@ class Syntax(NamedTuple):
 @cache
 def syntax_of(source: bytes) -> Syntax:
     """Parse a module. The result is the same under every supported version of Python."""
-    imports, strings, names = set[tuple[str, str]](), set[str](), set[str]()
-    places, before, depth = set[tuple[int, int, str]](), 0, 0
+    imports = set[tuple[str, str]]()
+    strings = set[str]()
+    names = set[str]()
+    places = set[tuple[int, int, str]]()
+    before = 0
+    depth = 0
 
     def statements(nodes: list[object]) -> Iterator[object]:
         nonlocal before, depth
@@ -57,7 +61,9 @@ def syntax_of(source: bytes) -> Syntax:
         if isinstance(node, ast.Attribute):
             names.add(node.attr)
         if isinstance(node, ast.AST):  # Python versions differ in their empty fields
-            return type(node).__name__, [(name, plain(it)) for name in node._fields if (it := getattr(node, name))]
+            return type(node).__name__, [
+                (name, plain(value)) for name in node._fields if (value := getattr(node, name))
+            ]
         return [*statements(node)] if isinstance(node, list) else node
 
     body = plain(ast.parse(source).body)
@@ -98,7 +104,8 @@ def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
             parts.append(
                 _hashed((syntax.logic, sorted((target(imported), local) for imported, local in syntax.imports)))
             )
-            parts += [_hashed((syntax.logic, sorted(syntax.places)))] * with_places
+            if with_places:
+                parts.append(_hashed((syntax.logic, sorted(syntax.places))))
     return _hashed(sorted(parts))
 
 
