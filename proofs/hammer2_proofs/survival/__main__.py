@@ -1,4 +1,4 @@
-"""The verification step ``survival``: the proofs of the page, its link to the protocol, mounting and snapshots."""
+"""The verification step ``survival``: proofs of the abstract protocol, its refinement, mounting and snapshots."""
 
 import sys
 import time
@@ -19,7 +19,7 @@ from hammer2_proofs.survival.invariants import INVARIANTS
 from hammer2_proofs.survival.machine import Machine
 from hammer2_proofs.survival.masters import Bounds, Exploration
 from hammer2_proofs.survival.shapes import CLIENTS, LOSSES, SLAVES, WRITES
-from hammer2_spec import survival as page
+from hammer2_spec import survival as abstract
 from hammer2_spec.protocol.model import ABORT
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -41,7 +41,8 @@ class Failed(Exception):
 
     def __init__(self, summary: str, detail: str = "", status: ExitStatus = ExitStatus.DIFFER) -> None:
         super().__init__(summary)
-        self.detail, self.status = detail, status
+        self.detail = detail
+        self.status = status
 
 
 def require(obligation: smt.Obligation, explain: Callable[[], str] | None = None) -> None:
@@ -75,7 +76,7 @@ def prove_page(update: Update) -> str:
 
 
 def prove_link(update: Update, sizes: Sequence[tuple[int, int, int]] = LINKS) -> str:
-    """Prove that the store's actions are steps of the page."""
+    """Prove that the store's actions are steps of the abstract protocol."""
     for size in sizes:
         for obligation in link.Link(*size).obligations():
             update(text=obligation.name)
@@ -124,7 +125,8 @@ def explore_mounting(update: Update, bounds: Sequence[Bounds] = EXPLORED) -> str
 def prove_mounting(update: Update) -> str:
     """Prove that no mount gives up a vote, explore that on several masters, and compare the store's mounts."""
     _prove(update, headers.MACHINE, headers.MACHINE)
-    explored, cases = explore_mounting(update), _compared("mounting", conformance.mounts())
+    explored = explore_mounting(update)
+    cases = _compared("mounting", conformance.mounts())
     return f"no mount gives up a vote (z3; {explored}; the store agrees in {cases:,} cases)"
 
 
@@ -166,10 +168,12 @@ def _ablate_rules(update: Update) -> int:
 def check_ablations(update: Update) -> str:
     """Check that every action can be taken, and that the proof fails without each safety mechanism."""
     taken = {action for action, state in ablations.tour() if state is not None}
-    for action in page.ACTIONS:
+    for action in abstract.ACTIONS:
         if action not in taken:
             raise Failed(f"vacuous: the example run does not take {action.__name__}")
-    induction, protocol, variants = Induction(), link.Link(3), list(ablations.variants())
+    induction = Induction()
+    protocol = link.Link(3)
+    variants = list(ablations.variants())
     for description, variant in variants:
         update(text=description)
         goal, _ = induction.counterexample(list(induction.of_action(variant)))

@@ -1,4 +1,8 @@
-"""Evidence that the proof is not vacuous: a run that takes every action, and variants for which the proof must fail."""
+"""Evidence that the proof is not vacuous: a run that takes every action, and variants for which the proof must fail.
+
+An *ablation* removes one guard or mechanism by editing a function's source. If the proof still succeeded, either the
+mechanism would be redundant or the proof would not check what it claims to.
+"""
 
 import ast
 import copy
@@ -9,22 +13,22 @@ from unittest.mock import patch
 
 from hammer2_proofs.smt.source import load, source_of
 from hammer2_spec import mounting, mounting_model, participation, snapshots
-from hammer2_spec import survival as page
+from hammer2_spec import survival as abstract
 from hammer2_spec.survival import Tid
 
 Function = Callable[..., Any]
 
 EDITS: Final = (
-    (page.promise, "reports its disk, not its memory", "master.memory", "master.disk"),
-    (page.promise, "is given twice for one epoch", "epoch <= master.promised", "epoch < master.promised"),
-    (page.promise, "is not stored", "promised=client.epoch", "promised=master.promised"),
-    (page.win, "counts void promises", "voters(s, client)", "client.votes"),
-    (page.win, "keeps the adopted version's tid", "Version(tid, client.prior.writes)", "client.prior"),
-    (page.confirm, "looks at the memory, not the disk", "master.disk", "master.memory"),
-    (page.lose_disk, "forgets earlier replacements", "s.masters[n].records | new", "new"),
-    (page.resync, "sends an uncommitted version", "incoming=committed", "incoming=client.version"),
+    (abstract.promise, "reports its disk, not its memory", "master.memory", "master.disk"),
+    (abstract.promise, "is given twice for one epoch", "epoch <= master.promised", "epoch < master.promised"),
+    (abstract.promise, "is not stored", "promised=client.epoch", "promised=master.promised"),
+    (abstract.win, "counts void promises", "voters(s, client)", "client.votes"),
+    (abstract.win, "keeps the adopted version's tid", "Version(tid, client.prior.writes)", "client.prior"),
+    (abstract.confirm, "looks at the memory, not the disk", "master.disk", "master.memory"),
+    (abstract.lose_disk, "forgets earlier replacements", "s.masters[n].records | new", "new"),
+    (abstract.resync, "sends an uncommitted version", "incoming=committed", "incoming=client.version"),
 )
-"""Mechanisms of the page that are no guard: the action, the fault, and the text with its replacement."""
+"""Mechanisms of the abstract protocol that are no guard: the action, the fault, and the text with its replacement."""
 
 MECHANISMS: Final[Mapping[str, str]] = {
     "promise": "Promise",
@@ -45,7 +49,7 @@ MECHANISMS: Final[Mapping[str, str]] = {
     "stamp_last": "SyncBegin",
     "spare_kept_version": "FreeSpace",
 }
-"""The protocol's safety mechanisms, each with an action that the page does not match without it."""
+"""The protocol's safety mechanisms, each with an action that the abstract protocol does not match without it."""
 
 MOUNTING: Final = (
     (mounting.unsettled_vote, "an unsettled choice votes", "min(chosen, current(slots, Wishes()))", "chosen"),
@@ -122,8 +126,8 @@ def _without_each_guard(action: Function) -> Iterator[tuple[str, Function]]:
 
 
 def variants() -> Iterator[tuple[str, Function]]:
-    """Yield each action of the page without one guard or other mechanism, and a description."""
-    for action in page.ACTIONS:
+    """Yield each action of the abstract protocol without one guard or other mechanism, and a description."""
+    for action in abstract.ACTIONS:
         for change, variant in _without_each_guard(action):
             yield f"{action.__name__} {change}", variant
     for action, fault, old, new in EDITS:
@@ -132,23 +136,28 @@ def variants() -> Iterator[tuple[str, Function]]:
 
 def _commit(c: int, *masters: int) -> Iterator[tuple[Any, ...]]:
     for n in masters:
-        yield from ((page.send, c, n), (page.accept, n), (page.flush, n), (page.confirm, c, n))
-    yield page.commit, c
+        yield from ((abstract.send, c, n), (abstract.accept, n), (abstract.flush, n), (abstract.confirm, c, n))
+    yield abstract.commit, c
 
 
-def tour() -> Iterator[tuple[Function, page.State | None]]:
-    """Run the page in CPython: write 0, replace master 0's disk, and read through it. Stop at a disabled step."""
-    epoch = page.Epoch(1)
+def tour() -> Iterator[tuple[Function, abstract.State | None]]:
+    """In CPython, write 0, replace master 0's disk, and read through it. Stop at a disabled step."""
+    epoch = abstract.Epoch(1)
     steps: list[tuple[Any, ...]] = [
-        *((page.elect, 0, epoch), (page.promise, 0, 0), (page.promise, 0, 1), (page.win, 0, Tid(epoch, 0))),
+        *(
+            (abstract.elect, 0, epoch),
+            (abstract.promise, 0, 0),
+            (abstract.promise, 0, 1),
+            (abstract.win, 0, Tid(epoch, 0)),
+        ),
         *_commit(0, 0, 1),
-        *((page.begin, 0, Tid(epoch, 1), frozenset({0})), *_commit(0, 0, 1)),
-        *((page.crash, 1), (page.lose_disk, 0, 1)),
-        *((page.begin, 0, Tid(epoch, 2), frozenset({1})), *_commit(0, 1, 2)),
-        *((page.resync, 0, 0), (page.refill, 0)),
-        *((page.read, 1, 0), (page.confirm, 1, 0), (page.confirm, 1, 2), (page.commit, 1)),
+        *((abstract.begin, 0, Tid(epoch, 1), frozenset({0})), *_commit(0, 0, 1)),
+        *((abstract.crash, 1), (abstract.lose_disk, 0, 1)),
+        *((abstract.begin, 0, Tid(epoch, 2), frozenset({1})), *_commit(0, 1, 2)),
+        *((abstract.resync, 0, 0), (abstract.refill, 0)),
+        *((abstract.read, 1, 0), (abstract.confirm, 1, 0), (abstract.confirm, 1, 2), (abstract.commit, 1)),
     ]
-    state = page.State((page.Master(),) * 3, (page.Client(),) * 2)
+    state = abstract.State((abstract.Master(),) * 3, (abstract.Client(),) * 2)
     for action, *arguments in steps:
         state = action(state, *arguments)
         yield action, state

@@ -70,7 +70,8 @@ def _specified(disk: Disk, *, is_writable: bool) -> tuple[int, Slots]:
 
 def mounts() -> Iterator[str]:
     """Mount every state that one write can leave on a disk. Yield a difference, or the empty string, for each case."""
-    exploration, medium = Exploration(Bounds(masters=1, writes=1, bad_headers=True)), _Medium()
+    exploration = Exploration(Bounds(masters=1, writes=1, bad_headers=True))
+    medium = _Medium()
     exploration.refuting_run()
     states = sorted({disk.slots for (disk,) in exploration.reached})
     for slots, bad, adopt, undo, is_writable in product(

@@ -26,8 +26,10 @@ from hammer2_spec.mounting_model import ACTIONS, THEOREM, Disk, Phase
 
 def _surround(slots: Slots, v: int) -> bool:
     """Return whether the valid headers fit a vote for v. Settling v + 1 may have put it in v's second slot."""
-    first, second = slots[first_slot(v)], slots[second_slot(v)]
-    next_first, next_second = slots[first_slot(v + 1)], slots[second_slot(v + 1)]
+    first = slots[first_slot(v)]
+    second = slots[second_slot(v)]
+    next_first = slots[first_slot(v + 1)]
+    next_second = slots[second_slot(v + 1)]
     return (
         (first < 0 or first == v)
         and (second < 0 or second == v or (second == v + 1 and v - 1 not in (next_first, next_second)))

@@ -1,4 +1,10 @@
-"""The proof of the page for any size: its invariants are inductive, and imply the theorem."""
+"""The proof of the abstract protocol for any size: its invariants are inductive, and imply the theorem.
+
+There are three kinds of goals: each invariant holds at the start, each action keeps each invariant, and the invariants
+imply the theorem. A goal assumes only its own invariant and those that ``SUPPORT`` lists for it, which keeps the
+queries small. Leaving one out can make the proof fail, but cannot make it unsound. The *history* is ghost state, which
+invariants may read and actions do not.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
@@ -52,7 +58,7 @@ def _arbitrary(function: Function, prefix: str) -> dict[str, Any]:
 
 
 class Induction:
-    """The obligations of the page."""
+    """The obligations of the abstract protocol."""
 
     def __init__(self) -> None:
         self._lifter = logic.lifter()
@@ -70,13 +76,17 @@ class Induction:
 
     def _holds(self, invariant: Function, state: State, past: History, instance: Sequence[Element]) -> Truth:
         given = (state, past) if History in parameters(invariant).values() else (state,)
-        return self._lift(invariant, *given, *(logic.members(x) if x.domain is MAJORITY else x for x in instance))
+        return self._lift(
+            invariant,
+            *given,
+            *(logic.members(element) if element.domain is MAJORITY else element for element in instance),
+        )
 
     @cached_property
     def _axioms(self) -> tuple[Truth, ...]:
         return logic.axioms()
 
-    def _everywhere(self, invariant: Function) -> Truth:
+    def _quantified(self, invariant: Function) -> Truth:
         """Return an invariant of the state before a step, for all values of its parameters."""
         if invariant not in self._universal:
             variables = list(_arbitrary(invariant, "all").values())
@@ -85,20 +95,20 @@ class Induction:
 
     def _assumed(self, claim: Function, arguments: Sequence[Any]) -> Iterator[Truth]:
         """Yield the invariants that support a claim. Some are instantiated for these values, and what they hold."""
-        terms = [self.history.newest, *(x for x in arguments if isinstance(x, Element))]
-        for x in list(terms):
-            if x.domain is CLIENT:
-                terms += [self.state.clients.at(x).version.tid, self.state.clients.at(x).epoch]
-            elif x.domain is MASTER:
-                terms.append(self.state.masters.at(x).incoming.tid)
+        terms = [self.history.newest, *(element for element in arguments if isinstance(element, Element))]
+        for element in list(terms):
+            if element.domain is CLIENT:
+                terms += [self.state.clients.at(element).version.tid, self.state.clients.at(element).epoch]
+            elif element.domain is MASTER:
+                terms.append(self.state.masters.at(element).incoming.tid)
         for invariant in (invariant for invariant in INVARIANTS if invariant is claim or invariant in SUPPORT[claim]):
             if invariant not in INSTANTIATED:
-                yield self._everywhere(invariant)
+                yield self._quantified(invariant)
                 continue
             (parameter,) = _arbitrary(invariant, "all").values()
-            for x in (term for term in terms if term.domain is parameter.domain):
-                if (key := (invariant, x.term.get_id())) not in self._instances:
-                    self._instances[key] = x, self._holds(invariant, self.state, self.history, [x])
+            for element in (term for term in terms if term.domain is parameter.domain):
+                if (key := (invariant, element.term.get_id())) not in self._instances:
+                    self._instances[key] = element, self._holds(invariant, self.state, self.history, [element])
                 yield self._instances[key][1]
 
     def _obligation(self, name: str, hypotheses: Sequence[Truth], goal: Truth) -> Obligation:
@@ -106,7 +116,8 @@ class Induction:
 
     def start(self) -> Iterator[Goal]:
         """Yield the base cases."""
-        state, hypotheses = logic.initial(), (*self._axioms, self._lift(history.initially, self.history))
+        state = logic.initial()
+        hypotheses = (*self._axioms, self._lift(history.initially, self.history))
         for invariant in INVARIANTS:
             instance = _arbitrary(invariant, "at")
             goal = self._holds(invariant, state, self.history, list(instance.values()))
@@ -122,7 +133,8 @@ class Induction:
             past = self._lift(update, self.state, past, *arguments.values())
         enabled = negation(after.none)
         given = [*self._axioms, enabled]
-        for lemma in LEMMAS_OF_WINNING if action.__name__ == "win" else ():
+        lemmas = LEMMAS_OF_WINNING if action.__name__ == "win" else ()
+        for lemma in lemmas:
             goal = self._holds(lemma, self.state, self.history, [arguments["c"]])
             hypotheses = (*given, *self._assumed(lemma, [arguments["c"]]))
             yield Goal(
@@ -163,7 +175,7 @@ class Induction:
 
         The goals are of one action, or of none. Raises NotReproduced.
         """
-        given = [*self._axioms, *map(self._everywhere, INVARIANTS), goals[0].enabled]
+        given = [*self._axioms, *map(self._quantified, INVARIANTS), goals[0].enabled]
         broken = [self._small(negation(goal.obligation.goal)) for goal in goals]
         model = find_model([*map(self._small, given), disjunction(*broken)])
         if not callable(model):
@@ -171,7 +183,7 @@ class Induction:
         goal = next(goal for goal, fails in zip(goals, broken, strict=True) if values.concrete_truth(fails, model))
         read = Reader(self._small, model)
         arguments, instance = (
-            {name: read(x) for name, x in bindings.items()} for bindings in (goal.arguments, goal.instance)
+            {name: read(value) for name, value in bindings.items()} for bindings in (goal.arguments, goal.instance)
         )
         return goal, described(read(goal.state), goal.action, arguments, instance)
 

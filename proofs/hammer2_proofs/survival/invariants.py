@@ -114,7 +114,8 @@ def filled_masters_keep_their_promises(s: State, h: History, n: MasterId) -> boo
 
 def disks_never_go_back(s: State, h: History, n: MasterId, t: Tid) -> bool:
     """A filled disk has the highest tid that its master ever stored, and its memory is not behind it."""
-    master, stored = s.masters[n], h.masters[n].stored
+    master = s.masters[n]
+    stored = h.masters[n].stored
     if t in stored and (t not in h.proposed or not (master.blank or t <= master.disk.tid)):
         return False
     return EMPTY.tid in stored and master.disk.tid in stored and master.disk.tid <= master.memory.tid
@@ -130,7 +131,8 @@ def blank_masters_wait_for_a_commit(s: State, h: History, n: MasterId) -> bool:
 
 def a_refill_is_newer_than_the_lost_disk(s: State, h: History, n: MasterId, t: Tid, u: Tid) -> bool:
     """A version that records a blank disk is abandoned if its master stored a later one or is bound to one."""
-    master, past = s.masters[n], h.masters[n]
+    master = s.masters[n]
+    past = h.masters[n]
     is_older = t.epoch < past.bound or (u in past.stored and t < u)
     return not (master.blank and t in h.proposed and master.record <= h.writes[t] and is_older) or t in h.abandoned
 
@@ -145,7 +147,8 @@ def masters_are_bound_to_won_epochs(_s: State, h: History, n: MasterId) -> bool:
 
 def promises_bind_until_forgotten(s: State, h: History, c: ClientId, n: MasterId, t: Tid) -> bool:
     """A master that has promised refuses earlier epochs, and holds nothing of them above what it reported."""
-    client, master = s.clients[c], s.masters[n]
+    client = s.clients[c]
+    master = s.masters[n]
     if not _has_promise(s, h, c, n):
         return True
     is_hidden = _holds(s, h, n, t) and t.epoch < client.epoch and t > client.prior.tid
@@ -154,7 +157,8 @@ def promises_bind_until_forgotten(s: State, h: History, c: ClientId, n: MasterId
 
 def elections_know_of_later_disks(s: State, _h: History, c: ClientId, n: MasterId) -> bool:
     """An election's evidence is of earlier epochs. A voter that is blank has a later disk than the one that voted."""
-    client, master = s.clients[c], s.masters[n]
+    client = s.clients[c]
+    master = s.masters[n]
     if client.phase != Phase.ELECT:
         return True
     if n not in client.votes:
@@ -206,7 +210,8 @@ def a_majority_refuses_each_won_epoch(s: State, h: History, epoch: Epoch) -> boo
 
 def sessions_have_distinct_epochs(s: State, _h: History, c: ClientId, d: ClientId) -> bool:
     """An epoch has at most one session."""
-    one, other = s.clients[c], s.clients[d]
+    one = s.clients[c]
+    other = s.clients[d]
     return c == d or not _in_session(one) or not _in_session(other) or one.epoch != other.epoch
 
 
@@ -233,7 +238,8 @@ def confirmed_versions_were_stored(s: State, h: History, c: ClientId, n: MasterI
 
 def a_majority_confirms_no_stale_read(s: State, h: History, c: ClientId) -> bool:
     """A majority had stored the newest commit when a read began, and confirms no older version."""
-    client, floor = s.clients[c], h.clients[c].floor
+    client = s.clients[c]
+    floor = h.clients[c].floor
     current = {
         n
         for n, past in enumerate(h.masters)
@@ -305,8 +311,11 @@ def committed_versions_form_a_chain(_s: State, h: History, t: Tid, u: Tid) -> bo
 
 
 def equal_tids_have_equal_writes(s: State, c: ClientId, n: MasterId, k: MasterId) -> bool:
-    """A tid names one version. The link to the protocol, which sends differences between versions, relies on this."""
-    memory, prior, one, other = s.masters[n].memory, s.clients[c].prior, s.masters[n].disk, s.masters[k].disk
+    """A tid names one version. The refinement proof needs this, since the store sends only differences."""
+    memory = s.masters[n].memory
+    prior = s.clients[c].prior
+    one = s.masters[n].disk
+    other = s.masters[k].disk
     return (memory.tid != prior.tid or memory.writes == prior.writes) and (
         one.tid != other.tid or one.writes == other.writes
     )

@@ -1,7 +1,12 @@
-"""The proof that the protocol which the store runs takes only steps of the page.
+"""The refinement proof: the protocol that the store runs takes only steps of the abstract protocol.
 
-For each action of the store's ``Control``, ``_plan`` names the steps of the page that it stands for. z3 proves that in
-related states these steps are enabled and lead to related states. A wrong plan can only make the proof fail.
+For each action of the store's ``Control``, ``_plan`` names the abstract steps that it stands for. z3 proves that in
+related states (see ``relation``) these steps are enabled and lead to related states. The initial states are related
+too, so by induction every run of the store has an abstract run, and the theorems of ``hammer2_spec.survival`` carry
+over. The plan need not be trusted: a wrong one can only make the proof fail.
+
+As in the specification, ``m`` is the setup, ``s`` a state, ``c`` a client, and ``i`` or ``n`` a node. Public names and
+messages call the abstract protocol "page".
 """
 
 from collections.abc import Callable, Iterator
@@ -32,7 +37,7 @@ from hammer2_proofs.survival.shapes import (
     plain,
     record_at,
 )
-from hammer2_spec import survival as page
+from hammer2_spec import survival as abstract
 from hammer2_spec.protocol import model
 from hammer2_spec.protocol.reading import has_new_write, quorum_answers
 from hammer2_spec.protocol.state import (
@@ -75,7 +80,7 @@ _NEW_WRITES: Final = {"Win": _nothing, "Begin": _next_write, "BeginAgain": _noth
 
 
 class PageStep(NamedTuple):
-    """An action of the page with its arguments, and the condition under which it is taken."""
+    """An action of the abstract protocol with its arguments, and the condition under which it is taken."""
 
     when: Truth
     action: Function
@@ -87,21 +92,26 @@ class Link:
 
     def __init__(self, masters: int, clients: int = CLIENTS, slaves: int = SLAVES) -> None:
         """Use the setup and the initial state of the store itself."""
-        self.clients, self.slaves = clients, slaves
+        self.clients = clients
+        self.slaves = slaves
         control = Control([0] * (masters + slaves), masters, self.clients, writes=WRITES, replacements=LOSSES)
-        self.masters, self.setup = masters, control.setup
-        self._first = control.state, page.State((page.Master(),) * masters, (page.Client(),) * (self.clients + 1))
+        self.masters = masters
+        self.setup = control.setup
+        self._initial_states = (
+            control.state,
+            abstract.State((abstract.Master(),) * masters, (abstract.Client(),) * (self.clients + 1)),
+        )
         self._lifter = Lifter({replaced: unbounded.replaced})
         self.state: Any = State(
             tuple(any_record(f"node{i}", Node, clients) for i in range(masters + slaves)),
             tuple(any_record(f"client{c}", Client, clients) for c in range(self.clients)),
         )._replace(known=any_bits("known", (1 << WRITES + LOSSES) - 1), begun=any_bits("begun", WRITES))  # type: ignore[arg-type]  # symbolic
-        self.page: Any = any_like("page", self._first[1], masters)
+        self.page: Any = any_like("page", self._initial_states[1], masters)
         self._sizes = {model.CLIENTS: self.clients, model.NODES: masters + slaves, model.MASTERS: masters}
-        self._c, self._i = any_bits("c", self.clients - 1), any_bits("i", masters + slaves - 1)
+        self._client_id, self._node_id = any_bits("c", self.clients - 1), any_bits("i", masters + slaves - 1)
 
     def without(self, mechanism: str) -> "Link":
-        """Return the link of a protocol that lacks a mechanism."""
+        """Return the refinement proof of a protocol that lacks a mechanism."""
         other = copy(self)
         other.setup = self.setup._replace(**{mechanism: False})  # type: ignore[arg-type]  # a mechanism is a bool
         return other
@@ -115,8 +125,10 @@ class Link:
     def _value(self, function: Function, *arguments: Any) -> Any:  # noqa: ANN401 - symbolic
         return self._lift(function, *arguments)[0]
 
-    def _related(self, state: State, other: page.State) -> Truth:
-        return conjunction(*(x for part in RELATION for x in self._lift(part, self.setup, state, other)))
+    def _related(self, state: State, abstract_state: abstract.State) -> Truth:
+        return conjunction(
+            *(condition for part in RELATION for condition in self._lift(part, self.setup, state, abstract_state))
+        )
 
     def _is_below(self, index: Bits, size: int) -> Truth:
         return values.contains(tuple(range(size)), index)
@@ -126,81 +138,106 @@ class Link:
         return (z3.simplify(self._related(self.state, self.page)),)
 
     def _lemma(self, action: Action[Any, Any]) -> Iterator[Truth]:
-        """Yield instances of a proved invariant of the page, whose state is reachable by induction."""
+        """Yield instances of a proved invariant of the abstract protocol, whose state is reachable by induction."""
         if action.name in READS:
             instances = [(0, n, k) for n, k in combinations(range(self.masters), 2)]
+        elif len(action.over) == 2:
+            instances = [(c, n, n) for c in range(self.clients) for n in range(self.masters)]
         else:
-            instances = [(c, n, n) for c in range(self.clients) for n in range(self.masters)] * (len(action.over) == 2)
+            instances = []
         return (self._value(equal_tids_have_equal_writes, self.page, *instance) for instance in instances)
 
     def _plan(self, name: str, after: Any) -> Iterator[PageStep]:  # noqa: ANN401 - symbolic; one case for each action
-        """Yield the page's steps for an action. Those that are not listed change nothing on the page."""
-        c, i, is_master = self._c, self._i, self._is_below(self._i, self.masters)
+        """Yield the abstract steps for an action. An action that is not listed leaves the abstract state unchanged."""
+        c = self._client_id
+        i = self._node_id
+        is_master = self._is_below(self._node_id, self.masters)
         client, node = record_at(self.state.clients, c), record_at(self.state.nodes, i)
         if name in _NEW_WRITES:
-            then = record_at(after.clients, c)
-            tid = page.Tid(self._value(epoch_of, then.tid), self._value(sequence_of, then.tid))
-            writes = self._value(writes_in, self.setup, self._value(_NEW_WRITES[name], self.setup, self.state))
-            yield PageStep(True, page.win, (c, tid)) if name == "Win" else PageStep(True, page.begin, (c, tid, writes))
+            yield self._proposal_step(name, after)
         match name:
             case "Elect" | "Preempt":
-                yield PageStep(True, page.elect, (c, record_at(after.clients, c).epoch))
+                yield PageStep(True, abstract.elect, (c, record_at(after.clients, c).epoch))
             case "Promise":
-                yield PageStep(True, page.promise, (c, i))
+                yield PageStep(True, abstract.promise, (c, i))
             case "Restamp" | "Deliver":
-                yield PageStep(is_master, page.send, (c, i))
-                yield PageStep(is_master, page.accept, (i,))
+                yield PageStep(is_master, abstract.send, (c, i))
+                yield PageStep(is_master, abstract.accept, (i,))
             case "Ready" | "Acknowledge":
-                yield PageStep(True, page.commit, (c,))
+                yield PageStep(True, abstract.commit, (c,))
             case "WriteFail" | "NoSpace" | "FlushFail" | "Disconnect":
-                yield PageStep(is_master, page.crash, (i,))
+                yield PageStep(is_master, abstract.crash, (i,))
             case "SyncBegin":
                 recovers = equal(client.phase, Phase.RECOVER)
-                yield PageStep(is_master, page.crash, (i,))
-                yield PageStep(conjunction(is_master, recovers), page.send, (c, i))
-                yield PageStep(conjunction(is_master, negation(recovers)), page.resync, (c, i))
+                yield PageStep(is_master, abstract.crash, (i,))
+                yield PageStep(conjunction(is_master, recovers), abstract.send, (c, i))
+                yield PageStep(conjunction(is_master, negation(recovers)), abstract.resync, (c, i))
             case "Flush" | "SyncFinish":
                 if name == "SyncFinish":
-                    yield PageStep(conjunction(is_master, node.blank), page.refill, (i,))
-                    yield PageStep(conjunction(is_master, negation(node.blank)), page.accept, (i,))
-                yield PageStep(is_master, page.flush, (i,))
-                for d in range(self.clients):
-                    had, has = (self._value(holds_reply, record, d) for record in (node, record_at(after.nodes, i)))
-                    yield PageStep(conjunction(is_master, negation(had), has), page.confirm, (d, i))
+                    yield PageStep(conjunction(is_master, node.blank), abstract.refill, (i,))
+                    yield PageStep(conjunction(is_master, negation(node.blank)), abstract.accept, (i,))
+                yield PageStep(is_master, abstract.flush, (i,))
+                yield from self._confirmation_steps(node, after, is_master)
             case "LoseMedia":
                 for loss in range(1, LOSSES + 1):
                     yield PageStep(
-                        equal(record_at(after.nodes, i).media_lost, loss), page.lose_disk, (i, WRITES + loss - 1)
+                        equal(record_at(after.nodes, i).media_lost, loss), abstract.lose_disk, (i, WRITES + loss - 1)
                     )
             case "Read" | "ReadAgain":
-                reader = self.clients  # the page has one more client, for hard reads
-                first: Any = 0
-                for n in reversed(range(self.masters)):
-                    first = choose(self._value(READS[name], self.setup, self.state, n), n, first)
-                yield PageStep(True, page.read, (reader, first))
-                tid = record_at(self.state.nodes, first).durable_tid
-                for n, other in enumerate(self.state.nodes[: self.masters]):
-                    agrees = conjunction(negation(other.blank), equal(other.durable_tid, tid))
-                    yield PageStep(agrees, page.confirm, (reader, n))
-                yield PageStep(True, page.commit, (reader,))
+                yield from self._read_steps(name)
+
+    def _proposal_step(self, name: str, after: Any) -> PageStep:  # noqa: ANN401 - symbolic
+        """Return the abstract step in which a client proposes a version, with the tid that the store chose."""
+        client = record_at(after.clients, self._client_id)
+        tid = abstract.Tid(self._value(epoch_of, client.tid), self._value(sequence_of, client.tid))
+        writes = self._value(writes_in, self.setup, self._value(_NEW_WRITES[name], self.setup, self.state))
+        if name == "Win":
+            return PageStep(True, abstract.win, (self._client_id, tid))
+        return PageStep(True, abstract.begin, (self._client_id, tid, writes))
+
+    def _confirmation_steps(self, node: Any, after: Any, is_master: Truth) -> Iterator[PageStep]:  # noqa: ANN401 - symbolic
+        """Yield a confirmation for each client to which the action adds a reply of the node."""
+        for c in range(self.clients):
+            node_after = record_at(after.nodes, self._node_id)
+            had_reply = self._value(holds_reply, node, c)
+            has_reply = self._value(holds_reply, node_after, c)
+            yield PageStep(conjunction(is_master, negation(had_reply), has_reply), abstract.confirm, (c, self._node_id))
+
+    def _read_steps(self, name: str) -> Iterator[PageStep]:
+        """Yield the steps of a hard read: take one master's version, let its holders confirm it, and commit."""
+        reader = self.clients  # the abstract protocol has one more client, for hard reads
+        first: Any = 0
+        for n in reversed(range(self.masters)):
+            first = choose(self._value(READS[name], self.setup, self.state, n), n, first)
+        yield PageStep(True, abstract.read, (reader, first))
+        tid = record_at(self.state.nodes, first).durable_tid
+        for n, master in enumerate(self.state.nodes[: self.masters]):
+            agrees = conjunction(negation(master.blank), equal(master.durable_tid, tid))
+            yield PageStep(agrees, abstract.confirm, (reader, n))
+        yield PageStep(True, abstract.commit, (reader,))
 
     def of_action(self, action: Action[Any, Any]) -> Obligation:
-        """Return the obligation that an action raises nothing, and is matched by the page."""
-        indices = [self._c if domain == model.CLIENTS else self._i for domain in action.over]
-        in_range = [self._is_below(x, self._sizes[domain]) for x, domain in zip(indices, action.over, strict=True)]
+        """Return the obligation that an action raises nothing, and is matched by the abstract protocol."""
+        indices = [self._client_id if domain == model.CLIENTS else self._node_id for domain in action.over]
+        in_range = [
+            self._is_below(index, self._sizes[domain]) for index, domain in zip(indices, action.over, strict=True)
+        ]
         result, is_defined = self._lift(action.step, self.setup, self.state, *indices)
         result = values.optional(result)
         required: list[Truth] = []
         after = fitted(result.value or self.state, self.state, required)
-        plan, other = list(self._plan(action.name, after)), self.page
+        plan = list(self._plan(action.name, after))
+        abstract_state = self.page
         for when, step, arguments in plan:
-            taken, raises_nothing = self._lift(step, other, *arguments)
+            taken, raises_nothing = self._lift(step, abstract_state, *arguments)
             taken = values.optional(taken)
             required.append(disjunction(negation(when), conjunction(raises_nothing, negation(taken.none))))
-            other = choose(when, taken.value or other, other)
-        other = fitted(other, self.page, required)
+            abstract_state = choose(when, taken.value or abstract_state, abstract_state)
+        abstract_state = fitted(abstract_state, self.page, required)
         required.append(self._value(_counts_its_write, self.state, after, action.name == "Begin"))
-        goal = conjunction(is_defined, disjunction(result.none, conjunction(*required, self._related(after, other))))
+        goal = conjunction(
+            is_defined, disjunction(result.none, conjunction(*required, self._related(after, abstract_state)))
+        )
 
         def reproduce(read: Read) -> str:
             steps = [(step, plain(read(arguments))) for when, step, arguments in plan if read(when)]
@@ -230,7 +267,7 @@ class Link:
         indices: tuple[int, ...],
         steps: list[tuple[Function, tuple[Any, ...]]],
         state: State,
-        other: page.State,
+        abstract_state: abstract.State,
     ) -> str:
         """Run a counterexample in CPython, and describe it. Raises NotReproduced."""
         call = f"{action.name}({', '.join(map(str, indices))})"
@@ -244,9 +281,9 @@ class Link:
         before = set(lines)
         lines += [f"  the step {call} gives", *(line for line in described(self.setup, after) if line not in before)]
         for step, arguments in steps:
-            if (other := step(other, *arguments)) is None:
+            if (abstract_state := step(abstract_state, *arguments)) is None:
                 return "\n".join([*lines, f"  but the page does not allow {step.__name__}"])
-        broken = [part.__name__.replace("_", " ") for part in RELATION if not part(self.setup, after, other)]
+        broken = [part.__name__.replace("_", " ") for part in RELATION if not part(self.setup, after, abstract_state)]
         if not _counts_its_write(state, after, action.name == "Begin"):
             broken.append("begun counts the writes")
         fits: list[Truth] = []
@@ -254,7 +291,7 @@ class Link:
         if not broken and all(fits):
             raise NotReproduced(f"the page matches {call} in {state}")
         lines.append(f"  which breaks: {', '.join(broken) or 'every field is within its range'}")
-        return "\n".join([*lines, *differences(self.setup, after, other)])
+        return "\n".join([*lines, *differences(self.setup, after, abstract_state)])
 
     @property
     def _size(self) -> str:
@@ -267,17 +304,17 @@ class Link:
 
     def obligations(self) -> Iterator[Obligation]:
         """Yield the axiom of majorities, the base case, and an obligation for each action of the store."""
-        one, two = (any_like(f"{name}.votes", frozenset(), self.masters) for name in ("one", "two"))
-        first, second = (self._value(page.is_majority, self.page, masters) for masters in (one, two))
-        meet = values.truth(values.bit_and(one, two, _defined))
+        left, right = (any_like(f"{name}.votes", frozenset(), self.masters) for name in ("one", "two"))
+        first, second = (self._value(abstract.is_majority, self.page, masters) for masters in (left, right))
+        meet = values.truth(values.bit_and(left, right, _defined))
         yield Obligation(f"{self._size}: two majorities intersect", (first, second), meet)
-        within = values.less_or_equal(one, two, _defined)
+        within = values.less_or_equal(left, right, _defined)
         yield Obligation(f"{self._size}: a set that contains a majority is one", (first, within), second)
         yield Obligation(f"{self._size}: every action of the store is lifted", (), ACTIONS.keys() == STEPS.keys())
         yield Obligation(
             f"{self._size}: a new store corresponds",
             (),
-            all(conjunct(self.setup, *self._first) for conjunct in RELATION),
+            all(conjunct(self.setup, *self._initial_states) for conjunct in RELATION),
         )
         for action in ACTIONS.values():
             yield self.of_action(action)

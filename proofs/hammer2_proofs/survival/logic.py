@@ -1,4 +1,9 @@
-"""The page in first-order logic: its sorts, their axioms, and symbolic values of its types."""
+"""The abstract protocol in first-order logic: its sorts, their axioms, and symbolic values of its types.
+
+Nothing here counts masters, which is why the proof covers any number of them. A majority is an element of a sort of its
+own, with the one axiom that two majorities share a master. ``link`` checks that axiom against the real ``is_majority``
+for the sizes of the refinement proof.
+"""
 
 from collections.abc import Callable, Mapping
 from functools import cache
@@ -10,21 +15,21 @@ from hammer2_proofs.smt import unbounded, values
 from hammer2_proofs.smt.unbounded import Domain, Element, Subset, Table, UnboundedLifter, exists, for_all
 from hammer2_proofs.smt.values import Bits, Truth, Value, conjunction
 from hammer2_proofs.survival.history import ClientHistory, MasterHistory
-from hammer2_spec import survival as page
+from hammer2_spec import survival as abstract
 from hammer2_spec.transition_system import replaced
 
 MASTER, CLIENT, WRITE, MAJORITY = Domain("Master"), Domain("Client"), Domain("Write"), Domain("Majority")
-EPOCH: Final = Domain("Epoch", page.EMPTY.tid.epoch)
-TID: Final = Domain("Tid", page.EMPTY.tid, {"epoch": EPOCH})
+EPOCH: Final = Domain("Epoch", abstract.EMPTY.tid.epoch)
+TID: Final = Domain("Tid", abstract.EMPTY.tid, {"epoch": EPOCH})
 DOMAINS: Final[Mapping[object, Domain]] = {
-    page.MasterId: MASTER,
-    page.ClientId: CLIENT,
-    page.Write: WRITE,
-    page.Majority: MAJORITY,
-    page.Epoch: EPOCH,
-    page.Tid: TID,
+    abstract.MasterId: MASTER,
+    abstract.ClientId: CLIENT,
+    abstract.Write: WRITE,
+    abstract.Majority: MAJORITY,
+    abstract.Epoch: EPOCH,
+    abstract.Tid: TID,
 }
-INDEXED_BY: Final = {page.Master: MASTER, MasterHistory: MASTER, page.Client: CLIENT, ClientHistory: CLIENT}
+INDEXED_BY: Final = {abstract.Master: MASTER, MasterHistory: MASTER, abstract.Client: CLIENT, ClientHistory: CLIENT}
 MEMBER: Final = z3.Function("member", MASTER.sort, MAJORITY.sort, z3.BoolSort())
 
 
@@ -35,12 +40,16 @@ def epoch_of(tid: Element) -> Element:
 
 def members(majority: Element) -> Subset:
     """Return the masters in a majority."""
-    return Subset(MASTER, lambda n: MEMBER(n.term, majority.term))
+    return Subset(MASTER, lambda master: MEMBER(master.term, majority.term))
 
 
 def axioms() -> tuple[Truth, ...]:
     """Return all that the proof knows of the sorts: tids are ordered by epoch first, and two majorities intersect."""
-    t, u, q, r, n = TID.fresh(), TID.fresh(), MAJORITY.fresh(), MAJORITY.fresh(), MASTER.fresh()
+    t = TID.fresh()
+    u = TID.fresh()
+    q = MAJORITY.fresh()
+    r = MAJORITY.fresh()
+    n = MASTER.fresh()
     return (
         *EPOCH.order(),
         *TID.order(),
@@ -52,13 +61,13 @@ def axioms() -> tuple[Truth, ...]:
 
 def _is_majority(s: Value, masters: Value) -> Truth:  # noqa: ARG001 - the signature of is_majority
     """Stand in for ``is_majority``: a set is a majority if it contains one. ``link`` checks that two intersect."""
-    q = MAJORITY.fresh()
-    return exists([q], members(q).operate("<=", members(q), masters))
+    majority = MAJORITY.fresh()
+    return exists([majority], members(majority).operate("<=", members(majority), masters))
 
 
 def lifter() -> UnboundedLifter:
-    """Return a lifter for the page."""
-    return UnboundedLifter({replaced: unbounded.replaced, page.is_majority: _is_majority})
+    """Return a lifter for the abstract protocol."""
+    return UnboundedLifter({replaced: unbounded.replaced, abstract.is_majority: _is_majority})
 
 
 @cache
@@ -71,26 +80,26 @@ def symbolic(name: str, kind: Any, *indices: Element) -> Any:  # noqa: ANN401 - 
     """Return an arbitrary value of a type, as uninterpreted functions of the indices."""
 
     def applied(label: str, result: z3.SortRef, *more: Element) -> z3.ExprRef:
-        terms = [x.term for x in (*indices, *more)]
+        terms = [element.term for element in (*indices, *more)]
         return z3.Function(label, *(term.sort() for term in terms), result)(*terms)
 
     if kind in DOMAINS:
         return Element(DOMAINS[kind], applied(name, DOMAINS[kind].sort))
     if kind is bool:
         return applied(name, z3.BoolSort())
-    if kind is page.Phase:
-        return Bits({k: applied(f"{name}.{k}", z3.BoolSort()) for k in range(max(page.Phase).bit_length())})
+    if kind is abstract.Phase:
+        return Bits({k: applied(f"{name}.{k}", z3.BoolSort()) for k in range(max(abstract.Phase).bit_length())})
     if get_origin(kind) is frozenset:
-        return Subset(DOMAINS[get_args(kind)[0]], lambda x: applied(name, z3.BoolSort(), x))
+        return Subset(DOMAINS[get_args(kind)[0]], lambda element: applied(name, z3.BoolSort(), element))
     if get_origin(kind) in (tuple, Mapping):
         first, second = get_args(kind)
         domain, entry = (INDEXED_BY[first], first) if second is ... else (DOMAINS[first], second)
-        return Table(domain, lambda x: symbolic(name, entry, *indices, x))
-    return kind(*(symbolic(f"{name}.{field}", of, *indices) for field, of in parameters(kind).items()))
+        return Table(domain, lambda element: symbolic(name, entry, *indices, element))
+    return kind(*(symbolic(f"{name}.{field}", field_type, *indices) for field, field_type in parameters(kind).items()))
 
 
 def initial() -> Any:  # noqa: ANN401 - a symbolic State
     """Return the state in which every field has its default."""
-    master, client = values.lifted_constant(page.Master()), values.lifted_constant(page.Client())
-    empty: Any = values.lifted_constant(page.State((), ()))
+    master, client = values.lifted_constant(abstract.Master()), values.lifted_constant(abstract.Client())
+    empty: Any = values.lifted_constant(abstract.State((), ()))
     return empty._replace(masters=Table(MASTER, lambda _: master), clients=Table(CLIENT, lambda _: client))

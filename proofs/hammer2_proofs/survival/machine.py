@@ -65,7 +65,8 @@ class Machine:
 
     def refuting_run(self, most_states: int) -> str:
         """Describe a shortest run that breaks the theorem. Return the empty string if so many states show none."""
-        steps, waiting = self.steps(), deque(self.initial)
+        steps = self.steps()
+        waiting = deque(self.initial)
         runs = {state: [f"    at the start: {self.shown(state)}"] for state in self.initial}
         while waiting and len(runs) < most_states:
             state = waiting.popleft()
@@ -86,7 +87,8 @@ class Machine:
             return conjunction(*(lifter.lift(claim, state) for claim in claims))
 
         def raises_nothing() -> Truth:
-            demanded, lifter.demanded = lifter.demanded, []
+            demanded = lifter.demanded
+            lifter.demanded = []
             return negation(disjunction(*(demand.when for demand in demanded)))
 
         holds_at_the_start = all(claim(state) for claim in self.invariants for state in self.initial)
@@ -116,7 +118,8 @@ class Machine:
         return f"  in this state, which has the invariants but need not be reachable\n    {self.shown(read(state))}"
 
     def _step_in(self, state: Any, step: Step, read: Read) -> str:  # noqa: ANN401 - symbolic
-        action, arguments = step[0], {name: read(x) for name, x in step[1].items()}
+        action = step[0]
+        arguments = {name: read(x) for name, x in step[1].items()}
         after = action(read(state), **arguments)
         broken = ", ".join(in_words(claim) for claim in self.invariants if not claim(after))
         taken = f"  the step {shown_step((action, arguments))} gives\n    {self.shown(after)}"

@@ -57,7 +57,8 @@ class Exploration:
                     continue
                 if not arguments.get("adopt") or max(after.seen) <= confirmed:
                     runs[after] = (*runs[disk], step)
-                    waiting += [after] * (after.phase != Phase.UNMOUNTED)
+                    if after.phase != Phase.UNMOUNTED:
+                        waiting.append(after)
         ends = {disk: run for disk, run in runs.items() if disk.phase == Phase.UNMOUNTED}
         votes = {*map(model.offered, runs)} - {NONE}
         return Visits(ends | {Disk(LOST, start.voted): ()}, min(votes, default=None))
@@ -65,7 +66,8 @@ class Exploration:
     def refuting_run(self) -> str:
         """Describe a run after which a majority can vote for less than a majority did, or return the empty string."""
         first = (Disk(),) * self._bounds.masters
-        self.reached, waiting = {first: None}, deque([first])
+        self.reached = {first: None}
+        waiting = deque([first])
         while waiting:
             disks = waiting.popleft()
             confirmed = max(map(_confirmed, disks))

@@ -1,10 +1,10 @@
-"""When a state of ``hammer2_spec.protocol`` stands for a state of the page. Written in the dialect.
+"""When a state of ``hammer2_spec.protocol`` stands for a state of the abstract protocol. Written in the dialect.
 
-Slaves, reachability, eligibility and the order of work have no counterpart on the page. Neither has an idle client:
+Slaves, reachability, eligibility and the order of work have no abstract counterpart. Neither has an idle client:
 its counterpart has simply stopped.
 """
 
-from hammer2_spec import survival as page
+from hammer2_spec import survival as abstract
 from hammer2_spec.protocol.inductive import in_session
 from hammer2_spec.protocol.state import (
     SEQUENCES,
@@ -24,17 +24,17 @@ from hammer2_spec.protocol.state import (
 
 def writes_in(m: Setup, content: int) -> set[int]:
     """Return a bit set of writes and records as a set."""
-    return {w for w in range(m.writes + m.losses) if (content >> w) & 1 == 1}
+    return {write for write in range(m.writes + m.losses) if (content >> write) & 1 == 1}
 
 
-def _is_version(m: Setup, version: page.Version, tid: int, content: int) -> bool:
+def _is_version(m: Setup, version: abstract.Version, tid: int, content: int) -> bool:
     epoch, sequence = version.tid
     if epoch < 0 or sequence < 0 or sequence >= SEQUENCES:
         return False
     return tid == epoch * SEQUENCES + sequence and version.writes == writes_in(m, content)
 
 
-def _is_master(m: Setup, s: State, master: page.Master, node: Node) -> bool:
+def _is_master(m: Setup, s: State, master: abstract.Master, node: Node) -> bool:
     if master.promised != node.promised or master.blank != node.blank:
         return False
     if not _is_version(m, master.disk, node.durable_tid, node.durable_content):
@@ -57,18 +57,18 @@ def _is_master(m: Setup, s: State, master: page.Master, node: Node) -> bool:
     return is_admitted and _is_version(m, master.incoming, node.snapshot_tid, node.snapshot_content)
 
 
-def _is_client(m: Setup, other: page.Client, client: Client, replies: set[int]) -> bool:
+def _is_client(m: Setup, counterpart: abstract.Client, client: Client, replies: set[int]) -> bool:
     if client.phase == Phase.IDLE:
         return not replies
-    phase: int = other.phase  # the two enumerations agree on their numbers
-    if phase != client.phase or other.epoch != client.epoch:
+    phase: int = counterpart.phase  # the two enumerations agree on their numbers
+    if phase != client.phase or counterpart.epoch != client.epoch:
         return False
     if client.phase == Phase.ELECT:
-        if other.votes != replies or (other.later and not client.stale_promise):
+        if counterpart.votes != replies or (counterpart.later and not client.stale_promise):
             return False
-        is_earlier = other.prior.tid.epoch < client.epoch if replies else client.prior_tid == 0
-        return is_earlier and client.epoch > 0 and _is_version(m, other.prior, client.prior_tid, client.content)
-    if client.phase != Phase.READY and other.votes != {i for i in range(m.masters) if i in replies}:
+        is_earlier = counterpart.prior.tid.epoch < client.epoch if replies else client.prior_tid == 0
+        return is_earlier and client.epoch > 0 and _is_version(m, counterpart.prior, client.prior_tid, client.content)
+    if client.phase != Phase.READY and counterpart.votes != {i for i in range(m.masters) if i in replies}:
         return False
     if client.phase == Phase.RECOVER and client.content != client.prior_content:
         return False
@@ -76,20 +76,20 @@ def _is_client(m: Setup, other: page.Client, client: Client, replies: set[int]) 
         return False
     return (
         in_session(client)
-        and _is_version(m, other.version, client.tid, client.content)
-        and _is_version(m, other.prior, client.prior_tid, client.prior_content)
-        and other.version.tid.epoch == client.epoch
-        and other.prior.tid <= other.version.tid
-        and other.prior.writes <= other.version.writes
+        and _is_version(m, counterpart.version, client.tid, client.content)
+        and _is_version(m, counterpart.prior, client.prior_tid, client.prior_content)
+        and counterpart.version.tid.epoch == client.epoch
+        and counterpart.prior.tid <= counterpart.version.tid
+        and counterpart.prior.writes <= counterpart.version.writes
     )
 
 
-def masters_correspond(m: Setup, s: State, p: page.State) -> bool:
+def masters_correspond(m: Setup, s: State, p: abstract.State) -> bool:
     """Each master has the promise and versions of its counterpart, and a running pass is a message to it."""
     return all(_is_master(m, s, master, s.nodes[i]) for i, master in enumerate(p.masters))
 
 
-def clients_correspond(m: Setup, s: State, p: page.State) -> bool:
+def clients_correspond(m: Setup, s: State, p: abstract.State) -> bool:
     """Each active client has the phase, versions and votes of its counterpart."""
     return all(
         _is_client(m, p.clients[c], client, {i for i, node in enumerate(s.nodes) if holds_reply(node, c)})
@@ -97,12 +97,12 @@ def clients_correspond(m: Setup, s: State, p: page.State) -> bool:
     )
 
 
-def known_writes_correspond(m: Setup, s: State, p: page.State) -> bool:
-    """A known write is known on the page, and the record of a future loss is unused."""
-    return writes_in(m, s.known) <= p.known and all(w < m.writes + losses_so_far(s) for w in p.used)
+def known_writes_correspond(m: Setup, s: State, p: abstract.State) -> bool:
+    """A known write is known in the abstract protocol, and the record of a future loss is unused."""
+    return writes_in(m, s.known) <= p.known and all(write < m.writes + losses_so_far(s) for write in p.used)
 
 
-def all_copies_are_whole(m: Setup, s: State, _p: page.State) -> bool:
+def all_copies_are_whole(m: Setup, s: State, _p: abstract.State) -> bool:
     """No copy is torn, a pass belongs to a client, and no slave counts as replaced."""
     if any(node.incomplete or node.promised < 0 or node.owner >= len(s.clients) for node in s.nodes):
         return False

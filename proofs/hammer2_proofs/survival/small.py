@@ -1,4 +1,4 @@
-"""Small instances of the page, on which z3 finds models quickly, and counterexamples in words."""
+"""Small instances of the abstract protocol, on which z3 finds models quickly, and counterexamples in words."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import combinations
@@ -23,14 +23,18 @@ class Small:
     def __init__(self, clients: int, epochs: int, tids: int, writes: int) -> None:
         majorities = list(combinations(range(MASTERS), MASTERS // 2 + 1))
         sizes = {MASTER: MASTERS, MAJORITY: len(majorities), CLIENT: clients, EPOCH: epochs, TID: tids, WRITE: writes}
-        self.members = {sort: [sort.named(f"{sort.name}{k}") for k in range(size)] for sort, size in sizes.items()}
-        self._finite = Finite({sort.sort: [x.term for x in them] for sort, them in self.members.items()})
+        self.members = {
+            sort: [sort.named(f"{sort.name}{index}") for index in range(size)] for sort, size in sizes.items()
+        }
+        self._finite = Finite(
+            {sort.sort: [element.term for element in elements] for sort, elements in self.members.items()}
+        )
         self._instances: dict[int, tuple[Truth, Truth]] = {}
         self._majorities = conjunction(
             *(
-                same_truth(members(q).has(n), k in chosen)
-                for q, chosen in zip(self.members[MAJORITY], majorities, strict=True)
-                for k, n in enumerate(self.members[MASTER])
+                same_truth(members(majority).has(master), index in chosen)
+                for majority, chosen in zip(self.members[MAJORITY], majorities, strict=True)
+                for index, master in enumerate(self.members[MASTER])
             )
         )
 
@@ -44,43 +48,52 @@ class Small:
 
 
 class Reader:
-    """Converts a model of a small instance to the page's Python values."""
+    """Converts a model of a small instance to the abstract protocol's Python values."""
 
     def __init__(self, small: Small, model: Model) -> None:
         self._model = model
-        self._members = {domain: self._distinct(domain, them) for domain, them in small.members.items()}
+        self._members = {domain: self._distinct(domain, elements) for domain, elements in small.members.items()}
 
-    def _distinct(self, domain: Domain, them: Sequence[Element]) -> list[Element]:
-        found = list({str(self._model(x.term)): x for x in them}.values())
+    def _distinct(self, domain: Domain, elements: Sequence[Element]) -> list[Element]:
+        found = list({str(self._model(element.term)): element for element in elements}.values())
         if domain.least is None:
             return found
-        return sorted(found, key=lambda x: sum(self._is(domain.at_most(y.term, x.term)) for y in found))
+        return sorted(
+            found, key=lambda element: sum(self._holds(domain.at_most(other.term, element.term)) for other in found)
+        )
 
-    def _is(self, condition: Truth) -> bool:
+    def _holds(self, condition: Truth) -> bool:
         return concrete_truth(condition, self._model)
 
-    def _number(self, x: Element) -> int:
-        return next((k for k, y in enumerate(self._members[x.domain]) if self._is(x.term == y.term)), 0)
+    def _number(self, element: Element) -> int:
+        return next(
+            (
+                index
+                for index, other in enumerate(self._members[element.domain])
+                if self._holds(element.term == other.term)
+            ),
+            0,
+        )
 
-    def __call__(self, x: Any) -> Any:  # noqa: ANN401 - a value of any of the page's types
+    def __call__(self, x: Any) -> Any:  # noqa: ANN401 - a value of any of the abstract protocol's types
         """Return a value in the model."""
         if isinstance(x, Element) and x.domain is TID:
             earlier = self._members[TID][: self._number(x)]
-            return Tid(self(epoch_of(x)), sum(self._is(epoch_of(t).term == epoch_of(x).term) for t in earlier))
+            return Tid(self(epoch_of(x)), sum(self._holds(epoch_of(tid).term == epoch_of(x).term) for tid in earlier))
         if isinstance(x, Element):
             return self(members(x)) if x.domain is MAJORITY else self._number(x)
         if isinstance(x, Subset):
-            return frozenset(self(y) for y in self._members[x.domain] if self._is(x.has(y)))
+            return frozenset(self(part) for part in self._members[x.domain] if self._holds(x.has(part)))
         if isinstance(x, Table):
-            return tuple(self(x.at(y)) for y in self._members[x.domain])
+            return tuple(self(x.at(part)) for part in self._members[x.domain])
         if isinstance(x, tuple):
-            return rebuilt(x, [self(y) for y in x])
+            return rebuilt(x, [self(part) for part in x])
         value = concrete(x, self._model)
         return frozenset(value.holds) if isinstance(value, Members) else value
 
 
 def shown(x: object) -> str:
-    """Format a value of the page."""
+    """Format a value of the abstract protocol."""
     if isinstance(x, Tid):
         return f"{x.epoch}.{x.sequence}"
     if isinstance(x, Version):
@@ -91,12 +104,16 @@ def shown(x: object) -> str:
 
 
 def _changes(name: str, old: Master | Client, new: Master | Client) -> Iterator[str]:
-    def field(label: str, x: object) -> str:
+    def field(label: str, value: object) -> str:
         if label == "phase":
-            return next((phase.name for phase in Phase if phase == x), Phase.IDLE.name)
-        return f"{label} {shown(x)}"
+            return next((phase.name for phase in Phase if phase == value), Phase.IDLE.name)
+        return f"{label} {shown(value)}"
 
-    if parts := [field(label, y) for label, x, y in zip(new._fields, old, new, strict=True) if x != y]:
+    if parts := [
+        field(label, new_value)
+        for label, value, new_value in zip(new._fields, old, new, strict=True)
+        if value != new_value
+    ]:
         yield f"    {name}: {', '.join(parts)}"
 
 
@@ -117,7 +134,7 @@ def described(
     """Describe a state and a step from it, which CPython takes. Raises NotReproduced."""
 
     def listed(named: Mapping[str, Any]) -> str:
-        return ", ".join(f"{name} = {shown(x)}" for name, x in named.items())
+        return ", ".join(f"{name} = {shown(value)}" for name, value in named.items())
 
     default = State((Master(),) * len(state.masters), (Client(),) * len(state.clients))
     lines = [f"  in this state of {len(state.masters)} masters (defaults omitted)", *differences(default, state)]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from hammer2_proofs.survival import invariants as it
-from hammer2_spec import survival as page
+from hammer2_spec import survival as abstract
 
 SUPPORT: Final[Mapping[Callable[..., bool], tuple[Callable[..., bool], ...]]] = {
     it.masters_hold_proposed_versions: (
@@ -136,7 +136,7 @@ SUPPORT: Final[Mapping[Callable[..., bool], tuple[Callable[..., bool], ...]]] = 
         it.a_forgotten_promise_spoils_its_majority,
     ),
     it.the_winners_epoch_is_new: (it.elections_know_of_later_disks, it.a_majority_refuses_each_won_epoch),
-    page.known_writes_survive: (
+    abstract.known_writes_survive: (
         it.masters_hold_proposed_versions,
         it.later_versions_contain_earlier_ones,
         it.a_majority_stored_each_committed_tid,
@@ -144,7 +144,7 @@ SUPPORT: Final[Mapping[Callable[..., bool], tuple[Callable[..., bool], ...]]] = 
         it.the_newest_commit_has_the_known_writes,
         it.disks_never_go_back,
     ),
-    page.committed_versions_are_nested: (
+    abstract.committed_versions_are_nested: (
         it.clients_hold_proposed_versions,
         it.later_versions_contain_earlier_ones,
         it.a_majority_refuses_each_abandoned_tid,
@@ -152,7 +152,7 @@ SUPPORT: Final[Mapping[Callable[..., bool], tuple[Callable[..., bool], ...]]] = 
         it.the_newest_commit_has_the_known_writes,
         it.confirmed_versions_were_stored,
     ),
-    page.reads_return_earlier_writes: (
+    abstract.reads_return_earlier_writes: (
         it.clients_hold_proposed_versions,
         it.later_versions_contain_earlier_ones,
         it.committed_versions_are_not_abandoned,
