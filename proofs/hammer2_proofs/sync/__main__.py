@@ -55,7 +55,9 @@ def main() -> None:
 @click.option("--deep", is_flag=True, help="Use the larger bounds.")
 def explore_all(deep: bool) -> None:
     """Explore small clusters in every arrival order, with disturbances at every point."""
-    table, total, counts = property_table(), 0, {}
+    table = property_table()
+    total = 0
+    counts = {}
     for column, repairs in (("repaired", REPAIRED), ("upstream", UPSTREAM), ("repaired_vote", repairs_of([VOTE]))):
         expected = {row.name for row in table if getattr(row, column) == "refuted"}
         refuted: set[str] = set()
@@ -108,7 +110,8 @@ def advice(derive: bool, seed: int) -> None:
 @seed_option()
 def random_runs(examples: int, minutes: int | None, seed: int) -> None:
     """Check the three patches and the property table on large random cases."""
-    deadline, done = monotonic() + 60 * (minutes or 0), 0
+    deadline = monotonic() + 60 * (minutes or 0)
+    done = 0
     with progress_display("random cases") as update:
         while monotonic() < deadline if minutes else done < examples:
             case = numbered_case(seed + done)

@@ -40,7 +40,9 @@ def problems_with(case: Case) -> Iterator[str]:
     for group in GROUPS:
         applied += group
         if (changed := both_histories(case, repairs_of(applied))) != histories:
-            before, histories, failing = _counted(failing), changed, violated_in(*changed)
+            before = _counted(failing)
+            histories = changed
+            failing = violated_in(*changed)
             yield from (f"{' + '.join(group)} breaks {name}" for name in sorted(failing - before))
     guaranteed = {*GUARANTEED}
     if case.halfway and case.refuse:

@@ -21,7 +21,8 @@ class Observed(Host):
 
     def observe(self, cause: Literal["change", "event", "pass"]) -> None:
         """Keep the present trees."""
-        nodes, own = self.moments[-1].nodes, self.case.own
+        nodes = self.moments[-1].nodes
+        own = self.case.own
         if cause == "event":
             nodes = tuple(None if root is None else save(root) for root in self.roots)
         elif cause == "change" and (root := self.roots[own]):

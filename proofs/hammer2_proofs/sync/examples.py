@@ -64,7 +64,8 @@ def smallest(finding: Finding, name: str) -> tuple[Case, int] | None:
         return *size(case)[:3], len(history_of(case, shown).outcome.log)
 
     def shrunk(case: Case) -> Case:
-        most_oddities, least_rank = oddities(case), rank(case)
+        most_oddities = oddities(case)
+        least_rank = rank(case)
         return shrink(case, lambda smaller: oddities(smaller) <= most_oddities and rank(smaller) >= least_rank)
 
     searched = 0

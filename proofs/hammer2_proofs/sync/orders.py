@@ -44,7 +44,8 @@ def traces(types: tuple[int, ...], nmasters: int, feeds: Feeds, once: bool, repa
     States are equal if their answers, cursor and numbers of fed entries are, because collect refills every slot up to
     the cursor before it votes.
     """
-    idle, everything = (0,) * len(types), tuple(map(len, feeds))
+    idle = (0,) * len(types)
+    everything = tuple(map(len, feeds))
     frontier = deque([(begin(types, nmasters), idle, Trace((), ((),)))])
     found: dict[tuple[Answer, ...], Trace] = {}
     seen = set()
@@ -79,7 +80,8 @@ class Branching(Observed):
 
     def __init__(self, case: Case, repairs: Repairs, choices: Sequence[int]) -> None:
         super().__init__(case, repairs)
-        self.choices, self.widths = choices, list[int]()
+        self.choices = choices
+        self.widths = list[int]()
         self.possible: list[Trace] = []
         self.position = -1
         self.schedule: list[tuple[int, ...]] = []
@@ -94,7 +96,8 @@ class Branching(Observed):
         """Add the turns of the latest request to the schedule that reproduces this run."""
         if self.possible:
             self.schedule += [turn for turns in self.possible[0].turns[: self.position + 1] for turn in turns]
-        self.possible, self.position = [], -1
+        self.possible = []
+        self.position = -1
 
     def collect(self) -> tuple[int, Chain | None]:
         """Branch on the code, and on the contents of the focus."""

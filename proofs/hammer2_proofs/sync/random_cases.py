@@ -64,7 +64,8 @@ def random_cluster(random: Random) -> Case:
 
 def with_disturbance(case: Case, random: Random) -> Case:
     """Add a refusal, a signal, a flush, a failing scan, a write or steady writes."""
-    request, events = random.randrange(random.choice((6, 24))), [*case.events]
+    request = random.randrange(random.choice((6, 24)))
+    events = [*case.events]
     match random.choice(("refusal", "refusal", "signal", "flush", "failure", "write", "write", "steady writes")):
         case "refusal":
             case = case._replace(refuse=(*case.refuse, request))
@@ -90,7 +91,8 @@ def _write(case: Case, request: int, random: Random) -> list[Event]:
     if path:
         chain = random.choice((None, stamped(chains(tree)[path], None, tid)))
     else:
-        path, chain = (tid,), Tree(INODE, tid, tid=tid, embedded=tid)
+        path = (tid,)
+        chain = Tree(INODE, tid, tid=tid, embedded=tid)
     kind: Literal["write", "deliver"] = random.choice(("write", "deliver"))
     first, *others = random.sample(range(len(case.types)), len(case.types))
     miss_rate, longest_delay = random.choice((0, 0, 0.3)), random.choice((0, 3))

@@ -128,7 +128,8 @@ def with_limit(case: Case) -> Case:
 
 def disturbed(history: History, *, long_writes: bool) -> Iterator[Case]:
     """Yield the case with one more pass, and one more disturbance after the others at a point that this run reaches."""
-    case, log = history.case, history.outcome.log
+    case = history.case
+    log = history.outcome.log
     longer = with_limit(case._replace(passes=case.passes + 1))
     requests = [entry[0] for entry in log if entry[0] in ("ask", "scan")]
     changes = [i for i, entry in enumerate(log) if entry[0] in ("create", "modify", "delete")]
@@ -147,17 +148,19 @@ def disturbed(history: History, *, long_writes: bool) -> Iterator[Case]:
 def _long_writes(history: History, number: int) -> Iterator[tuple[Event, ...]]:
     """Add an entry on all current nodes: early or late on the own one, with late flushes, or again and again."""
     for write in islice(_writes(history, number), 1):
-        mine, others = write.slots[-1:], write.slots[:-1]
+        mine = write.slots[-1:]
+        others = write.slots[:-1]
         for early, late in ((mine, others), (others, mine)):
             yield write._replace(slots=early), write._replace(slots=late, request=number + 2)
             yield write._replace(kind="deliver"), Event("flush", number, early), Event("flush", number + 2, late)
-        for period in (1, 3) if number == 0 else ():
-            yield tuple(
-                write._replace(
-                    request=request, tid=write.tid + request, chain=stamped(_NEW_ENTRY, None, write.tid + request)
+        if number == 0:
+            for period in (1, 3):
+                yield tuple(
+                    write._replace(
+                        request=request, tid=write.tid + request, chain=stamped(_NEW_ENTRY, None, write.tid + request)
+                    )
+                    for request in range(0, STEADY_REQUESTS, period)
                 )
-                for request in range(0, STEADY_REQUESTS, period)
-            )
 
 
 def _writes(history: History, number: int) -> Iterator[Event]:
