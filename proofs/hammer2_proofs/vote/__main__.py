@@ -71,7 +71,8 @@ def prove() -> None:
         for repairs, wanted in ((UPSTREAM, lambda name: property_of(name) not in refuted), (REPAIRED, smt.anything)):
             for obligation in obligations(repairs, wanted):
                 update(text=obligation.name)
-                result, name = smt.discharge(obligation), property_of(obligation.name)
+                result = smt.discharge(obligation)
+                name = property_of(obligation.name)
                 line = f"{describe(repairs)} {result.name}: {result.status.value}: {result.detail}"
                 if result.status is smt.Status.PROVED:
                     proved += 1

@@ -71,7 +71,8 @@ def compared_scans(bounds: Bounds, before: Repairs, after: Repairs) -> Iterator[
 
     empty = Run(bounds.types, bounds.nmasters)
     start = xop.start(bounds.types, bounds.nmasters), empty_history(empty)
-    frontier, seen = deque([(empty, start, start, frozenset[object](), bounds.faults)]), set()
+    frontier = deque([(empty, start, start, frozenset[object](), bounds.faults)])
+    seen = set()
     while frontier:
         run, old, new, excused, budget = frontier.popleft()
         # A scan that has ended is compared with its batch form, which the histories do not show.
@@ -79,7 +80,8 @@ def compared_scans(bounds: Bounds, before: Repairs, after: Repairs) -> Iterator[
             yield run
         for event, cost in dict.fromkeys((*enabled(old[1], bounds, budget), *enabled(new[1], bounds, budget))):
             one, other = xop.step(old[0], event, before), xop.step(new[0], event, after)
-            was, now = old[1].after(event, one.answer), new[1].after(event, other.answer)
+            was = old[1].after(event, one.answer)
+            now = new[1].after(event, other.answer)
             identity = was, one.cursor, now, other.cursor, excused | failing(was)
             if identity not in seen:
                 seen.add(identity)

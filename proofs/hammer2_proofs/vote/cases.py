@@ -80,11 +80,13 @@ def _copy(random: Random, chain: Chain, rate: float) -> Entry:
 def random_call(random: Random, types: tuple[int, ...], nmasters: int) -> Call:
     """Draw a call in which most nodes are close to one version."""
     key, rate, empty = random.choice(EDGES), random.choice((0.05, 0.2, 0.5)), random.choice((0, 0, 0.2, 0.5, 1))
-    common, slots = _chain(random, key), []
+    common = _chain(random, key)
+    slots = []
     for kind in types:
         chain, error = _copy(random, common, rate)
         if random.random() < empty:
-            chain, error = NO_CHAIN, random.choice((0, ENOENT, ENOENT, EIO, error))
+            chain = NO_CHAIN
+            error = random.choice((0, ENOENT, ENOENT, EIO, error))
         elif random.random() < rate / 2:
             chain = chain._replace(key=random.choice(EDGES))
         slots.append(Slot(kind, random.randrange(16) | random.choice((0, NULL)), error, chain))
@@ -96,7 +98,8 @@ def random_call(random: Random, types: tuple[int, ...], nmasters: int) -> Call:
 def random_run(random: Random, types: tuple[int, ...], nmasters: int) -> Run:
     """Draw a scan of up to four keys, with faults, in a random interleaving."""
     chains = [_chain(random, key) for key in sorted(random.sample(EDGES, random.randrange(5)))]
-    rate, scripts = random.choice((0, 0.05, 0.2)), []
+    rate = random.choice((0, 0.05, 0.2))
+    scripts = []
     for i in range(len(types)):
         end = Entry(error=EIO if random.random() < rate else random.choice((0, ENOENT)))
         entries = [*(_copy(random, chain, rate) for chain in chains), end]

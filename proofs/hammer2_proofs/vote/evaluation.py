@@ -43,7 +43,8 @@ def related(case: Case) -> tuple[Case, ...]:
 
 def histories(run: Run, answers: Sequence[Collected]) -> Iterator[collect.History]:
     """Yield the history at the start and after each event."""
-    history, rest = collect.empty_history(run), iter(answers)
+    history = collect.empty_history(run)
+    rest = iter(answers)
     yield history
     for event in run.events:
         history = history.after(event, next(rest) if event.kind == "collect" else None)
@@ -78,10 +79,12 @@ def violated(case: Case, repairs: Repairs) -> set[str]:
 
 def problems_with(case: Case) -> Iterator[str]:
     """Yield whatever a case contradicts: a step of repairs, or the property table."""
-    repairs, failing = UPSTREAM, violated(case, UPSTREAM)
+    repairs = UPSTREAM
+    failing = violated(case, UPSTREAM)
     yield from (f"{name} fails upstream, and has no finding" for name in sorted(failing) if not findings_of(name))
     for group in GROUPS:
         repairs = repairs._replace(**dict.fromkeys(group, True))
-        before, failing = failing, violated(case, repairs)
+        before = failing
+        failing = violated(case, repairs)
         yield from (f"{' + '.join(group)} breaks {name}" for name in sorted(failing - before))
     yield from (f"{name} fails after the last step" for name in sorted(failing))

@@ -29,7 +29,8 @@ def _expected(decision: str, repairs: Repairs) -> list[tuple[Case, Answers]]:
 def result_of(mutant: Mutant) -> MutantResult:
     """Run a mutant, and name the property that it violates, or another check that detects it."""
     decision = "collect" if mutant.module == xop.__name__ else "check"
-    module, expected = load(mutant), {repairs: _expected(decision, repairs) for repairs in (REPAIRED, *PARTIAL)}
+    module = load(mutant)
+    expected = {repairs: _expected(decision, repairs) for repairs in (REPAIRED, *PARTIAL)}
 
     def ask(repairs: Repairs, case: Case) -> Answers:
         return tuple(module.play(case, repairs) if decision == "collect" else [module.check(case, repairs)])

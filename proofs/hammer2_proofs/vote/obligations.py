@@ -106,7 +106,8 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
             else:
                 goal = lift(holds, call, result)
             # A counterexample needs the exact sums. A proof is valid without them, and much faster.
-            sums, is_exact = counts.definitions(), repairs != REPAIRED or size <= 4
+            sums = counts.definitions()
+            is_exact = repairs != REPAIRED or size <= 4
             hypotheses = (*domain, assumption, laws([*counts.known.values()]), sums if is_exact else True)
             reproduce = partial(_reproduce, call, name, repairs)
             yield Obligation(name_of(name, size), hypotheses, goal, reproduce, refinement=() if is_exact else (sums,))

@@ -101,7 +101,8 @@ def last_to_leave() -> Iterator[Run]:
     for size, mode in product(range(1, MAXCLUSTER + 1), COLLECTS.values()):
         feeds = [Event("feed", i, Entry(Chain(1, tid=1))) for i in range(size)]
         for slot in range(size):
-            one, rest = [Event("done", slot)], [Event("done", i) for i in range(size) if i != slot]
+            one = [Event("done", slot)]
+            rest = [Event("done", i) for i in range(size) if i != slot]
             for first, then in ((rest, one), (one, rest)) if size == MAXCLUSTER else ((rest, one),):
                 yield Run((MASTER,) * size, size, (*feeds, *first, mode, *then, mode))
 
@@ -147,5 +148,6 @@ def of_a_caller(random: Random) -> Run:
     events = []
     for slot in sorted(random.sample(range(size), size), key=lambda i: bool(chosen[i].entries)):
         events += [*(Event("feed", slot, entry) for entry in chosen[slot].entries), Event("done", slot)]
-        events += [mode] * (random.random() < eager)
+        if random.random() < eager:
+            events.append(mode)
     return Run(types, max(1, types.count(MASTER)), (*events, mode, mode))

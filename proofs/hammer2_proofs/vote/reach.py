@@ -31,7 +31,9 @@ FAULTS: Final = 2
 
 def finished(caller: str, run: Run, repairs: Repairs) -> tuple[Run, History]:
     """Play a run in which all nodes leave, with the collects that the caller really makes."""
-    state, history, events = xop.start(run.types, run.nmasters), empty_history(run), []
+    state = xop.start(run.types, run.nmasters)
+    history = empty_history(run)
+    events = []
     for event in (*run.events, COLLECT, COLLECT):
         stuck = history.waiting and len(history.done) == len(run.types)
         if event.kind != "collect" or not (stuck or has_returned(caller, history)):
@@ -64,7 +66,8 @@ def interleavings(caller: str, cluster: Run, backends: Sequence[Backend]) -> Ite
         elif not has_returned(caller, history):
             moves.append(((COLLECT,), taken))
         for more, now_taken in moves:
-            after, later = state, history
+            after = state
+            later = history
             for event in more:
                 after = xop.step(after, event, UPSTREAM)
                 later = later.after(event, after.answer)
