@@ -69,7 +69,8 @@ def hunt(mutant: Mutant, seconds: float, runs: int, first: int) -> Hunt:
     ``seconds`` is the CPU time for each scenario and for the walks. ``first`` is the first seed.
     """
     replace(importlib.import_module(mutant.module), vars(load(mutant)), outermost(mutant.function))
-    began, schedules = time.process_time(), 0
+    began = time.process_time()
+    schedules = 0
     by = what = unfinished = ""
     try:
         with cpu_limit(LOOP_SECONDS, StoppedError):
@@ -141,10 +142,12 @@ def main(functions: Sequence[str], seconds: float, budget: float | None, runs: i
     survivors = {
         place: reason for place, reason in load_survivors(file).items() if not functions or place.function in functions
     }
-    mutants, verdicts = made_again(survivors), Counter[str]()
+    mutants = made_again(survivors)
+    verdicts = Counter[str]()
 
     def check(place: Place) -> None:
-        found, reason = Hunt("", "", 0, 0.0), survivors[place]
+        found = Hunt("", "", 0, 0.0)
+        reason = survivors[place]
         try:
             if place in mutants:
                 found = in_subprocess(partial(hunt, mutants[place], seconds, runs, first), MAX_SECONDS)

@@ -1,4 +1,8 @@
-"""The project's proof obligations by family, and running them through the solvers."""
+"""The project's proof obligations by family, and running them through the solvers.
+
+An *obligation* is a goal with its hypotheses, and a *family* is a named group of them. Lifting the code to a formula is
+slow, so a family is told which names are wanted.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -77,13 +81,18 @@ def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED, *, l
         if whole and len(made) < LEAST.get(family, 0):
             raise ValueError(f"{family} has lost obligations: {len(made)}, where there were {LEAST[family]}")
         found += [obligation for obligation in made if wanted(obligation.name)]
+    _check_names(found, names)
+    return found
+
+
+def _check_names(found: Sequence[Obligation], names: Sequence[str]) -> None:
+    """Raise ValueError if two obligations have the same name, or a requested name matches none."""
     [(name, times)] = Counter(obligation.name for obligation in found).most_common(1) or [("", 0)]
     if times > 1:
         raise ValueError(f"{times} obligations have one name: {name}")
     for name in names:
         if not any(name in obligation.name for obligation in found):
             raise ValueError(f"no obligation's name contains {name!r}; --list shows them all")
-    return found
 
 
 def questions(asked: Iterable[Obligation], solvers: Sequence[Solver] = ()) -> list[Question]:
@@ -119,8 +128,10 @@ class Tally:
     def sentence(self) -> str:
         """The result in one line."""
         counts = self.counts
-        by = ", ".join(f"{solver} {n:,}" for solver, n in Counter(result.solver for result in self.results).items())
-        text = f"{counts[Status.PROVED]:,} of {self.total:,} proved ({by or 'nothing asked'})"
+        by_solver = ", ".join(
+            f"{solver} {count:,}" for solver, count in Counter(result.solver for result in self.results).items()
+        )
+        text = f"{counts[Status.PROVED]:,} of {self.total:,} proved ({by_solver or 'nothing asked'})"
         others = [
             f"{counts[status]:,} {status.value}" for status in Status if status is not Status.PROVED and counts[status]
         ]
