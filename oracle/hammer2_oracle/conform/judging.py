@@ -1,4 +1,8 @@
-"""Compare replies with the reference, count the results, and infer a port's repairs."""
+"""Compare replies with the reference, count the results, and infer a port's repairs.
+
+One bug usually fails many test cases. Failures are therefore grouped into classes, by the fields that differ and the
+first violated property, and only the smallest case of each class is kept for the report.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -219,7 +219,8 @@ def _test_scenarios(
         judgement = judge_program(program, examination, guarantees)
         if judgement.unavailable and guarantees.window:
             # Each further outage would take the whole window, so go on to test safety alone.
-            judgement, guarantees = judgement._replace(program=judgement.asked), guarantees._replace(window=None)
+            judgement = judgement._replace(program=judgement.asked)
+            guarantees = guarantees._replace(window=None)
         elif judgement.standing is CaseResult.DIFFERS:
             judgement = smallest(judgement, partial(judge_program, examination=examination, guarantees=guarantees))
         note(judgement)

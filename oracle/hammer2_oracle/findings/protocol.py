@@ -161,7 +161,8 @@ def invariant_meanings(row: Row) -> Mapping[str, str]:
     """Return the description of each invariant of a row's model."""
     model = protocol_findings.model_of(row)
     functions: list[Callable[..., object]] = [*model.invariants, *(step.holds for step in model.step_invariants)]
-    functions += [model.goal] if model.goal else []
+    if model.goal:
+        functions.append(model.goal)
     return {stable_name(function): first_paragraph(function.__doc__) for function in functions}
 
 

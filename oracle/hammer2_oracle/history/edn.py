@@ -58,29 +58,34 @@ class _Invalid(Exception):
 
 
 def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
-    """Yield each event with the number of its first line. Raise Unreadable."""
-    atoms: dict[bytes, object] = dict(CONSTANTS)
+    """Yield each event with the number of its first line. Raise Unreadable.
+
+    This is a stack parser, written as one loop to avoid a call for each token. ``items`` holds the forms of the
+    innermost open collection. A vector around the whole history is not put on the stack, so that each event is yielded
+    as soon as it closes, and the file need not fit in memory.
+    """
+    atom_cache: dict[bytes, object] = dict(CONSTANTS)
     skipped: set[bytes] = set(QUOTES)
     stack: list[tuple[bytes, list[Any], bool]] = []  # each open bracket, with the state of the collection around it
     items: list[Any] = []
     value: Any
     waiting: list[_Prefix] = []  # prefixes between events
-    prefixed = False
-    outer = b""
+    has_prefix = False
+    outer_closer = b""
     line = 1
-    first = 1
-    size = 0
+    event_line = 1
+    event_tokens = 0
     try:
         for tokens in _tokens(lines):
-            size = size + len(tokens) if stack else 0
+            event_tokens = event_tokens + len(tokens) if stack else 0
             for token in tokens:
-                if token in atoms:
-                    items.append(atoms[token])
+                if token in atom_cache:
+                    items.append(atom_cache[token])
                     continue
                 if token.isdigit() and token[0] != 48 and len(token) < 20:  # 48, a zero, starts an octal number
                     items.append(value := int(token))
                     if value < 1000:  # times and indexes never repeat
-                        atoms[token] = value
+                        atom_cache[token] = value
                     continue
                 if not stack and items:  # not a map, unless a prefix drops it
                     yield from ((line, item) for item in _applied(items, waiting))
@@ -89,33 +94,38 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
                     line += 1
                 elif token in CLOSERS:
                     if not stack:
-                        first = line
-                        size = 0
-                        if not outer and token in b"[(" and set(waiting) <= {_Prefix.DESCRIBED}:
-                            outer = CLOSERS[token]
+                        event_line = line
+                        event_tokens = 0
+                        if not outer_closer and token in b"[(" and set(waiting) <= {_Prefix.DESCRIBED}:
+                            outer_closer = CLOSERS[token]
                             waiting = []
                             continue
                     elif len(stack) == NESTING_LIMIT:
                         raise Unreadable(lines.file, line, None, f"is nested more than {NESTING_LIMIT} levels deep")
-                    stack.append((token, items, prefixed))
+                    stack.append((token, items, has_prefix))
                     items = []
-                    prefixed = False
+                    has_prefix = False
                 elif token in {b"}", b"]", b")"}:
                     if not stack:
-                        _close(token, outer, waiting)
-                        outer = b""
+                        _close(token, outer_closer, waiting)
+                        outer_closer = b""
                         continue
-                    opener, around, was_prefixed = stack.pop()
-                    if prefixed or token != CLOSERS[opener]:
-                        items = _applied(items, left := list[_Prefix]())
-                        _close(token, CLOSERS[opener], left)
-                    value = _map(items, not stack) if opener == b"{" else _set(items) if opener == b"#{" else items
-                    items = around
-                    prefixed = was_prefixed
+                    opener, enclosing_items, had_prefix = stack.pop()
+                    if has_prefix or token != CLOSERS[opener]:
+                        items = _applied(items, unapplied := list[_Prefix]())
+                        _close(token, CLOSERS[opener], unapplied)
+                    if opener == b"{":
+                        value = _map(items, not stack)
+                    elif opener == b"#{":
+                        value = _set(items)
+                    else:
+                        value = items
+                    items = enclosing_items
+                    has_prefix = had_prefix
                     if stack:
                         items.append(value)
                     elif not waiting or _applied([value], waiting):
-                        yield first, value
+                        yield event_line, value
                 elif token not in skipped and token[0] != 59:  # 59 starts a comment
                     if (value := _atom(token)) is _SKIPPED:
                         if len(skipped) < CACHED_ATOMS:
@@ -124,15 +134,15 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
                     items.append(value)
                     line += token.count(b"\n")
                     if isinstance(value, _Prefix):
-                        prefixed = bool(stack)
-                    elif len(atoms) < CACHED_ATOMS and len(token) < 100 and b"\n" not in token:
-                        atoms[token] = value
-            if size > TOKEN_LIMIT or len(items) > TOKEN_LIMIT:
-                raise Unreadable(lines.file, first, None, f"the map does not end within {TOKEN_LIMIT:,} tokens")
+                        has_prefix = bool(stack)
+                    elif len(atom_cache) < CACHED_ATOMS and len(token) < 100 and b"\n" not in token:
+                        atom_cache[token] = value
+            if event_tokens > TOKEN_LIMIT or len(items) > TOKEN_LIMIT:
+                raise Unreadable(lines.file, event_line, None, f"the map does not end within {TOKEN_LIMIT:,} tokens")
     except _Invalid as error:
         raise Unreadable(lines.file, line, None, f"invalid EDN: {error}") from None
-    if stack or outer:
-        raise Unreadable(lines.file, first, None, "a map or vector is not closed; is the file cut short?")
+    if stack or outer_closer:
+        raise Unreadable(lines.file, event_line, None, "a map or vector is not closed; is the file cut short?")
     if waiting:
         raise Unreadable(lines.file, line - 1, None, f"invalid EDN: nothing follows {waiting[-1].value}")
 
@@ -227,16 +237,21 @@ def _atom(token: bytes) -> object:
         if re.fullmatch(r"\\(u[0-9a-fA-F]{4}|o[0-3]?[0-7]{1,2})", text):
             return _unescaped(text.replace("o", ""))
     elif integer := INTEGER.fullmatch(text):
-        sign, *forms = integer.groups()
-        digits, base = next(form for form in zip(forms, (10, 16, 8), strict=True) if form[0])
-        if len(digits) > DIGIT_LIMIT or (number := int(digits, base)) >= _TOO_LARGE:
-            raise _Invalid(f"a number has more than {DIGIT_LIMIT:,} digits")
-        return -number if sign == "-" else number
+        return _integer(integer)
     elif re.match(r"#(?:[^\W\d]|:.)", text):
         return _SKIPPED
     elif OTHER_NUMBER.fullmatch(text) or not re.match(r"[-+]?[0-9]|[#:]", text):
         return Opaque(text)
     raise _Invalid(f"cannot read {text}")
+
+
+def _integer(match: re.Match[str]) -> int:
+    """Convert a match of INTEGER, which is decimal, hexadecimal or octal."""
+    sign, *forms = match.groups()
+    digits, base = next((form, base) for form, base in zip(forms, (10, 16, 8), strict=True) if form)
+    if len(digits) > DIGIT_LIMIT or (number := int(digits, base)) >= _TOO_LARGE:
+        raise _Invalid(f"a number has more than {DIGIT_LIMIT:,} digits")
+    return -number if sign == "-" else number
 
 
 def _unescaped(text: str) -> str:

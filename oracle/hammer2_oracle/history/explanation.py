@@ -1,4 +1,9 @@
-"""Explain why the operations of one key are not linearizable."""
+"""Explain why the operations of one key are not linearizable.
+
+The explanation names the first completion after which no linearization exists, the values that the key could have had,
+and a reduced history. Dropping a write could itself make a read look wrong, so a reduction keeps every change that
+could explain a result that it keeps.
+"""
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
@@ -161,8 +166,8 @@ def _reductions(
     )
     size = 2 << len(seeds).bit_length()
     while size := size // 2:
-        for at in reversed(range(0, len(seeds), size)):
-            smaller = visibility.closure(fixed + seeds[:at] + seeds[at + size :], budget)
+        for position in reversed(range(0, len(seeds), size)):
+            smaller = visibility.closure(fixed + seeds[:position] + seeds[position + size :], budget)
             if len(smaller) < len(part) and obstacle(smaller, budget, initial=initial):
                 kept = set(part := smaller)
                 seeds = [operation for operation in seeds if operation in kept]

@@ -87,8 +87,8 @@ class Demand:
         if not self.texts or isinstance(state, Abstract):
             return False
         text = as_text(state)
-        at = bisect_left(self.texts, text)
-        return at < len(self.texts) and self.texts[at].startswith(text)
+        position = bisect_left(self.texts, text)
+        return position < len(self.texts) and self.texts[position].startswith(text)
 
 
 class _Supply:
@@ -189,7 +189,9 @@ class Plan:
         risks = []
         for action in observers:
             since = self._horizons[action]
-            bits = sum(one.bit for root in self._roots(action.expected) for one in setters[root] if one.end >= since)
+            bits = sum(
+                setter.bit for root in self._roots(action.expected) for setter in setters[root] if setter.end >= since
+            )
             risks.append((action.expected, action.bit if action.start < now else 0, bits, since < now))
         return risks
 
@@ -208,9 +210,9 @@ class Plan:
         bits = 0
         for _ in range(depth):
             roots = {root for value in wanted for root in self._roots(value)}
-            for at, timeout in enumerate(self.timeouts):
+            for position, timeout in enumerate(self.timeouts):
                 if timeout.start < observer.end and timeout.kind != APPEND and self.root(timeout.value) in roots:
-                    bits |= 1 << at
+                    bits |= 1 << position
                     if timeout.kind == CAS:
                         wanted.add(timeout.expected)
         return bits

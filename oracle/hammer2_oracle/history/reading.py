@@ -162,6 +162,7 @@ def _beyond_limits(text: bytes) -> str | None:
 
 
 def _record(history: History, event: Any, line: int, compared: bool, empty_is_absent: bool) -> None:  # noqa: ANN401 - unchecked input
+    """Validate an event, and add it to the history as a fault, invocation or completion. Raise MalformedEvent."""
     try:
         process = event["process"]
         kind = event["type"]
@@ -181,15 +182,15 @@ def _record(history: History, event: Any, line: int, compared: bool, empty_is_ab
     name = str(name)
     value = event.get("value")
     if process == NEMESIS:
-        history.fault(name, "" if value is None else value if isinstance(value, str) else literal(value), line=line)
+        history.fault(name, _fault_description(value), line=line)
         return
-    f = SYNONYMS.get(name, name)
+    function = SYNONYMS.get(name, name)
     key = None
-    if value is None and "value" not in event and (f, kind) in {("read", "ok"), ("write", "invoke")}:
+    if value is None and "value" not in event and (function, kind) in {("read", "ok"), ("write", "invoke")}:
         raise MalformedEvent("the field value is missing")
     if "key" in event:
         key = _key(event["key"])
-    elif type(value) is list and len(value) == 2 and (f != "cas" or type(value[1]) is list):
+    elif type(value) is list and len(value) == 2 and (function != "cas" or type(value[1]) is list):
         # Jepsen's independent keys come as a value of [key, value].
         if kind == "invoke" and history.operations and history.operations[0].key == REGISTER != value[0]:
             raise MalformedEvent(f"the value {literal(value)} is a pair, but earlier operations name no key")
@@ -201,21 +202,33 @@ def _record(history: History, event: Any, line: int, compared: bool, empty_is_ab
     if kind == "invoke":
         if key is None and history.operations and history.operations[0].key != REGISTER:
             raise MalformedEvent("the field key is missing")
-        history.invoke(process, f, REGISTER if key is None else key, value, line=line)
+        history.invoke(process, function, REGISTER if key is None else key, value, line=line)
         return
-    begun = history.pending(process)
+    invocation = history.pending(process)
     # Jepsen may put the error in place of the value of an operation that did not succeed.
-    repeated = f != "read" and (kind == "ok" or not (key is None or value is None or value == "timed-out"))
+    repeats_arguments = function != "read" and (
+        kind == "ok" or not (key is None or value is None or value == "timed-out")
+    )
     if (
-        f != begun.f
-        or (key is not None and key != begun.key)
-        or (repeated and "value" in event and arguments(f, value) != (begun.value, begun.expected))
+        function != invocation.f
+        or (key is not None and key != invocation.key)
+        or (
+            repeats_arguments
+            and "value" in event
+            and arguments(function, value) != (invocation.value, invocation.expected)
+        )
     ):
-        invoked = f"{begun} on key {literal(begun.key)} at line {begun.line}"
+        invoked = f"{invocation} on key {literal(invocation.key)} at line {invocation.line}"
         raise MalformedEvent(f"process {process} invoked {invoked}; expected the same f, key and value here")
-    if compared and kind == "fail" and f == "cas":
+    if compared and kind == "fail" and function == "cas":
         kind = "mismatch"
     history.complete(process, kind, value, line=line)
+
+
+def _fault_description(value: object) -> str:
+    if value is None:
+        return ""
+    return value if isinstance(value, str) else literal(value)
 
 
 def _key(key: object) -> str:

@@ -4,6 +4,10 @@ A beam search sweeps over the completions and keeps only a few configurations, s
 end proves linearizability. Running out of configurations refutes it only if none was ever left out. Otherwise the
 search tries to refute a window before the obstacle from an unknown state, then backs up. It widens the beam
 before the obstacle, and wherever it used a timed-out action that the obstacle needs. In the limit it is exhaustive.
+
+A *configuration* is one way to have linearized the history so far, and the *frontier* holds those that are kept. An
+*obstacle* is a step that none of them can take. A *block* is the run of steps from one checkpoint to the next. Each
+failure at the same step raises its *level*, which doubles both the width and the distance to back up.
 """
 
 from bisect import bisect_left
@@ -42,37 +46,37 @@ def obstacle(
         return plan.unexplained
     frontier: list[Configuration] = [(plan.state(plan.initial.value), plan.initial, 0, 0, 0)]
     checkpoints: list[Checkpoint] = []
-    failures: Counter[int] = Counter()  # by step
-    levels: Counter[int] = Counter()  # by checkpoint; each level doubles the width
-    exact = True
+    failures_by_step: Counter[int] = Counter()
+    level_by_block: Counter[int] = Counter()  # each level doubles the width
+    is_exhaustive = True
     position = 0
-    scarce = 0
+    scarce = 0  # a bit set of the timed-out actions that an obstacle needs
     beam = Beam(WIDTH)
     while position < len(plan.steps):
         block = position // STRIDE
         if position % STRIDE == 0:
             progress(position / len(plan.steps))
-            checkpoints[block:] = [(frontier, exact)]
-            beam = Beam(WIDTH << levels[block], scarce=scarce)
+            checkpoints[block:] = [(frontier, is_exhaustive)]
+            beam = Beam(WIDTH << level_by_block[block], scarce=scarce)
         successors, complete = advance(plan, plan.steps[position], frontier, beam, budget)
-        exact &= complete
+        is_exhaustive &= complete
         if successors:
             frontier = successors
-            position = position + 1
+            position += 1
             continue
-        failures[position] += 1
-        level = failures[position]
+        failures_by_step[position] += 1
+        level = failures_by_step[position]
         target = plan.steps[position].pending[0]
-        if exact or (level > 1 and _refuted_locally(plan, position, level, frontier, budget)):
+        if is_exhaustive or (level > 1 and _refuted_locally(plan, position, level, frontier, budget)):
             return target.end
-        suspects = list(range(max(0, block - (1 << level)), block + 1))
+        blocks_to_widen = list(range(max(0, block - (1 << level)), block + 1))
         if level > 2:
             scarce = plan.suppliers(target, (level - 1) // 2)
-            suspects += _uses(checkpoints, scarce, 1 << (level - 2))
-        for suspect in suspects:
-            levels[suspect] = max(levels[suspect], level)
-        position = min(suspects) * STRIDE
-        (frontier, exact) = checkpoints[min(suspects)]
+            blocks_to_widen += _blocks_before_uses(checkpoints, scarce, 1 << (level - 2))
+        for suspect in blocks_to_widen:
+            level_by_block[suspect] = max(level_by_block[suspect], level)
+        position = min(blocks_to_widen) * STRIDE
+        frontier, is_exhaustive = checkpoints[min(blocks_to_widen)]
     return None
 
 
@@ -81,11 +85,12 @@ def _used_timeouts(configuration: Configuration) -> int:
     return configuration[4]
 
 
-def _uses(checkpoints: list[Checkpoint], timeouts: int, count: int) -> list[int]:
+def _blocks_before_uses(checkpoints: list[Checkpoint], timeouts: int, count: int) -> list[int]:
     """Return the checkpoints shortly before the last few uses of some timed-out actions."""
 
     def used(checkpoint: Checkpoint) -> int:
-        return min((_used_timeouts(configuration) & timeouts).bit_count() for configuration in checkpoint[0])
+        frontier, _ = checkpoint
+        return min((_used_timeouts(configuration) & timeouts).bit_count() for configuration in frontier)
 
     ends = [bisect_left(checkpoints, uses + 1, key=used) for uses in range(used(checkpoints[-1]))[-count:]]
     return [block for end in ends for block in range(max(0, end - 4), end)]

@@ -1,4 +1,9 @@
-"""Generate histories of a simulated store, for tests and benchmarks."""
+"""Generate histories of a simulated store, for tests and benchmarks.
+
+An operation takes three turns of its client: invocation, execution and completion. It takes effect atomically in the
+second, which makes the history linearizable. As in Jepsen, a client continues as a new process after a timeout, because
+its old operation may still take effect.
+"""
 
 import random
 from collections.abc import Sequence
@@ -30,19 +35,21 @@ def simulate(
         timeouts: the share of operations that time out. They take effect in time, late or never.
         stale: the share of operations that act on an old value.
     """
-    draw, history, fresh = random.Random(seed), History(), count(clients)  # noqa: S311 - not a secret
+    rng = random.Random(seed)  # noqa: S311 - not a secret
+    history = History()
+    unused_numbers = count(clients)
     versions: dict[str, list[Value]] = {f"k{key}": [None] for key in range(keys)}
     processes = list(range(clients))
     results: dict[int, tuple[str, Value] | None] = {}
     delayed: list[Operation] = []
 
     def new_value() -> Value:
-        number = draw.randrange(values) if values else next(fresh)
+        number = rng.randrange(values) if values else next(unused_numbers)
         return f"<{number}>" if "append" in functions else number
 
     def execute(operation: Operation) -> tuple[str, Value]:
         past = versions[operation.key]
-        value = draw.choice(past[-2 * clients :]) if draw.random() < stale else past[-1]
+        value = rng.choice(past[-2 * clients :]) if rng.random() < stale else past[-1]
         if operation.f == "cas" and value != operation.expected:
             return "mismatch", None
         if operation.f != "read":
@@ -50,24 +57,24 @@ def simulate(
         return "ok", value
 
     while results or len(history.operations) < operations:
-        client = draw.randrange(clients)
+        client = rng.randrange(clients)
         process = processes[client]
-        if delayed and draw.random() < 0.05:
-            execute(delayed.pop(draw.randrange(len(delayed))))
+        if delayed and rng.random() < 0.05:
+            execute(delayed.pop(rng.randrange(len(delayed))))
         if client not in results:
             if len(history.operations) < operations:
-                f = draw.choice(functions)
-                key = f"k{draw.randrange(keys)}"
+                function = rng.choice(functions)
+                key = f"k{rng.randrange(keys)}"
                 expected = new_value() if values else versions[key][-1]
-                history.invoke(process, f, key, (expected, new_value()) if f == "cas" else new_value())
+                history.invoke(process, function, key, (expected, new_value()) if function == "cas" else new_value())
                 results[client] = None
         elif result := results.pop(client):
             history.complete(process, *result)
             if result[0] == "info":
-                processes[client] = next(fresh)
-        elif draw.random() < timeouts:
+                processes[client] = next(unused_numbers)
+        elif rng.random() < timeouts:
             results[client] = "info", None
-            if draw.random() < 0.7:
+            if rng.random() < 0.7:
                 delayed.append(history.pending(process))
         else:
             results[client] = execute(history.pending(process))

@@ -54,11 +54,12 @@ def _during(faults: list[Fault], operations: list[Operation]) -> list[Fault]:
 def _layout(title: str, operations: list[Operation], faults: list[Fault], culprit: Operation | None) -> dict[str, Any]:
     faults = faults[-DRAWN:]
     events = sorted(
-        {at for operation in operations for at in (operation.start, operation.end)} | {fault.at for fault in faults}
+        {event_number for operation in operations for event_number in (operation.start, operation.end)}
+        | {fault.at for fault in faults}
     )
     return {
         "title": title,
-        "column": {at: column for column, at in enumerate(events)},
+        "column": {event_number: column for column, event_number in enumerate(events)},
         "rows": _rows(operations),
         "faults": faults,
         "culprit": culprit,

@@ -1,6 +1,10 @@
 """Look for a linearization by a short depth-first search, which settles most correct histories of few clients.
 
 It can only confirm. Where it gives up, the beam search decides, at several times the cost for each operation.
+
+The search walks through the events, and places a mutation only when it meets the completion of an operation that is
+still pending. It tries that operation first and then the other pending ones, and backtracks if none fits. Forgetting
+old choices or running out of credit can miss a linearization, but cannot invent one.
 """
 
 from collections import deque
@@ -19,6 +23,7 @@ REMEMBERED: Final = 4096
 
 def has_witness(operations: Sequence[Operation], initial: Value, budget: Budget) -> bool:
     """Tell whether a linearization was found. Each operation must be certain or mutate. Raise LimitReached."""
+    # An event is an operation's number for its invocation, and the complement ~number for its completion.
     moments = {member.start: number for number, member in enumerate(operations)}
     moments |= {member.end: ~number for number, member in enumerate(operations) if member.outcome != "info"}
     events = [moments[number] for number in sorted(moments)]
@@ -34,44 +39,45 @@ def has_witness(operations: Sequence[Operation], initial: Value, budget: Budget)
     seen: set[tuple[int, Value, tuple[int, ...]]] = set()
     choices: deque[tuple[int, Value, tuple[int, ...], int]] = deque(maxlen=REMEMBERED)
     pending: tuple[int, ...] = ()
-    at = 0
+    position = 0
     state = initial
-    first = 0
+    first_untried = 0
     furthest = 0
     credit = EFFORT
-    while at < len(events):
-        event = events[at]
+    while position < len(events):
+        event = events[position]
         if event >= 0 or ~event not in pending:
             if event >= 0 and not observes(event, state):
                 pending = (event, *pending)
             if len(pending) > PENDING_LIMIT:
                 return False
-            at += 1
+            position += 1
             continue
-        if at > furthest:
-            furthest = at
+        if position > furthest:
+            furthest = position
             credit = min(EFFORT, credit + MOVES)
             if len(seen) > REMEMBERED:
                 seen.clear()
-        if (credit := credit - 1) < 0:
+        credit -= 1
+        if credit < 0:
             return False
         budget.spend(2)
-        for turn, number in enumerate((~event, *pending)[first:], first + 1):
+        for next_untried, number in enumerate((~event, *pending)[first_untried:], first_untried + 1):
             kind = kinds[number]
             operation = operations[number]
             if kind in {"read", "mismatch"} or (kind == "cas" and operation.expected != state):
                 continue
             after = as_text(state) + as_text(operation.value) if kind == "append" else operation.value
-            left = tuple([other for other in pending if other != number and not observes(other, after)])
-            if (at, after, left) not in seen:
-                seen.add((at, after, left))
-                choices.append((at, state, pending, turn))
+            still_pending = tuple([other for other in pending if other != number and not observes(other, after)])
+            if (position, after, still_pending) not in seen:
+                seen.add((position, after, still_pending))
+                choices.append((position, state, pending, next_untried))
                 state = after
-                pending = left
-                first = 0
+                pending = still_pending
+                first_untried = 0
                 break
         else:
             if not choices:
                 return False
-            at, state, pending, first = choices.pop()
+            position, state, pending, first_untried = choices.pop()
     return True

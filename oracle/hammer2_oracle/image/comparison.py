@@ -1,4 +1,8 @@
-"""Compare the replicas of a PFS path by path: content, metadata, and the result of the vote."""
+"""Compare the replicas of a PFS path by path: content, metadata, and the result of the vote.
+
+The vote does not look at content or metadata, so replicas can agree in the vote and still differ. The quorum here
+consists of those winners of the vote that are also equal in both.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

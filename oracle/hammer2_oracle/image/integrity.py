@@ -1,4 +1,8 @@
-"""Verify every block of an image, and find the paths that each bad block affects."""
+"""Verify every block of an image, and find the paths that each bad block affects.
+
+Blocks are verified first, while the inodes and directory entries in them are collected. The paths of a PFS are walked
+only if that leaves a doubt, such as an entry without its inode.
+"""
 
 from array import array
 from collections.abc import Iterable

@@ -1,4 +1,9 @@
-"""A chain layer that replays a trace's answers and checks each call against it."""
+"""A chain layer that replays a trace's answers and checks each call against it.
+
+``RecordedWorld`` holds the chains, clusters and inodes, which a trace refers to by number. ``Recorded`` requires each
+call to equal the next recorded one, and applies that call's *effects*, the recorded changes to the world. Ordinary
+counting of references and locks is not among the effects; the replay does it by itself.
+"""
 # ruff: noqa: D102 - the methods of a chain layer are described in ChainLayer
 
 from collections.abc import Sequence
@@ -180,10 +185,11 @@ class RecordedWorld:
     def replace_pfss(self, args: Any) -> None:  # noqa: ANN401 - a record whose class depends on the operation
         """Apply the PFS changes of an ``env`` step. Other steps have none."""
         changes = getattr(args, "pmp", None)
-        for change in changes if isinstance(changes, list) else ():
-            pfs = self.pmps[change.pmp]
-            pfs.pfs_types = tuple(change.types)
-            pfs.pfs_nmasters = change.nmasters
+        if isinstance(changes, list):
+            for change in changes:
+                pfs = self.pmps[change.pmp]
+                pfs.pfs_types = tuple(change.types)
+                pfs.pfs_nmasters = change.nmasters
 
     def become(self, state: State) -> None:
         """Apply the recorded changes of a step."""
@@ -233,19 +239,19 @@ class Recorded:
 
     def _next(self, call: AnyCall) -> AnyCall:
         """Return the next recorded call. Raise Diverged unless it equals ``call``, apart from its effects."""
-        at = self._at
-        if at >= len(self._script):
-            raise Diverged(f"calls[{at}]", call, None)
-        recorded = self._script[at]
+        position = self._at
+        if position >= len(self._script):
+            raise Diverged(f"calls[{position}]", call, None)
+        recorded = self._script[position]
         self._at += 1
         if type(recorded) is type(call):
             for name in call.__struct_fields__:
                 expected = getattr(call, name)
                 got = getattr(recorded, name)
                 if expected != got and name != "fx":
-                    raise Diverged(f"calls[{at}].{name}", expected, got)
+                    raise Diverged(f"calls[{position}].{name}", expected, got)
             return recorded
-        raise Diverged(f"calls[{at}]", call, recorded)
+        raise Diverged(f"calls[{position}]", call, recorded)
 
     def _plain(self, call: AnyCall) -> None:
         """Check a call that returns nothing, and apply its effects."""
@@ -260,11 +266,11 @@ class Recorded:
         return self.world.new_cluster()
 
     def kfree(self, cluster: Cluster) -> None:
-        at = self._at
+        position = self._at
         self._next(Kfree(cluster.id))
         left = [number(item.chain) for item in cluster.array[: cluster.nchains] if item.chain is not None]
         if cluster.refs or cluster.focus or left:  # the original has cleared them by then (L312, L314-316, L609)
-            raise Diverged(f"calls[{at}] of a cluster that refers to chains", left, [])
+            raise Diverged(f"calls[{position}] of a cluster that refers to chains", left, [])
         del self.world.clusters[cluster.id]
         self.world.freed.append(cluster.id)
 

@@ -1,4 +1,8 @@
-"""Record a client's run on the model as an operation trace."""
+"""Record a client's run on the model as an operation trace.
+
+A call's effects are found by comparing the chains with a snapshot from before it. Changes that the client makes between
+operations become ``env`` steps, so that a replay reaches the same state without the client.
+"""
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
@@ -170,20 +174,20 @@ class Recording:
         inner = getattr(self._model, name)
 
         async def waiting(*args: Any) -> Any_:  # noqa: ANN401 - passes them on
-            at, slots = self._begin(name, args)
+            position, slots = self._begin(name, args)
             try:
                 result = await inner(*args)
             except Misuse as misuse:  # the call has no effect, and the operation continues
                 self._model.misuses.append(str(misuse))
                 result = 0 if name == "create" else None
-            self._end(name, at, slots, args, result)
+            self._end(name, position, slots, args, result)
             return result
 
         def plain(*args: Any) -> Any_:  # noqa: ANN401 - passes them on
-            at, slots = self._begin(name, args)
+            position, slots = self._begin(name, args)
             result = inner(*args)
             self.whole &= name != "io_getblk" or not self._has_failed(args[0])
-            self._end(name, at, slots, args, result)
+            self._end(name, position, slots, args, result)
             return result
 
         call = waiting if inspect.iscoroutinefunction(inner) else plain
@@ -198,8 +202,8 @@ class Recording:
         self._calls.append(CALLS[name](*args) if name != "kmalloc" else records.Kmalloc(self._model.made))
         return len(self._calls) - 1, [arg.chain for arg in args if isinstance(arg, ClusterItem)]
 
-    def _end(self, name: str, at: int, slots: list[Chain | None], args: tuple[Any, ...], result: Any_) -> None:
-        call = self._calls[at]
+    def _end(self, name: str, position: int, slots: list[Chain | None], args: tuple[Any, ...], result: Any_) -> None:
+        call = self._calls[position]
         fx = getattr(call, "fx", UNSET)
         if fx is UNSET:
             return
@@ -220,7 +224,7 @@ class Recording:
             case "uuidgen":
                 fields = {"byte": self._model.uuids}
         fx = type(fx)(**fields)
-        self._calls[at] = structs.replace(call, fx=UNSET if fx == records.Changes() else fx)
+        self._calls[position] = structs.replace(call, fx=UNSET if fx == records.Changes() else fx)
 
     def _changes(self, counts: dict[int, tuple[int, int]], *, before: bool) -> dict[str, Any]:
         """Return the changes to chains since the last snapshot, minus the counting that a replay applies."""
@@ -312,11 +316,11 @@ class Recording:
         was = self._seen
         changes = self._changes({}, before=True)
         poke = [
-            (n, at, 1, byte)
+            (n, position, 1, byte)
             for n, (new, old) in enumerate(zip(self._seen.data, was.data, strict=False))
             if new is not old and new is not None and old is not None
-            for at, byte in enumerate(new)
-            if old[at] != byte
+            for position, byte in enumerate(new)
+            if old[position] != byte
         ]
         env = {"set": changes.get("set", UNSET), "poke": _runs(poke) or UNSET}
         if any(value is not UNSET for value in env.values()):
@@ -336,11 +340,11 @@ def _type_of_args(step: type[Any]) -> Any_:
 def _runs(poke: list[tuple[int, int, int, int]]) -> list[tuple[int, int, int, int]]:
     """Merge adjacent equal bytes into runs."""
     runs: list[tuple[int, int, int, int]] = []
-    for chain, at, length, byte in poke:
-        if runs and runs[-1][0] == chain and runs[-1][1] + runs[-1][2] == at and runs[-1][3] == byte:
+    for chain, position, length, byte in poke:
+        if runs and runs[-1][0] == chain and runs[-1][1] + runs[-1][2] == position and runs[-1][3] == byte:
             runs[-1] = (chain, runs[-1][1], runs[-1][2] + length, byte)
         else:
-            runs.append((chain, at, length, byte))
+            runs.append((chain, position, length, byte))
     return runs
 
 

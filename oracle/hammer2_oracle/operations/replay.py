@@ -1,4 +1,9 @@
-"""Replay a trace on the reference, comparing the calls, outcome, result and state of each step."""
+"""Replay a trace on the reference, comparing the calls, outcome, result and state of each step.
+
+A trace holds an initial state and, for each operation, its calls of the chain layer with their effects. The reference
+runs over a chain layer that expects exactly those calls and applies the recorded effects. So a replay tests the cluster
+layer alone, and needs no disk. It stops at the first difference, after which the two states are no longer comparable.
+"""
 
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final, TypeAlias
@@ -61,19 +66,19 @@ def compare_state(recorded: State, ours: State) -> None:
 
 
 def _compare(kind: str, recorded: Args, ours: Args) -> None:
-    theirs = recorded or {}
-    mine = ours or {}
-    if theirs == mine:
+    recorded_objects = recorded or {}
+    reference_objects = ours or {}
+    if recorded_objects == reference_objects:
         return
-    for n in sorted(theirs.keys() | mine.keys()):
-        expected = mine.get(n, UNSET)
-        got = theirs.get(n, UNSET)
+    for number in sorted(recorded_objects.keys() | reference_objects.keys()):
+        expected = reference_objects.get(number, UNSET)
+        got = recorded_objects.get(number, UNSET)
         if isinstance(expected, Struct) and isinstance(got, Struct):
             for name in expected.__struct_fields__:
                 if getattr(expected, name) != getattr(got, name):
-                    raise Diverged(f"state.{kind}[{n}].{name}", getattr(expected, name), getattr(got, name))
+                    raise Diverged(f"state.{kind}[{number}].{name}", getattr(expected, name), getattr(got, name))
         if expected != got:
-            raise Diverged(f"state.{kind}[{n}]", expected, got)
+            raise Diverged(f"state.{kind}[{number}]", expected, got)
     raise Diverged(f"state.{kind}", ours, recorded)
 
 
@@ -94,7 +99,7 @@ class Replay:
 
     def _uses_freed(self, args: Args) -> bool:
         numbers = (getattr(args, "cluster", None), getattr(args, "cparent", None))
-        return any(n is not None and n not in self.world.clusters for n in numbers)
+        return any(number is not None and number not in self.world.clusters for number in numbers)
 
     # ---- one step
 
@@ -183,46 +188,62 @@ def _rename(replay: Replay, args: Args) -> Args:
     return topology.rename(replay.on, replay.cluster(args.cparent), replay.cluster(args.cluster), args.flags, key)
 
 
-def _resize(r: Replay, a: Args) -> Args:
-    parents = r.cluster(a.cparent)
-    cluster = r.cluster(a.cluster)
-    return modifying.resize(r.on, r.inode(a.ip), parents, cluster, a.nradix, a.flags)
+def _resize(replay: Replay, args: Args) -> Args:
+    parent = replay.cluster(args.cparent)
+    cluster = replay.cluster(args.cluster)
+    return modifying.resize(replay.on, replay.inode(args.ip), parent, cluster, args.nradix, args.flags)
 
 
 OPERATE: Final[dict[str, Callable[[Replay, Args], object]]] = {
     "env": Replay.environment,
-    "need_resize": lambda r, a: accessors.need_resize(r.cluster(a.cluster), a.bytes, r.on.semantics),
-    "type": lambda r, a: accessors.type(r.cluster(a.cluster)),
-    "modified": lambda r, a: accessors.modified(r.cluster(a.cluster)),
-    "bref": lambda r, a: accessors.bref(r.cluster(a.cluster)),
-    "isunlinked": lambda r, a: accessors.isunlinked(r.cluster(a.cluster), r.on.semantics),
-    "set_chainflags": lambda r, a: accessors.set_chainflags(r.cluster(a.cluster), a.flags, r.on.semantics),
-    "clr_chainflags": lambda r, a: accessors.clr_chainflags(r.cluster(a.cluster), a.flags, r.on.semantics),
-    "setflush": lambda r, a: r.run(accessors.setflush(r.on, r.cluster(a.cluster))),
-    "setmethod_check": lambda r, a: accessors.setmethod_check(r.on, r.cluster(a.cluster), a.check_algo),
-    "from_chain": lambda r, a: life_cycle.from_chain(r.on, r.world.chain(a.chain)),
-    "ref": lambda r, a: r.run(life_cycle.ref(r.on, r.cluster(a.cluster))),
-    "drop": lambda r, a: r.run(life_cycle.drop(r.on, r.cluster(a.cluster))),
-    "wait": lambda r, a: life_cycle.wait(r.on, r.cluster(a.cluster)),
-    "copy": lambda r, a: r.run(life_cycle.copy(r.on, r.cluster(a.cluster))),
-    "resolve": lambda r, a: locking.resolve(r.on, r.cluster(a.cluster)),
-    "lock": lambda r, a: r.run(locking.lock(r.on, r.cluster(a.cluster), a.how)),
-    "unlock": lambda r, a: r.run(locking.unlock(r.on, r.cluster(a.cluster))),
-    "resize": lambda r, a: r.run(_resize(r, a)),
-    "modify": lambda r, a: r.run(modifying.modify(r.on, r.cluster(a.cluster), a.flags)),
-    "modify_ip": lambda r, a: r.run(modifying.modify_ip(r.on, r.inode(a.ip), r.cluster(a.cluster), a.flags)),
-    "modsync": lambda r, a: r.run(modifying.modsync(r.on, r.cluster(a.cluster))),
-    "lookup_init": lambda r, a: r.run(lookups.lookup_init(r.on, r.cluster(a.cparent), a.flags)),
-    "lookup_done": lambda r, a: r.run(lookups.lookup_done(r.on, r.cluster(a.cparent))),
-    "lookup": lambda r, a: r.scan(lookups.lookup, a, r.cluster(a.cparent)),
-    "next": lambda r, a: r.scan(lookups.next, a, r.cluster(a.cparent), r.cluster(a.cluster)),
-    "parent": lambda r, a: r.run(lookups.parent(r.on, r.cluster(a.cluster))),
+    "need_resize": lambda replay, args: accessors.need_resize(
+        replay.cluster(args.cluster), args.bytes, replay.on.semantics
+    ),
+    "type": lambda replay, args: accessors.type(replay.cluster(args.cluster)),
+    "modified": lambda replay, args: accessors.modified(replay.cluster(args.cluster)),
+    "bref": lambda replay, args: accessors.bref(replay.cluster(args.cluster)),
+    "isunlinked": lambda replay, args: accessors.isunlinked(replay.cluster(args.cluster), replay.on.semantics),
+    "set_chainflags": lambda replay, args: accessors.set_chainflags(
+        replay.cluster(args.cluster), args.flags, replay.on.semantics
+    ),
+    "clr_chainflags": lambda replay, args: accessors.clr_chainflags(
+        replay.cluster(args.cluster), args.flags, replay.on.semantics
+    ),
+    "setflush": lambda replay, args: replay.run(accessors.setflush(replay.on, replay.cluster(args.cluster))),
+    "setmethod_check": lambda replay, args: accessors.setmethod_check(
+        replay.on, replay.cluster(args.cluster), args.check_algo
+    ),
+    "from_chain": lambda replay, args: life_cycle.from_chain(replay.on, replay.world.chain(args.chain)),
+    "ref": lambda replay, args: replay.run(life_cycle.ref(replay.on, replay.cluster(args.cluster))),
+    "drop": lambda replay, args: replay.run(life_cycle.drop(replay.on, replay.cluster(args.cluster))),
+    "wait": lambda replay, args: life_cycle.wait(replay.on, replay.cluster(args.cluster)),
+    "copy": lambda replay, args: replay.run(life_cycle.copy(replay.on, replay.cluster(args.cluster))),
+    "resolve": lambda replay, args: locking.resolve(replay.on, replay.cluster(args.cluster)),
+    "lock": lambda replay, args: replay.run(locking.lock(replay.on, replay.cluster(args.cluster), args.how)),
+    "unlock": lambda replay, args: replay.run(locking.unlock(replay.on, replay.cluster(args.cluster))),
+    "resize": lambda replay, args: replay.run(_resize(replay, args)),
+    "modify": lambda replay, args: replay.run(modifying.modify(replay.on, replay.cluster(args.cluster), args.flags)),
+    "modify_ip": lambda replay, args: replay.run(
+        modifying.modify_ip(replay.on, replay.inode(args.ip), replay.cluster(args.cluster), args.flags)
+    ),
+    "modsync": lambda replay, args: replay.run(modifying.modsync(replay.on, replay.cluster(args.cluster))),
+    "lookup_init": lambda replay, args: replay.run(
+        lookups.lookup_init(replay.on, replay.cluster(args.cparent), args.flags)
+    ),
+    "lookup_done": lambda replay, args: replay.run(lookups.lookup_done(replay.on, replay.cluster(args.cparent))),
+    "lookup": lambda replay, args: replay.scan(lookups.lookup, args, replay.cluster(args.cparent)),
+    "next": lambda replay, args: replay.scan(
+        lookups.next, args, replay.cluster(args.cparent), replay.cluster(args.cluster)
+    ),
+    "parent": lambda replay, args: replay.run(lookups.parent(replay.on, replay.cluster(args.cluster))),
     "create": Replay.create,
-    "rename": lambda r, a: r.run(_rename(r, a)),
-    "delete": lambda r, a: r.run(topology.delete(r.on, r.cluster(a.cparent), r.cluster(a.cluster), a.flags)),
-    "snapshot": lambda r, a: r.run(snapshot(r.on, r.cluster(a.cluster), a.name)),
-    "rdata": lambda r, a: data.rdata(r.cluster(a.cluster)),
-    "wdata": lambda r, a: data.wdata(r.cluster(a.cluster)),
+    "rename": lambda replay, args: replay.run(_rename(replay, args)),
+    "delete": lambda replay, args: replay.run(
+        topology.delete(replay.on, replay.cluster(args.cparent), replay.cluster(args.cluster), args.flags)
+    ),
+    "snapshot": lambda replay, args: replay.run(snapshot(replay.on, replay.cluster(args.cluster), args.name)),
+    "rdata": lambda replay, args: data.rdata(replay.cluster(args.cluster)),
+    "wdata": lambda replay, args: data.wdata(replay.cluster(args.cluster)),
     "load_async": Replay.load_async,
 }
 """The function that performs each operation of a trace."""
@@ -233,9 +254,9 @@ _OP: Final = {cls: op for op, cls in STEPS.items()}
 def check_trace(trace: Trace, semantics: Semantics = SEED) -> Divergence | None:
     """Return the first divergence of a decoded trace, or None if everything agrees."""
     replay = Replay(RecordedWorld(trace.world), semantics)
-    for n, step in enumerate(trace.steps):
+    for number, step in enumerate(trace.steps):
         try:
             replay.step(step)
-        except Diverged as at:
-            return Divergence(trace.id, n, _OP[type(step)], at.field, at.expected, at.got)
+        except Diverged as difference:
+            return Divergence(trace.id, number, _OP[type(step)], difference.field, difference.expected, difference.got)
     return None

@@ -125,9 +125,9 @@ def follow(rules: Rules, trace: ProtocolTrace, most: int = MAX_STATES) -> Stop |
         possible = {}
         seen = rules.seen(event.seen)
         ways = list(rules.ways(event))
-        for one in before:
+        for candidate in before:
             for action, index in ways:
-                after = rules.take(one, action, index)
+                after = rules.take(candidate, action, index)
                 if after is not None and rules.agrees(after, seen):
                     possible[after] = None
             if len(possible) > most:

@@ -1,4 +1,8 @@
-"""Explain why an action is disabled, by tracing its function to the guard that failed."""
+"""Explain why an action is disabled, by tracing its function to the guard that failed.
+
+The function is called to find the line at which it returns, and its local variables there. The test around that line is
+then evaluated part by part. So the explanations come from the specification's own text, and cannot go out of date.
+"""
 
 import ast
 import inspect
@@ -77,7 +81,8 @@ def why(m: Setup, function: Function, *arguments: Any) -> Iterator[Reason]:  # n
 
 def _last_line(function: Function, arguments: tuple[Any, ...]) -> tuple[int, dict[str, Any]]:
     """Call a function, and return the line at which it returned and its local variables."""
-    last, names = 0, dict[str, Any]()
+    last = 0
+    names = dict[str, Any]()
 
     def watch(frame: FrameType, event: str, _: object) -> Any:  # noqa: ANN401 - required by settrace
         nonlocal last, names

@@ -57,7 +57,9 @@ def wrong_start(rules: Rules, trace: ProtocolTrace) -> Iterator[tuple[str, Any, 
 
 def possible(rules: Rules, before: tuple[State, ...]) -> list[str]:
     """List the enabled actions."""
-    found = [title(*way) for way in rules.every_way if any(rules.take(one, *way) is not None for one in before)]
+    found = [
+        title(*way) for way in rules.every_way if any(rules.take(candidate, *way) is not None for candidate in before)
+    ]
     return found if len(found) <= LISTED else [*found[:LISTED], f"and {len(found) - LISTED} more"]
 
 
@@ -65,11 +67,11 @@ def candidates(rules: Rules, stop: Stop, event: Event) -> list[Candidate]:
     """Return an event's candidates: the closest enabled ones first, then the disabled ones."""
     allowed: dict[str, Candidate] = {}
     refused: dict[str, dict[str, list[Index]]] = {}
-    for one in stop.before:
+    for candidate in stop.before:
         for action, index in rules.ways(event):
-            after = rules.take(one, action, index)
+            after = rules.take(candidate, action, index)
             if after is None:
-                its = refused.setdefault(refusal(rules, one, action, index), {}).setdefault(action, [])
+                its = refused.setdefault(refusal(rules, candidate, action, index), {}).setdefault(action, [])
                 if index not in its:
                     its.append(index)
                 continue

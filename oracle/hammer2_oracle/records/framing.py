@@ -62,21 +62,21 @@ class _Framer:
         prefix = LOG_PREFIX.match(line)
         if self.parts and (prefix or (line[:1] == b"{" and self.parts[-1] not in b",:[")):
             yield from self.abandon()  # a truncated record must not swallow the rest of the file
-        at = 0
+        position = 0
         if not (self.parts or self.in_array) and (start := prefix or ARRAY_START.match(line)):
-            at = start.end()
+            position = start.end()
             self.in_array = not prefix
-        while at < len(line):
-            if self.parts or line.startswith(b"{", at):
-                at = self._extend(line, at)
+        while position < len(line):
+            if self.parts or line.startswith(b"{", position):
+                position = self._extend(line, position)
                 if not self._depth:
                     yield self._first, bytes(self.parts).replace(b"\n", b" ")
                     self.parts.clear()
-            elif line[at] in (b" \t,]" if self.in_array else b" \t"):
-                self.in_array &= not line.startswith(b"]", at)
-                at += 1
+            elif line[position] in (b" \t,]" if self.in_array else b" \t"):
+                self.in_array &= not line.startswith(b"]", position)
+                position += 1
             else:
-                yield self._lines.number, line[at:]
+                yield self._lines.number, line[position:]
                 return
 
     def _extend(self, line: bytes, start: int) -> int:
@@ -86,7 +86,8 @@ class _Framer:
         else:
             self._first = self._lines.number
             self._depth = 0
-        self._last, end = self._lines.number, len(line)
+        self._last = self._lines.number
+        end = len(line)
         for found in NEXT_BRACE.finditer(line, start):
             if found[1] == b'"':
                 self._depth = 0

@@ -131,8 +131,13 @@ def profile_option(function: F) -> F:
 
 def given_options(*names: str) -> list[click.Parameter]:
     """List those of the named options that are on the command line."""
-    context, typed = click.get_current_context(), click.core.ParameterSource.COMMANDLINE
-    return [it for it in context.command.params if it.name in names and context.get_parameter_source(it.name) is typed]
+    context = click.get_current_context()
+    typed = click.core.ParameterSource.COMMANDLINE
+    return [
+        parameter
+        for parameter in context.command.params
+        if parameter.name in names and context.get_parameter_source(parameter.name) is typed
+    ]
 
 
 def reject_options(decision: str, *names: str) -> None:

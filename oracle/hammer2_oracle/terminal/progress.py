@@ -24,7 +24,11 @@ def total_bytes(files: Sequence[str]) -> int | None:
         status = [os.fstat(sys.stdin.fileno()) if file == "-" else Path(file).stat() for file in files]
     except (OSError, ValueError, AttributeError):
         return None
-    return sum(one.st_size for one in status) if all(stat.S_ISREG(one.st_mode) for one in status) else None
+    return (
+        sum(file_status.st_size for file_status in status)
+        if all(stat.S_ISREG(file_status.st_mode) for file_status in status)
+        else None
+    )
 
 
 @contextmanager

@@ -136,9 +136,13 @@ def _differing_answers(case: Case, expected: Answers, got: Answers) -> Iterator[
     steps: Sequence[int | None] = [None]
     if isinstance(case, Run):
         steps = [i for i, event in enumerate(case.events) if event.kind == "collect"]
-    for step, one, other in zip(steps, expected, got, strict=True):
-        if one != other:
-            yield [Difference(name, a, b, step) for name, a, b in zip(one._fields, one, other, strict=True) if a != b]
+    for step, expected_answer, actual_answer in zip(steps, expected, got, strict=True):
+        if expected_answer != actual_answer:
+            yield [
+                Difference(name, a, b, step)
+                for name, a, b in zip(expected_answer._fields, expected_answer, actual_answer, strict=True)
+                if a != b
+            ]
 
 
 def differences(case: Case, expected: Answers, got: Answers) -> list[Difference]:

@@ -182,10 +182,10 @@ def _one_node_cases(decision: str, slots: int, count: int, seed: int) -> Iterato
         return
     for case in patterns(decision, count, seed):
         yield case if isinstance(case, Call) else in_one_batch(case)
-    random = Random(seed)  # noqa: S311 - not a secret
+    rng = Random(seed)  # noqa: S311 - not a secret
     for _ in range(count):
-        types = (random.choice((MASTER, MASTER, SUPROOT)),)
-        yield random_call(random, types, 1) if decision == "check" else in_one_batch(random_run(random, types, 1))
+        types = (rng.choice((MASTER, MASTER, SUPROOT)),)
+        yield random_call(rng, types, 1) if decision == "check" else in_one_batch(random_run(rng, types, 1))
 
 
 def _one_node_fields(output: Result | Collected) -> Result | Collected:

@@ -65,8 +65,9 @@ def _opened(
                     files, counts, _for_each(headers, len(files), "--header", "image"), strict=True
                 )
             ]
-            for opened in images if warn else ():
-                _warn_of_damage(opened)
+            if warn:
+                for opened in images:
+                    _warn_of_damage(opened)
             yield images
             for opened in images:
                 if warn and opened.volume.unverified:
@@ -90,8 +91,9 @@ def _warn_of_damage(opened: "Image") -> None:
             complain(f"warning: {location.file}: {damage}")
         if location.damage:
             complain(f"warning: {location.file}: the disk is damaged; reading partition {location.partition.name}")
-    for damage in opened.volume.header_damage() if opened.volume.current else ():
-        complain(f"warning: {opened.volume.name}: {damage}")
+    if opened.volume.current:
+        for damage in opened.volume.header_damage():
+            complain(f"warning: {opened.volume.name}: {damage}")
 
 
 def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) -> ExitStatus:

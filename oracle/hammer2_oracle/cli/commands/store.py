@@ -177,7 +177,7 @@ def rescue(
         if name is not None:
             copy_out(image, directory, name, file, label)
             return ExitStatus.AGREE
-        snapshots = [name_in_json(encoded(it)) for it in image.snapshots()]
+        snapshots = [name_in_json(encoded(snapshot_label)) for snapshot_label in image.snapshots()]
         fields = {"command": "store rescue", "possibly_stale": True, "tid": image.tid, "snapshots": snapshots}
         return show_listing(image, label, fields if as_json else None)
 

@@ -52,7 +52,8 @@ class Histories:
         compared = None if self.failed_cas is None else self.failed_cas == "compared"
         history = read_history(lines, compared=compared, initial=self.initial)
         verdict = Verdict(None)
-        shown, fitting = 0, list[Value]()
+        shown = 0
+        fitting = list[Value]()
 
         def note(so_far: Verdict, share: float) -> None:
             nonlocal verdict, shown

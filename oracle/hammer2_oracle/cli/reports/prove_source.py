@@ -90,9 +90,11 @@ class Request(NamedTuple):
         words += [word for header in self.headers for word in ("--header", from_here(str(header)))]
         words += [word for define in self.defines for word in ("--define", define)]
         words += [word for directory in self.include_dirs for word in ("--include-dir", from_here(str(directory)))]
-        words += ["--function", self.function] if self.function else []
+        if self.function:
+            words += ["--function", self.function]
         words += [word for name in self.assumed for word in ("--assume", name)]
-        words += ["--timeout", f"{self.timeout:g}"] if self.timeout else []
+        if self.timeout:
+            words += ["--timeout", f"{self.timeout:g}"]
         environment = []
         if not Sources(self.source).is_preprocessed:
             words += ["--cc", chosen_compiler(self.compiler)]

@@ -1,4 +1,8 @@
-"""Run overlapping clients against a cluster while injecting faults, and record the history."""
+"""Run overlapping clients against a cluster while injecting faults, and record the history.
+
+Each round injects one fault and repairs it while the clients keep working. The history is then checked for
+linearizability. Since a cluster that serves nothing violates nothing, a run can also be *inconclusive*.
+"""
 
 import random
 import time
@@ -151,7 +155,9 @@ class _Driver:
 
     def hold(self, phase: Phase) -> None:
         """Keep up the load until the cluster has recovered, if it must, and every client has tried a read."""
-        start, self._since, self._served = time.monotonic(), self._latest, set()
+        start = time.monotonic()
+        self._since = self._latest
+        self._served = set()
         if phase.available and not self._result.outages:
             self._run_until(lambda: len(self._served) == 2, start + self._window)
             if len(self._served) == 2:
@@ -161,7 +167,8 @@ class _Driver:
                 self._result.outages.append(f'no {missing} succeeded within {self._window:g} s after "{phase.name}"')
         self._run_until(lambda: False, time.monotonic() + HOLD_SECONDS)
         # Clients of a minority spend a phase waiting for timeouts. A last read by each exposes stale data.
-        self._since, self._probed = self._latest, set()
+        self._since = self._latest
+        self._probed = set()
         self._run_until(lambda: len(self._probed or ()) == self._clients)
         self._probed = None
 

@@ -91,13 +91,14 @@ def judge_program(program: Program, examination: Examination, guarantees: Guaran
     ghost = ScenarioChecker(program.scenario, strict=guarantees.strict)
     replies = list[Reply]()
     reply: Reply = examination.take(program.scenario, count)
-    for step in program.steps if isinstance(reply, StepResult) else ():
-        reply, breach = _attempt(step, examination, ghost, guarantees.window)
-        replies.append(reply)
-        if not isinstance(reply, StepResult):
-            break
-        if breach is not None:
-            return ScenarioJudgement(program, tuple(replies), reply, CaseResult.DIFFERS, breach)
+    if isinstance(reply, StepResult):
+        for step in program.steps:
+            reply, breach = _attempt(step, examination, ghost, guarantees.window)
+            replies.append(reply)
+            if not isinstance(reply, StepResult):
+                break
+            if breach is not None:
+                return ScenarioJudgement(program, tuple(replies), reply, CaseResult.DIFFERS, breach)
     return ScenarioJudgement(program, tuple(replies), reply, _case_result(reply))
 
 
@@ -226,8 +227,9 @@ def rows(program: Program, replies: Sequence[Reply]) -> Iterator[Row]:
         if isinstance(reply, StepResult):
             breach = ghost.judge(step, reply)
             cells += [] if isinstance(reply.nodes, UnsetType) else reply.nodes
-        for was, now in zip(before, ghost.presence, strict=True) if not cells else ():
-            cells.append("" if was is now is Presence.UP else now.value)
+        if not cells:
+            for was, now in zip(before, ghost.presence, strict=True):
+                cells.append("" if was is now is Presence.UP else now.value)
         if isinstance(step, Replace):
             cells[step.node] = "emptied"
         yield Row(step_in_words(step), cells, came_in_words(reply), breach.node if breach else None)

@@ -1,4 +1,8 @@
-"""Test one operation, answering its chain-layer calls over the pipe."""
+"""Test one operation, answering its chain-layer calls over the pipe.
+
+Each operation of a trace becomes a test case with its own initial state, so one failure does not affect the next. The
+port sends each call of the chain layer as a message, and ``Below`` answers it from the recording.
+"""
 
 import math
 import re
@@ -78,8 +82,9 @@ def performances(trace: records.Trace) -> Iterator[OperationCase]:
         for n in step.state.freed or ():
             clusters.pop(n, None)
         following += sum(_allocates(call) for call in step.calls)
-        for change in getattr(step.args, "pmp", None) or () if op == "env" else ():
-            pmps[change.pmp] = records.PfsRecord(change.types, change.nmasters)
+        if op == "env":
+            for change in getattr(step.args, "pmp", None) or ():
+                pmps[change.pmp] = records.PfsRecord(change.types, change.nmasters)
 
 
 def _allocates(call: records.AnyCall) -> bool:

@@ -1,4 +1,8 @@
-"""Predict the calls and the result of an operation under a given set of repairs."""
+"""Predict the calls and the result of an operation under a given set of repairs.
+
+The reference runs against the test case's recorded calls, as a port would. With other repairs it may make a call that
+the recording lacks. From then on its calls get empty answers, up to ``MAX_LOST`` of them, so that it can still finish.
+"""
 
 from typing import Any, Final, NamedTuple, Self
 

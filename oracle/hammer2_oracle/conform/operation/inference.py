@@ -1,4 +1,10 @@
-"""Infer a port's repairs from the way it performs operations."""
+"""Infer a port's repairs from the way it performs operations.
+
+A semantics is a set of repairs, and there are too many sets to try them all. The port answers a fixed list of test
+cases once. Each candidate is then scored by how closely the reference reproduces those replies under it, and improved
+by toggling one repair at a time. This can stop at a local maximum, so it starts again from each of the standard
+semantics unless every reply is explained.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -67,11 +73,11 @@ def _questions() -> Iterator[OperationCase]:
         yield decision(unlocked, "lock", how=Resolve.ALWAYS)
     for semantics in (SEED, REPAIRED):
         asked = Counter[str]()
-        for performance in fault_free_cases(semantics, PROGRAMS):
-            op = performance.question.op
-            if asked[op] < ALIKE and predicted_reply(SEED, performance) != predicted_reply(REPAIRED, performance):
+        for case in fault_free_cases(semantics, PROGRAMS):
+            op = case.question.op
+            if asked[op] < ALIKE and predicted_reply(SEED, case) != predicted_reply(REPAIRED, case):
                 asked[op] += 1
-                yield performance
+                yield case
 
 
 def decision(configuration: Configuration, op: str = "resolve", **args: int) -> OperationCase:
@@ -87,9 +93,9 @@ def decision(configuration: Configuration, op: str = "resolve", **args: int) -> 
         chains.append(_chain(0, 0, pmp))
     else:
         focus = None if prior is None else numbers[prior]
-    k = records.ClusterRecord(pmp, 1, flags, len(slots), focus, 0, 0, numbers, [0] * MAXCLUSTER)
+    cluster = records.ClusterRecord(pmp, 1, flags, len(slots), focus, 0, 0, numbers, [0] * MAXCLUSTER)
     pmps = [] if pfs_nmasters is None else [records.PfsRecord(types, pfs_nmasters)]
-    world = GivenWorld(pmps, [records.InodeRecord(False, 0)] * 3, chains, {0: k}, 1)
+    world = GivenWorld(pmps, [records.InodeRecord(False, 0)] * 3, chains, {0: cluster}, 1)
     return OperationCase(OperationQuestion(op, {"cluster": 0, **args}, world), [], Done("ok"))
 
 
@@ -112,30 +118,30 @@ class Inquiry:
     def ask(self, examination: Examination) -> None:
         """Run all cases. Once the port exits on an assertion, leave out other asserting cases. Raise GivenUp."""
         avoid_assertions = False
-        for performance in questions():
-            done = predicted_reply(self.claimed, performance).done
+        for case in questions():
+            done = predicted_reply(self.claimed, case).done
             ends_badly = done is None or done.outcome != OK
             if not (avoid_assertions and ends_badly):
-                below = Below(performance.calls)
-                reply = examination.perform(performance.question, below)
+                below = Below(case.calls)
+                reply = examination.perform(case.question, below)
                 avoid_assertions |= ends_badly and isinstance(reply, ProtocolError)
-                self._replies.append((performance, below.said, reply))
+                self._replies.append((case, below.said, reply))
 
     def infer(self) -> Inferred:
         """Infer the repairs from the replies so far."""
         return infer(
-            [Observation(observation, said) for observation, said in self._observations()], self.claimed, self.known
+            [Observation(case, transcript) for case, transcript in self._observations()], self.claimed, self.known
         )
 
     def _observations(self) -> Iterator[tuple[OperationCase, Transcript]]:
-        for performance, calls, reply in self._replies:
+        for case, calls, reply in self._replies:
             if isinstance(reply, Done):
-                yield performance, normalized_reply(calls, reply)
+                yield case, normalized_reply(calls, reply)
 
     def judged(self, semantics: Semantics) -> Iterator[OperationJudgement]:
         """Yield the result of each case under the given semantics."""
-        for performance, calls, reply in self._replies:
-            right = right_for(semantics, performance)
+        for case, calls, reply in self._replies:
+            right = right_for(semantics, case)
             if right is not None:
                 yield judged(right, reply, _replay_calls(right.calls, calls))
 
@@ -176,15 +182,17 @@ class _Scorer:
         self._observations = heard
         self._known: list[list[tuple[Semantics, Look]]] = [[] for _ in heard]
 
-    def look(self, semantics: Semantics, n: int) -> Look:
+    def look(self, semantics: Semantics, index: int) -> Look:
         """Return the fit to the n-th reply."""
-        for before, look in self._known[n]:
+        for before, look in self._known[index]:
             if all(getattr(before, name) == getattr(semantics, name) for name in look.read):
                 return look
         watched = Watched(*semantics)
-        heard = self._observations[n]
-        look = Look(likeness(predicted_reply(watched, heard.performance), heard.said), frozenset(watched.read))
-        self._known[n].append((semantics, look))
+        observation = self._observations[index]
+        look = Look(
+            likeness(predicted_reply(watched, observation.performance), observation.said), frozenset(watched.read)
+        )
+        self._known[index].append((semantics, look))
         return look
 
 
@@ -198,18 +206,20 @@ def infer(heard: Sequence[Observation], claimed: Semantics, known: Sequence[str]
     fixed = {name: getattr(claimed, name) for name in known}
     best = None
     for start in (claimed, *(base._replace(**fixed) for base in BASES.values())):
-        fit = _hill_climb(Fit(start, [scorer.look(start, n) for n in range(len(heard))]), scorer, switches)
-        best = fit if best is None or fit.score > best.score else best
+        fit = _hill_climb(Fit(start, [scorer.look(start, index) for index in range(len(heard))]), scorer, switches)
+        if best is None or fit.score > best.score:
+            best = fit
         if best.score == len(heard):
             break
     assert best is not None  # noqa: S101 - there is always a start
-    untold = []
+    undetermined = []
     for name in switches:
         other = _toggled(best, name, scorer)
         if other.score == best.score:
-            untold.append(name)
-            best = other if getattr(best.semantics, name) != getattr(claimed, name) else best
-    return Inferred(best.semantics, sum(look.likeness < 1 for look in best.looks), tuple(untold))
+            undetermined.append(name)
+            if getattr(best.semantics, name) != getattr(claimed, name):
+                best = other
+    return Inferred(best.semantics, sum(look.likeness < 1 for look in best.looks), tuple(undetermined))
 
 
 def _hill_climb(fit: Fit, scorer: _Scorer, switches: Sequence[str]) -> Fit:
@@ -218,7 +228,8 @@ def _hill_climb(fit: Fit, scorer: _Scorer, switches: Sequence[str]) -> Fit:
         before = fit.score
         for name in switches:
             other = _toggled(fit, name, scorer)
-            fit = other if other.score > fit.score else fit
+            if other.score > fit.score:
+                fit = other
         if fit.score == before:
             break
     return fit
@@ -227,4 +238,6 @@ def _hill_climb(fit: Fit, scorer: _Scorer, switches: Sequence[str]) -> Fit:
 def _toggled(fit: Fit, name: str, scorer: _Scorer) -> Fit:
     """Return the fit with one repair toggled."""
     other = fit.semantics._replace(**{name: not getattr(fit.semantics, name)})
-    return Fit(other, [scorer.look(other, n) if name in look.read else look for n, look in enumerate(fit.looks)])
+    return Fit(
+        other, [scorer.look(other, index) if name in look.read else look for index, look in enumerate(fit.looks)]
+    )

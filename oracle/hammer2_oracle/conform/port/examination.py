@@ -1,4 +1,9 @@
-"""Send requests to an implementation, validate its replies, and restart it after a protocol error."""
+"""Send requests to an implementation, validate its replies, and restart it after a protocol error.
+
+A *run number* ties each reply to its request. Calls of resolve are sent in batches for speed; a batch that breaks the
+protocol is repeated case by case to find the cause. Restarts are limited, so that testing a port that always crashes or
+hangs ends with ``GivenUp``.
+"""
 
 import secrets
 import time

@@ -70,9 +70,11 @@ def _with_simpler_members(configuration: Configuration) -> Iterator[Configuratio
         simpler = [slot._replace(type=int(kind)) for kind in PfsType if kind < slot.type]
         simpler += [slot._replace(tid=tid) for tid in _smaller_numbers(slot.tid)]
         simpler += [slot._replace(error=error) for error in _smaller_numbers(abs(slot.error))]
-        simpler += [ABSENT] if prior != i else []
-        for other in simpler if slot.present else ():
-            yield configuration._replace(slots=(*slots[:i], other, *slots[i + 1 :]))
+        if prior != i:
+            simpler.append(ABSENT)
+        if slot.present:
+            for other in simpler:
+                yield configuration._replace(slots=(*slots[:i], other, *slots[i + 1 :]))
     for tid in {slot.tid for slot in slots}:
         for lower in _smaller_numbers(tid):
             yield configuration._replace(

@@ -1,4 +1,9 @@
-"""Test a port of check or collect, by comparison with the reference or by the properties alone."""
+"""Test a port of check or collect, by comparison with the reference or by the properties alone.
+
+``compare`` requires the reference's answers under a set of repairs, and ``infer`` looks for the set that a port has.
+``judge_properties`` accepts any answers that satisfy the properties. Shrinking stays within the port's ``Profile``, so
+a counterexample is a case that the port can really meet.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -83,8 +88,9 @@ class Port:
             if len(batch) == 1 and _is_a_panic(reply) and any(answer.code is None for answer in expected):
                 self._answers[batch[0]] = expected
                 continue
-            for case in batch if len(batch) > 1 else ():
-                self.fetch([case])
+            if len(batch) > 1:
+                for case in batch:
+                    self.fetch([case])
             raise NoAnswer(batch[-1], reply)
 
     def ask(self, case: Case) -> Answers:
