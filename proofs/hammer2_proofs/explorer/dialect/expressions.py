@@ -173,7 +173,7 @@ class Expressions(Signatures, ABC):
                 raise scope.refusal(node, "no index of the dialect")
 
     def _index(self, scope: Scope, node: ast.expr, length: int) -> str:
-        """Translate an index. A constant one is range-checked and made non-negative."""
+        """Translate an index. A constant one is refused if it is negative or too large."""
         text = self._integer(scope, node)
         constant = text.strip("()")
         if constant.removeprefix("-").isdigit() and int(constant) not in range(length):
