@@ -432,16 +432,13 @@ class Directory(Media):
             injected = self._injected() if news else {}  # an injected failure is no fault of the disk
             news = {node: cause for node, cause in news.items() if node not in injected}
             for node, queue in self._opened.queues().items():
-                if isinstance(remote := queue.below, RemoteNode) and (
-                    faults := remote.faults
-                ):  # it keeps its own faults
-                    cause = news.pop(node, "")
-                    if (
-                        topic == notes.UNREADABLE
-                        and (cause or node in cleared)
-                        and bool(cause) != bool(faults.unreadable)
-                    ):
-                        queue.call(partial(remote.note_damage, cause))
+                remote = queue.below
+                if not isinstance(remote, RemoteNode) or (faults := remote.faults) is None:
+                    continue
+                cause = news.pop(node, "")  # a served node keeps its own faults
+                is_concerned = topic == notes.UNREADABLE and (cause or node in cleared)
+                if is_concerned and bool(cause) != bool(faults.unreadable):
+                    queue.call(partial(remote.note_damage, cause))
         with suppress(StoreError):
             notes.remember(self._own_path(), topic, news, cleared)
 
