@@ -31,7 +31,8 @@ def _all_pass(programs: Iterable[Program], total: int | None) -> bool:
 
 def _exposed_bugs() -> int:
     """Replay each bug's stored program, and return how many still expose their bug. This never searches."""
-    exposures, exposed = stored(), 0
+    exposures = stored()
+    exposed = 0
     with progress_display("injected bugs", len(BUGS)) as update:
         for bug in BUGS:
             if bug in exposures and is_still_exposed(bug, exposures[bug].program):

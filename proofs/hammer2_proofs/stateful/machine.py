@@ -1,4 +1,4 @@
-"""The situations of the simulation as a Hypothesis state machine."""
+"""The scenarios of the simulation as a Hypothesis state machine."""
 
 import sys
 from collections import Counter
@@ -29,23 +29,23 @@ def _openings(draw: st.DrawFn) -> Program:
 
 
 @st.composite
-def _steps(draw: st.DrawFn, situation: Situation) -> tuple[Step, ...]:
+def _steps(draw: st.DrawFn, scenario: Situation) -> tuple[Step, ...]:
     machine: ClusterMachine = draw(st.runner())
-    return steps_of(situation, machine.setup, _chooser(draw))
+    return steps_of(scenario, machine.setup, _chooser(draw))
 
 
-def _rule(situation: Situation) -> Callable[..., Any]:
-    """Return the rule that draws the steps of a situation, and takes them."""
+def _rule(scenario: Situation) -> Callable[..., Any]:
+    """Return the rule that draws the steps of a scenario, and takes them."""
 
     def take_steps(machine: "ClusterMachine", steps: Sequence[Step]) -> None:
         for step in steps:
             machine.take(step)
 
     def is_possible(machine: "ClusterMachine") -> bool:
-        return machine.setup.layout == "network" or situation not in scenarios.ON_A_NETWORK
+        return machine.setup.layout == "network" or scenario not in scenarios.ON_A_NETWORK
 
-    take_steps.__name__ = situation.__name__
-    return precondition(is_possible)(rule(steps=_steps(situation))(take_steps))
+    take_steps.__name__ = scenario.__name__
+    return precondition(is_possible)(rule(steps=_steps(scenario))(take_steps))
 
 
 class ClusterMachine(RuleBasedStateMachine):
@@ -62,7 +62,7 @@ class ClusterMachine(RuleBasedStateMachine):
         """Start without a store."""
         super().__init__()
         self.counts: Final = Counter[str]()
-        """The steps of the run, its calls and its rare situations."""
+        """The steps of the run, its calls and its rare events."""
 
     @initialize(opening=_openings())
     def open_store(self, opening: Program) -> None:
@@ -104,7 +104,8 @@ class ClusterMachine(RuleBasedStateMachine):
             self.program = self.program._replace(steps=(*self.program.steps, step))
             self.counts["steps"] += 1
             with self._reported(self._system):
-                getattr(self._system, step[0])(*step[1])
+                rule_name, arguments = step
+                getattr(self._system, rule_name)(*arguments)
                 check_cpu_limit()
             restart_cpu_limit()  # many costly steps are no endless loop
 

@@ -66,9 +66,9 @@ class Change(NamedTuple):
     others: tuple[tuple[str, bytes], ...] = ()
     """The further files of a ``put_many``."""
     offset: int = 0
-    """Of a "write"."""
+    """The position in the file at which a "write" starts."""
     new_name: str = ""
-    """Of a "move", which is the API's rename. Unlike the engine's "rename", it replaces a file."""
+    """The target of a "move", which is the API's rename. Unlike the engine's "rename", it replaces a file."""
 
     @property
     def size(self) -> int:
@@ -82,11 +82,14 @@ class Change(NamedTuple):
 
     def met(self, contents: Frozen) -> Frozen:
         """Return the part of the contents that this read looks at."""
-        return frozenset(file for file in contents if file[0] == ("", self.name)) if self.name else contents
+        if not self.name:
+            return contents
+        return frozenset((key, data) for key, data in contents if key == ("", self.name))
 
     def applied(self, before: Contents) -> Contents | None:
         """Return the contents after this change, or None if it fails as not found or existing."""
-        file, snapshot = ("", self.name), (self.name, "")
+        file = ("", self.name)
+        snapshot = (self.name, "")
         rest = {key: data for key, data in before.items() if key != file}
         match self.kind:
             case "put" | "put_many":
@@ -123,7 +126,16 @@ class _State(NamedTuple):
 
 
 class Model:
-    """Every state that the answers so far allow."""
+    """Every state that the answers so far allow.
+
+    This checks linearizability while the store runs. A request is open from ``begin`` until its outcome is known, and
+    may take effect at any moment in between. The model therefore keeps a state for each result of running some of the
+    open requests in some order. An answer removes the states that contradict it. If none remains, no order explains
+    the answers, and the model raises Violation.
+
+    A change with an unknown outcome stays open until a change that began afterwards is acknowledged. Closing it sooner
+    would report a permitted late commit as a bug.
+    """
 
     def __init__(self, contents: Contents) -> None:
         """Start with these contents."""
@@ -147,6 +159,7 @@ class Model:
         self._expand()
 
     def _expand(self) -> None:
+        """Add every state that is reached when further open requests take effect."""
         waiting = [*self._states]
         for contents, done in waiting:  # grows meanwhile
             settled = [earlier for change, outcome in done if outcome is True for earlier in self._open.get(change, ())]
@@ -162,6 +175,7 @@ class Model:
                     waiting.append(state)
 
     def _keep(self, allowed: Callable[[_State], bool], message: str) -> None:
+        """Drop the states that contradict an observation, and fail if none remains."""
         self._states = {*filter(allowed, self._states)}
         LINEARIZABLE.require(self._states, message)
         self._expand()
@@ -171,7 +185,7 @@ class Model:
             self._open.pop(change, None)
             self._unknown.discard(change)
         self._states = {
-            _State(contents, frozenset(turn for turn in done if turn[0] not in changes))
+            _State(contents, frozenset((request, outcome) for request, outcome in done if request not in changes))
             for contents, done in self._states
         }
 
@@ -181,7 +195,8 @@ class Model:
         found, expected = ("success", refusal) if succeeded else (refusal, "success")
         wrong = f"the {change.kind} of {change.name!r} ended with {found}; every order of the changes gives {expected}"
         self._keep(lambda state: (change, succeeded) in state.done, wrong)
-        self._close(change, *(self._open[change] if succeeded else ()))
+        settled = self._open[change] if succeeded else ()
+        self._close(change, *settled)
 
     def refused(self, change: Change) -> None:
         """Record that a change must never take effect."""

@@ -82,7 +82,11 @@ class Program(NamedTuple):
         return self.outcome().error
 
     def shrunk(self) -> "Program":
-        """Drop steps from a failing program while it keeps failing in the same way."""
+        """Drop steps from a failing program while it keeps failing in the same way.
+
+        Each pass tries to drop blocks of consecutive steps, and the blocks get shorter down to a single step. A pass
+        goes backwards, so dropping a block does not move the blocks that remain to be tried.
+        """
         error, steps_done = self.outcome()
         best = self._replace(steps=self.steps[: steps_done + 1])
         length = max(1, len(best.steps) // 2)
@@ -133,6 +137,7 @@ def drawn(seed: int, length: int | None = None) -> Program:
     choose = Random(seed).choice  # noqa: S311 - reproducible, not secret
     setup = choose_setup(choose)
     steps = opening_steps(setup, choose)
+    scenarios = ANYWHERE + ON_A_NETWORK if setup.layout == "network" else ANYWHERE
     for _ in range(SITUATIONS_PER_PROGRAM):
-        steps += steps_of(choose(ANYWHERE + ON_A_NETWORK if setup.layout == "network" else ANYWHERE), setup, choose)
+        steps += steps_of(choose(scenarios), setup, choose)
     return Program(setup, steps[:length])

@@ -54,14 +54,15 @@ def lines_run_by(work: Callable[[], object], among: set[Line] | None = None) -> 
             return in_function if wanted.get((code.co_filename, code.co_qualname)) else None
         return in_function if code.co_flags & inspect.CO_OPTIMIZED and code.co_filename.startswith(_ROOT) else None
 
-    before = sys.gettrace(), threading.gettrace()
+    previous_trace = sys.gettrace()
+    previous_thread_trace = threading.gettrace()
     sys.settrace(on_call)
     threading.settrace(on_call)
     try:
         work()
     finally:
-        sys.settrace(before[0])
-        threading.settrace(before[1])
+        sys.settrace(previous_trace)
+        threading.settrace(previous_thread_trace)
     lines = {(file.removeprefix(_ROOT), line, function) for file, line, function in seen if line}
     return lines if among is None else lines & among
 
@@ -86,7 +87,8 @@ def main(runs: int) -> None:
         missed[f"{file} {function}"].append(line)
     for place, lines in missed.items():
         reason = next((why for start, why in REASONS.items() if place.startswith(start)), "no random program got there")
-        print(f"{place}, line{'s' * (len(lines) > 1)} {', '.join(map(str, lines))}: {reason}")
+        noun = "lines" if len(lines) > 1 else "line"
+        print(f"{place}, {noun} {', '.join(map(str, lines))}: {reason}")
     percent = 100 - 100 * sum(map(len, missed.values())) / len(real)
     for situation in Rare:
         print(f"{counts[situation.value]:>7,} times: {situation.value}")

@@ -1,4 +1,4 @@
-"""The generator of programs. A situation is a few steps that meet on one file and two nodes, which most bugs need.
+"""The generator of programs. A scenario is a few steps that meet on one file and two nodes, which most bugs need.
 
 Every choice goes through one function, so that Hypothesis can draw and shrink it.
 """
@@ -212,7 +212,7 @@ def choose_setup(choose: Choose) -> Setup:
 
 
 class Scene:
-    """The steps of one situation. Unless a step says otherwise, they use the same file, client and node."""
+    """The steps of one scenario. Unless a step says otherwise, they use the same file, client and node."""
 
     def __init__(self, setup: Setup, choose: Choose) -> None:
         """Choose the file, two clients and two nodes."""
@@ -368,7 +368,8 @@ def client_without_resources(scene: Scene) -> None:
 
 def two_failing_disks(scene: Scene) -> None:
     """Disks fail in the same way on top of another fault, and an operator attends to both nodes."""
-    scene.add("rot", "slow_disk", *("swap", "swap", "echo") * (scene.setup.layout != "local"), nodes=~(1 << scene.node))
+    network_faults = ("swap", "swap", "echo") if scene.setup.layout != "local" else ()
+    scene.add("rot", "slow_disk", *network_faults, nodes=~(1 << scene.node))
     scene.add("read", "change")
     how = scene.pick(("read", "read", "write", "full", "gone"))
     for node in (scene.node, scene.other_node)[: scene.pick((0, 1, 1, 2, 2))]:
@@ -571,7 +572,7 @@ def filling_disks(scene: Scene) -> None:
     scene.add("change", kind="remove", name="cc")
     for name in ("aa", "bb", "cc")[: scene.pick((2, 3))]:
         if name != "aa" and scene.pick(_EITHER):
-            scene.add("burst", size=_BLOCK, wait=30, timeout=None)  # the disks may have room for only some of them
+            scene.add("burst", size=_BLOCK, wait=30, timeout=None)  # the disks may have space for only some of them
         scene.put([blocks * _BLOCK for blocks in (3, 2, 4)], name=name, source="bytes")
         scene.add("resync", "resync", "idle", wait=_FOREVER, seconds=5)
     scene.add("status")
@@ -671,12 +672,13 @@ _OPENINGS: Final = {
     "one small": rotating_absences,
     "aged": large_files,
 }
-"""The situations that need such disks."""
+"""The scenarios that need such disks."""
 
 
-def steps_of(situation: Situation, setup: Setup, choose: Choose) -> tuple[Step, ...]:
-    """Return the steps of a situation. Now and then one is moved, to reach orders that no situation foresees."""
-    situation(scene := Scene(setup, choose))
+def steps_of(scenario: Situation, setup: Setup, choose: Choose) -> tuple[Step, ...]:
+    """Return the steps of a scenario. Now and then one is moved, to reach orders that no scenario foresees."""
+    scene = Scene(setup, choose)
+    scenario(scene)
     moves_a_step = scene.pick((False, False, False, True))
     if moves_a_step and scene.steps:
         places = range(len(scene.steps))

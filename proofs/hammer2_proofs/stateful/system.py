@@ -31,10 +31,14 @@ class System(Inspection, Traffic, Outages):
         self, node: int, client: int = 0, wait: float = math.inf, grows: bool = False, timeout: float | None = None
     ) -> None:
         """Call replace, perhaps to grow. It empties no other node, and destroys no last good copy that it can read."""
-        world, history, n = self.world, self.history, self._node(node)
+        world = self.world
+        history = self.history
+        n = self._node(node)
         if any(call.replaces is not None for call in world.calls):
             world.end_calls()
-        began, lost, was_idle = world.now, {*history.lost}, not world.calls
+        began = world.now
+        lost = {*history.lost}
+        was_idle = not world.calls
         size = world.disk(n).image.size + SIZE if grows else None
         reports = self._repair(client, wait, timeout, replaces=n, size=size)
         if was_idle and not (world.calls or history.since(began) or history.worn):
@@ -54,7 +58,9 @@ class System(Inspection, Traffic, Outages):
     @fault
     def delete_image(self, node: int, client: int, writes: bool) -> None:
         """Delete an image that is in use, perhaps put a file, and call replace. A healthy store gets a new image."""
-        world, site, n = self.world, self.site, self._node(node)
+        world = self.world
+        site = self.site
+        n = self._node(node)
         world.end_calls()
         is_running = n not in site.gone and (site.is_up(n) or n not in site.served)
         if not is_running or site.old_nodes or site.clients[0].opened is None:
@@ -108,7 +114,8 @@ class System(Inspection, Traffic, Outages):
         self._require_healing()
 
     def _require_healing(self) -> None:
-        healing, history = self.checks.healing, self.history
+        healing = self.checks.healing
+        history = self.history
         self.world.end_calls()
         self._await_end_of(healing.lag, Rare.HEALED_LAG)
         if healing.damage():
@@ -122,14 +129,14 @@ class System(Inspection, Traffic, Outages):
             )
         history.expire()
         if history.suspects and not history.has_damage:
-            self._await_end_of(self._complaint)
+            self._await_end_of(self._status_problem)
         self.checks.majorities.check()
 
-    def _await_end_of(self, problem: Callable[[], str], situation: Rare | None = None) -> None:
+    def _await_end_of(self, problem: Callable[[], str], event: Rare | None = None) -> None:
         """Let the open clusters heal the store, or else ``resync --watch``."""
         if problem():
             with nullcontext() if self.site.auto_resync else self.site.watcher():
-                self.checks.healing.await_end_of(problem, situation)
+                self.checks.healing.await_end_of(problem, event)
 
     def _damage_after_a_read(self) -> str:
         """The healer repairs the damage that a read has met, and an earlier read may have left a node out."""
@@ -137,9 +144,10 @@ class System(Inspection, Traffic, Outages):
             self.read()
         return self.checks.healing.damage()
 
-    def _complaint(self) -> str:
+    def _status_problem(self) -> str:
         """Return a problem that ``status`` has with a node that should be well by now."""
-        world, status = self.world, self._status(0)
+        world = self.world
+        status = self._status(0)
         nodes = [n for n in self.checks.healing.healable_nodes() if n not in self.site.old_nodes]
         for n in nodes:
             if status is None or (
@@ -161,7 +169,8 @@ class System(Inspection, Traffic, Outages):
 
     def _repair_as_an_operator(self) -> None:
         """Resync, replace a node that cannot be repaired, and remove the files that are lost."""
-        world, history = self.world, self.history
+        world = self.world
+        history = self.history
         reports = self._repair(0)
         for n in [n for n in history.worn if reports and not reports[n].in_step]:
             if n in self.site.served and not self.site.is_up(n):  # it refuses to serve its image

@@ -21,13 +21,14 @@ from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.store.chains import at_once
 
 _NODES: Final = 4
-_PATIENCE_SECONDS: Final = 120
+_TIMEOUT_SECONDS: Final = 120
 
 
 @contextmanager
 def _in_background(work: Callable[[threading.Event], object]) -> Iterator[None]:
     with ThreadPoolExecutor(1) as pool:
-        done = pool.submit(work, stop := threading.Event())
+        stop = threading.Event()
+        done = pool.submit(work, stop)
         try:
             yield
         finally:
@@ -41,7 +42,7 @@ def _served(images: Path, node: int, client: Path) -> Iterator[None]:
     with closing(ServedNode(FileDevice(images / f"{node}.img"))) as served:
         address = Address("127.0.0.1", 0)
         with _in_background(lambda stop: sockets.serve(served, address, None, bound.put, print, stop.is_set)):
-            h2.attach(client, node, str(bound.get(timeout=_PATIENCE_SECONDS)))
+            h2.attach(client, node, str(bound.get(timeout=_TIMEOUT_SECONDS)))
             yield
 
 
@@ -75,7 +76,7 @@ def _maintain(store: Path, first: str) -> None:
 
 
 def _await_health(store: Path) -> None:
-    end = time.monotonic() + _PATIENCE_SECONDS
+    end = time.monotonic() + _TIMEOUT_SECONDS
     while not h2.status(store).healthy:
         if time.monotonic() > end:
             raise TimeoutError(f"{store} was not healed")
@@ -84,7 +85,8 @@ def _await_health(store: Path) -> None:
 
 def run(root: Path) -> None:
     """Use, break and repair a local store, and then the same store on the network."""
-    images, client = root / "images", root / "client"
+    images = root / "images"
+    client = root / "client"
     with h2.create(images, slaves=1, size=1 << 20) as cluster:
         _use(cluster, "a")
     (images / "2.img").rename(root / "away")
@@ -97,10 +99,10 @@ def run(root: Path) -> None:
     with ExitStack() as stack:
         for node in (0, 1, 3):
             stack.enter_context(_served(images, node, client))
-        with h2.open(client) as one, h2.open(client) as other:
+        with h2.open(client) as first_client, h2.open(client) as second_client:
             with _served(images, 2, client):
-                _use(one, "c")
-            _use(other, "d")
+                _use(first_client, "c")
+            _use(second_client, "d")
             stack.enter_context(_served(images, 2, client))
             _await_health(client)
         _maintain(client, "0.node")

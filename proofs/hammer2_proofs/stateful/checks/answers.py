@@ -34,16 +34,16 @@ def is_refused(use: Callable[[], object]) -> bool:
 
 
 class Answers:
-    """Judges the outcome of each call, and counts the calls that had to succeed."""
+    """Checks the outcome of each call, and counts the calls that had to succeed."""
 
     def __init__(self, world: World, history: FaultHistory, availability: Availability) -> None:
-        """Judge the calls in a world."""
+        """Check the calls in a world."""
         self._world: Final = world
         self._history: Final = history
         self._availability: Final = availability
 
     def judge(self, call: Call, error: ClusterError | None, seconds: float) -> None:
-        """Judge a call that has ended after so long, with an error or with an answer such as "not found"."""
+        """Check a call that has ended after so long, with an error or with an answer such as "not found"."""
         limits = [*self._availability.limits(call, seconds)]
         if isinstance(error, DamagedError) and call.request is not None and call.request.kind == READ:
             limits.append(Limit.DAMAGE)  # the model checks this for the version that was read
@@ -63,9 +63,9 @@ class Answers:
             group = "reads" if call.request.kind == READ else "changes"
         events.counts[group] += 1
         events.counts[f"exempt: {limits[0].description}" if limits else f"strict {group}"] += 1
-        for kind, situation in _SITUATIONS.items():
+        for kind, event in _RARE_EVENTS.items():
             if isinstance(error, kind):
-                events.met(situation)
+                events.met(event)
 
     def _check_duration(self, call: Call, seconds: float, *, must_succeed: bool) -> None:
         world = self._world
@@ -86,7 +86,7 @@ class Answers:
         return not any(self._availability.limits(call))
 
 
-_SITUATIONS: Final = {
+_RARE_EVENTS: Final = {
     NoSpaceError: Rare.NO_SPACE,
     UnknownOutcomeError: Rare.UNKNOWN_OUTCOME,
     TimedOutError: Rare.TIMEOUT,

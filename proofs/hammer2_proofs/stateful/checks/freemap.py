@@ -25,7 +25,8 @@ class Freemaps:
         world.events.prepared.listeners.append(self._prepared)
 
     def _written(self, drive: Drive, write: Write) -> None:
-        start, end = write.offset, write.offset + len(write.data)
+        start = write.offset
+        end = write.offset + len(write.data)
         if start < NODE_OFFSET or write.data == drive.disk.image.get(start, len(write.data)):
             return
         for version in filter(None, (drive.disk.version, drive.disk.prepared)):

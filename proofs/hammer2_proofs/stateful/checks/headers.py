@@ -34,40 +34,44 @@ class Headers:
             place = write.offset // HEADER_BYTES
             block = drive.cache.get(header_offset(place), HEADER_BYTES)
             header = VolumeHeader.unpack(block)
-            if header and (n := self._world.site.node_of(drive)) is not None and n not in self._history.worn:
-                self._check_copies(n, drive, place)
+            if header and (node := self._world.site.node_of(drive)) is not None and node not in self._history.worn:
+                self._check_copies(node, drive, place)
                 synced = [drive.disk.image.get(header_offset(slot), HEADER_BYTES) for slot in range(HEADER_COUNT)]
                 if block not in synced:
-                    self._check_new_header(n, drive, header)
+                    self._check_new_header(node, drive, header)
 
     def _check_promise(self, drive: Drive, epoch: int) -> None:
-        n, before = self._world.site.node_of(drive), drive.disk.promise or 0
-        if before and n not in self._history.suspects:  # a promise whose write has failed binds no node
-            least = before if self._history.has_had_faults else before + 1
-            PROMISE.require(epoch >= least, f"node {n} has promised epoch {before}, and promises {epoch}")
+        node = self._world.site.node_of(drive)
+        before = drive.disk.promise or 0
+        if before and node not in self._history.suspects:  # a promise whose write has failed binds no node
+            min_epoch = before if self._history.has_had_faults else before + 1
+            PROMISE.require(epoch >= min_epoch, f"node {node} has promised epoch {before}, and promises {epoch}")
 
-    def _check_copies(self, n: int, drive: Drive, place: int) -> None:
+    def _check_copies(self, node: int, drive: Drive, place: int) -> None:
         other = header_offset(place ^ 1)
         is_other_safe = drive.cache.get(other, HEADER_BYTES) == drive.disk.image.get(other, HEADER_BYTES)
-        PROMISE.require(is_other_safe, f"a power loss could tear both copies of a header of node {n}")
+        PROMISE.require(is_other_safe, f"a power loss could tear both copies of a header of node {node}")
 
-    def _check_new_header(self, n: int, drive: Drive, header: VolumeHeader) -> None:
+    def _check_new_header(self, node: int, drive: Drive, header: VolumeHeader) -> None:
         last = drive.disk.headers.newest.generation if drive.disk.headers else 0
-        PROMISE.require(header.generation == last + 1, f"node {n} gets generation {header.generation} after {last}")
+        PROMISE.require(header.generation == last + 1, f"node {node} gets generation {header.generation} after {last}")
         version = Version(drive.disk.image, header)
         PROMISE.require(
-            drive.has_durable_name or not version.tid, f"node {n} is filled before its file name is durable"
+            drive.has_durable_name or not version.tid, f"node {node} is filled before its file name is durable"
         )
         for block in version.damaged:
-            is_excused = self._history.has_damage and block.data == drive.cache.get(block.entry.offset, len(block.data))
-            PROMISE.require(
-                is_excused, f"node {n} gets a header before block {block.entry.offset:#x} of its tree is synced"
+            is_permitted = self._history.has_damage and block.data == drive.cache.get(
+                block.entry.offset, len(block.data)
             )
-        self._world.events.prepared(n, version)
+            PROMISE.require(
+                is_permitted, f"node {node} gets a header before block {block.entry.offset:#x} of its tree is synced"
+            )
+        self._world.events.prepared(node, version)
 
     def _synced(self, drive: Drive, before: Disk) -> None:
         if before.image.get(0, NODE_OFFSET) != drive.disk.image.get(0, NODE_OFFSET):
-            old, new = before.headers, drive.disk.headers
+            old = before.headers
+            new = drive.disk.headers
             if old and new and new.newest.generation < old.newest.generation:
                 self._world.events.met(Rare.ROLLBACK)
             elif old and new and len(new.bad) > len(old.bad):

@@ -53,7 +53,8 @@ class Healing:
 
     def await_end_of(self, problem: Callable[[], str], situation: Rare | None = None) -> None:
         """Let time pass until a function finds no problem."""
-        end, pause = self._world.now + HEALING_SECONDS, 0.05
+        end = self._world.now + HEALING_SECONDS
+        pause = 0.05
         while found := problem():
             PROMISE.require(self._world.now < end, f"not healed {HEALING_SECONDS} s after the last fault: {found}")
             self._world.wait(pause)

@@ -49,8 +49,11 @@ class NodeLocks:
         self._changes[n] += 1
 
     def _exchanged(self, exchange: Exchange) -> None:
-        n, request, answer = exchange.node, exchange.request, exchange.answer
-        lock, question = self._locks[n], request.question
+        n = exchange.node
+        request = exchange.request
+        answer = exchange.answer
+        lock = self._locks[n]
+        question = request.question
         refusal = answer.reason if isinstance(answer, m.Refusal) else None
         has_changed = exchange.has_written and not isinstance(question, m.Hello)  # Hello may rewrite a block as it is
         if refusal == "invalid":
@@ -90,7 +93,9 @@ class NodeLocks:
         PROMISE.require(is_admitted, f"node {exchange.node} performs a {type(question).__name__} without its lock")
 
     def _follow(self, exchange: Exchange, lock: _Lock) -> None:
-        client, question, answer = exchange.request.client, exchange.request.question, exchange.answer
+        client = exchange.request.client
+        question = exchange.request.question
+        answer = exchange.answer
         if isinstance(question, m.Lock | m.Unlock) and client == lock.holder:
             lock.release()
         if isinstance(answer, m.State):
@@ -126,7 +131,8 @@ class NodeLocks:
             )
 
     def _check_commit(self, exchange: Exchange, commit: m.Commit, lock: _Lock) -> None:
-        n, drive = exchange.node, exchange.drive
+        n = exchange.node
+        drive = exchange.drive
         PROMISE.require(commit.epoch >= lock.promised, f"node {n} accepts a commit from an epoch that has ended")
         if commit.steps and isinstance(commit.steps[-1], m.Barrier | m.Promise):
             PROMISE.require(not drive.unsynced, f"node {n} answers a commit before it has synced")

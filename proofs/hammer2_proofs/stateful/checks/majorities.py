@@ -43,7 +43,8 @@ def _rescued(versions: list[Version]) -> Seen:
 
 def _summary(disk: Disk) -> Hashable:
     """Return the facts about a disk that decide what a mount makes of it."""
-    version, prepared = disk.version, disk.prepared
+    version = disk.version
+    prepared = disk.prepared
     damaged = frozenset(key for key, data in version.seen.files.items() if data is None)
     return version.tid, prepared and prepared.tid, version.missing_snapshots, damaged
 
@@ -79,7 +80,8 @@ class Majorities:
 
     def check(self) -> None:
         """Require that each majority yields contents which the answers so far allow."""
-        disks, possible = self._trusted_masters(), self._world.model.possible()
+        disks = self._trusted_masters()
+        possible = self._world.model.possible()
         summaries = {n: _summary(disk) for n, disk in disks.items()}
         checked: set[Hashable] = set()
         for masters in combinations(disks, self._world.majority):

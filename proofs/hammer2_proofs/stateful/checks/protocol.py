@@ -84,7 +84,7 @@ def _flushed(n: int, disk: Disk) -> Flushed:
 
 
 class PageRun:
-    """A state of the page, which takes the steps that explain each observation. Raises Violation if one is refused."""
+    """Explains each observation by steps of the abstract protocol. Raises Violation if a step is refused."""
 
     def __init__(self, masters: int, first: Flushed, promised: Epoch) -> None:
         """Start with masters that all hold one version."""
@@ -129,7 +129,7 @@ class PageRun:
             raise Violation(f"master {n} gives up version {shown(tid)}, and without it {violation}") from None
         return run
 
-    def _take(self, action: Callable[..., page.State | None], *arguments: Any) -> None:  # noqa: ANN401 - the page's
+    def _take(self, action: Callable[..., page.State | None], *arguments: Any) -> None:  # noqa: ANN401 - any action
         if (after := action(self.state, *arguments)) is None:
             raise PROMISE.broken(self._refusal(action, *arguments))
         self.state = after
@@ -163,7 +163,7 @@ class PageRun:
         return f"the step {action.__name__} is refused for {named}, with {client} and {master}"
 
     def _write(self, name: Tid | bytes) -> Write:
-        """Return the page's number for a write or a record."""
+        """Return the abstract protocol's number for a write or a record."""
         return self._writes.setdefault(name, Write(len(self._writes)))
 
     def _add(self, client: page.Client) -> int:
@@ -180,7 +180,8 @@ class PageRun:
             self._take(page.commit, c)
 
     def _flush(self, flushed: Flushed) -> None:
-        n, tid = flushed.node, flushed.tid
+        n = flushed.node
+        tid = flushed.tid
         if tid not in self._writers:
             self._last_writes[tid] = flushed.last_write
             self._writers[tid] = self._begin(flushed) if tid.sequence else self._win(flushed)

@@ -34,7 +34,8 @@ class Entry(NamedTuple):
     @classmethod
     def unpack(cls, block: bytes) -> "Entry | None":
         """Return the entry in a block, or None if a read has flipped a bit of it."""
-        first, second = block[: _FIELDS.size], block[_FIELDS.size : 2 * _FIELDS.size]
+        first = block[: _FIELDS.size]
+        second = block[_FIELDS.size : 2 * _FIELDS.size]
         return cls(*_FIELDS.unpack(first)) if first == second else None
 
 

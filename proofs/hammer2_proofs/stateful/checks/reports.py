@@ -29,7 +29,8 @@ class Reports:
 
     def still_disks(self, call: Call) -> dict[int, Disk]:
         """Return the disks that a call could read without faults, or none if any disk has changed meanwhile."""
-        world, history = self._world, self._history
+        world = self._world
+        history = self._history
         drives = [world.site.drive(n) for n in world.nodes]
         is_still = all(drive.disk is disk for drive, disk in zip(drives, call.disks, strict=True))
         is_settled = not any(drive.has_unsynced_header or drive.disk.prepared for drive in drives)
@@ -40,8 +41,10 @@ class Reports:
 
     def check_status(self, call: Call, status: Status) -> None:
         """Compare a status with the disks."""
-        world, history = self._world, self._history
-        absent, disks = history.absent_nodes(call.began), self.still_disks(call)
+        world = self._world
+        history = self._history
+        absent = history.absent_nodes(call.began)
+        disks = self.still_disks(call)
         for row in status.nodes:
             PROMISE.require(
                 row.problem or row.node not in absent, f"status misses that node {row.node} is absent: {status}"
@@ -53,7 +56,8 @@ class Reports:
         newest = newest_on(call.disks[: len(world.masters)])
         reached = max((disk.tid for n, disk in disks.items() if n in world.masters), default=0)
         for n, disk in disks.items():
-            row, version = status.nodes[n], disk.version
+            row = status.nodes[n]
+            version = disk.version
             PROMISE.require((row.tid or 0) == disk.tid, f"node {n} has tid {disk.tid}, and status says {row}")
             if not disk.problem:
                 PROMISE.require(
@@ -86,7 +90,8 @@ class Reports:
 
     def _is_untroubled(self, call: Call) -> bool:
         """Return whether nothing can have made a client leave a node out."""
-        history, newest = self._history, self._world.newest_version()
+        history = self._history
+        newest = self._world.newest_version()
         has_room = all(disk.version.has_room_for(newest, _ROOMY_BYTES) for disk in call.disks)
         is_quick = not (call.is_slow or call.timeout or QUEUE_BYTES in self._world.thresholds)
         has_faults = history.has_had_faults or history.suspects or history.since(call.began)
@@ -103,13 +108,15 @@ class Reports:
 
     def check_resync(self, call: Call, reports: list[NodeReport], *, had_to_succeed: bool) -> None:
         """Require that exactly the sound nodes with the last version and all snapshots are called in sync."""
-        world, history = self._world, self._history
+        world = self._world
+        history = self._history
         if not call.is_alone or history.is_client_impaired(call.client, call.began):
             return
         impaired = history.nodes_in_doubt(call)
         newest = world.newest_version()
         for report in reports:
-            n, disk = report.node, world.disk(report.node)
+            n = report.node
+            disk = world.disk(report.node)
             if report.in_step:
                 version = disk.version
                 PROMISE.require(not disk.problem, f"node {n} is called in sync, and {disk.problem}")

@@ -44,7 +44,8 @@ class Versions:
 
     def _check_directory(self, n: int, root: Block) -> None:
         files = {key: inode for key, inode in root.inodes().items() if key & DIRHASH_VISIBLE}
-        tids, name = {key: inode.entry.mirror_tid for key, inode in files.items()}, InodeData.read(root.data).name
+        tids = {key: inode.entry.mirror_tid for key, inode in files.items()}
+        name = InodeData.read(root.data).name
         is_same = self._history.worn or self._agrees((name, root.entry.mirror_tid), tids)
         PROMISE.require(
             is_same, f"node {n} gets other files for {name!r} at tid {root.entry.mirror_tid} than another disk has"
@@ -54,7 +55,8 @@ class Versions:
 
     def _check_file(self, n: int, inode: Block) -> None:
         if (content := inode.content()) is not None:
-            name, tid = InodeData.read(inode.data).name, inode.entry.mirror_tid
+            name = InodeData.read(inode.data).name
+            tid = inode.entry.mirror_tid
             is_same = self._agrees((inode.entry.key, tid), (name, content))
             PROMISE.require(is_same, f"node {n} gets another content for {name!r} at tid {tid} than another disk has")
             if len(content) > file_data.RUN_BLOCKS * file_data.BLOCK_BYTES:

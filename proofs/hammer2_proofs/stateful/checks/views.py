@@ -24,7 +24,9 @@ class Views:
         world.events.exchanged.listeners.append(self._exchanged)
 
     def _exchanged(self, exchange: Exchange) -> None:
-        question, answer, present = exchange.request.question, exchange.answer, exchange.drive.cache
+        question = exchange.request.question
+        answer = exchange.answer
+        present = exchange.drive.cache
         if isinstance(question, m.Freeze) and isinstance(answer, m.State):
             self._frozen.setdefault(answer.token, present.copy())
         elif isinstance(question, m.Read) and isinstance(answer, m.Data):

@@ -114,11 +114,13 @@ class Clients:
 
     def finish(self, *, cancel: bool) -> None:
         """Run or cancel the clients to their end. No lock or reference may remain (C02, C22, C25)."""
-        runner, engine = self._runner, self.engine
+        runner = self._runner
+        engine = self.engine
         self._holds_locks = False
         runner.paused.clear()
-        for c in CLIENTS if cancel else ():
-            runner.cancel(c)
+        if cancel:
+            for c in CLIENTS:
+                runner.cancel(c)
         runner.stalled.clear()
         runner.happened.clear()
         while (events := runner.events()) or runner.await_media():

@@ -97,7 +97,8 @@ class Faults(Operations):
     @fault
     def fail(self, node: int, how: str, after: int = 0) -> None:
         """Make a node go away ("gone"), or fail each "read" or "write", or be "full", after so many more calls."""
-        site, n = self.site, self._node(node)
+        site = self.site
+        n = self._node(node)
         if how != "gone":
             site.drive(n).faults.append(Fault(_FAULTS[how], after=after))
         elif n in site.served or len(site.gone) + 1 < len(self.world.nodes):  # an empty directory is no store
@@ -181,7 +182,8 @@ class Faults(Operations):
         """Close a client's cluster, which must then release its threads, images and links."""
         world = self.world
         world.end_calls()
-        began, process = world.now, self.site.clients[c].process
+        began = world.now
+        process = self.site.clients[c].process
 
         def close(call: Call, cluster: Cluster) -> None:
             cluster.close()
@@ -209,7 +211,8 @@ class Faults(Operations):
     @fault
     def stall(self, client: int, after: int, seconds: float) -> None:
         """Pause a client once it has sent so many more requests, which is in the middle of an operation."""
-        c, sent = self._client(client), count()
+        c = self._client(client)
+        sent = count()
         process = self.site.clients[c].process
 
         def on_send(sender: object) -> None:
@@ -266,14 +269,16 @@ class Faults(Operations):
             self.world.events.met(Rare.PARTITIONS)
 
     def echo(self, client: int) -> None:
-        """Deliver each of a client's requests once more, behind later ones. That excuses nothing."""
+        """Deliver each of a client's requests once more, behind later ones. That permits no failure."""
         for n in self.site.served:
             self.site.network.routes[self._client(client), n].echoes = True
 
     @fault
     def swap(self, node: int, other: int) -> None:
         """Restart two served nodes at each other's addresses."""
-        site, a, b = self.site, self._node(node), self._node(other)
+        site = self.site
+        a = self._node(node)
+        b = self._node(other)
         if {a, b} <= {*site.served}:
             for n in (a, b):
                 site.stop_node(n, loses_power=False)

@@ -50,7 +50,8 @@ class Inspection(Tampering):
 
     def status_between_puts(self, client: int = 0) -> None:
         """Ask another client for the status between two puts. If these agree, the status agrees with them."""
-        world, history = self.world, self.history
+        world = self.world
+        history = self.history
         world.end_calls()
         began = world.now
         first = self._request(client, self._new_change("put", "cc", 8))
@@ -113,7 +114,8 @@ class Inspection(Tampering):
 
     def _rescue(self, n: int, call: Call) -> None:
         """Read one node alone, which must give exactly the files of its disk."""
-        version, answers = call.disks[n].version, {}
+        version = call.disks[n].version
+        answers = {}
         path = self.site.directory(call.client) / f"{n}.{'node' if n in self.site.served else 'img'}"
         reads = [Read("snapshots"), Read("names"), *(Read("get", *key) for key in version.seen.files if key[1])]
         with suppress(ClusterError), hammer2_cluster.rescue(path) as reader:

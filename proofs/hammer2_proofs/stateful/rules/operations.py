@@ -85,8 +85,10 @@ class Operations(Run):
 
     def burst(self, client: int, size: int, wait: float, timeout: float | None = None, last: str = "dd") -> None:
         """Let four threads of one client put at once, the second with a timeout, so that they share commits."""
-        world, changes = self.world, [self._new_change("put", name, size) for name in ("cc", "aa", "bb", last)]
-        began, had_room = world.now, have_room_for_group(world, changes)
+        world = self.world
+        changes = [self._new_change("put", name, size) for name in ("cc", "aa", "bb", last)]
+        began = world.now
+        had_room = have_room_for_group(world, changes)
         outcomes = [
             self._request(client, change, wait=0, timeout=timeout if change is changes[1] else None)
             for change in changes
@@ -191,11 +193,14 @@ class Operations(Run):
     def read(self, client: int = 0) -> None:
         """Read every file and snapshot. Nothing acknowledged is missing, and nothing refused is there (C97)."""
         for labels in self._look(client, Read("snapshots")):
-            for label in ("", *labels) if isinstance(labels, list) else ():
-                for listed in self._look(client, Read("listing", label)):
-                    names = [name for name, size in listed.sizes.items() if size] if isinstance(listed, Listed) else []
-                    for name in names[:_MOST_FILES_READ]:
-                        self._look(client, Read("get", label, name))
+            if isinstance(labels, list):
+                for label in ("", *labels):
+                    for listed in self._look(client, Read("listing", label)):
+                        names = (
+                            [name for name, size in listed.sizes.items() if size] if isinstance(listed, Listed) else []
+                        )
+                        for name in names[:_MOST_FILES_READ]:
+                            self._look(client, Read("get", label, name))
 
     def _look(self, client: int, read: Read, wait: float = math.inf, timeout: float | None = None) -> list[object]:
         """Start a read. The list that is returned will hold its answer or error."""
@@ -219,7 +224,8 @@ class Operations(Run):
 
     def _answer(self, read: Read, call: Call, cluster: Cluster, timeout: float | None = None) -> object:
         """In the thread of a call: read, and check the answer."""
-        world, request = self.world, deref(call.request)
+        world = self.world
+        request = deref(call.request)
         call.is_slow |= bool(read.pause) or read.has_slow_target
         answer = self._attempt(call, cluster, partial(read.perform, cluster, timeout))
         if isinstance(answer, ClusterError) and not isinstance(answer, NotFoundError | DamagedError):
@@ -276,8 +282,9 @@ class Operations(Run):
             engine = connection.engine
             if self._engine_users is None or self._engine_users.engine is not engine:
                 self._engine_users = Clients(engine, self.world.model, rng)
-                for node in engine.runner.nodes if rng.random() < 0.25 else ():
-                    node.limit = _SHORT_QUEUE
+                if rng.random() < 0.25:
+                    for node in engine.runner.nodes:
+                        node.limit = _SHORT_QUEUE
             act(self._engine_users)
             self._engine_users.advance(events)
 

@@ -51,7 +51,8 @@ class Read(NamedTuple):
         raise ValueError(f"a read is one of {', '.join(METHODS)}, not {self.method!r}")
 
     def _download(self, reader: Reader, timeout: float | None) -> bytes:
-        consumer, lengths = Consumer(is_short=not self.pause, is_slow=self.has_slow_target), []
+        consumer = Consumer(is_short=not self.pause, is_slow=self.has_slow_target)
+        lengths = []
 
         def progress(length: int) -> None:
             lengths.append(length)
@@ -64,7 +65,7 @@ class Read(NamedTuple):
     def fits(
         self, answer: object, may_be_damaged: Callable[[tuple[str, str], bytes], bool], contents: Contents
     ) -> bool:
-        """Return whether these contents give this answer or error. ``may_be_damaged`` excuses an unreadable file."""
+        """Return whether these contents give this answer or error. ``may_be_damaged`` permits an unreadable file."""
         labels = sorted(label for label, name in contents if not name)
         files = {name: data for (label, name), data in contents.items() if label == self.label and name}
         is_of_file = self.method in ("get", "download", "size")

@@ -50,7 +50,8 @@ class Run:
 
     def _attempt(self, call: Call, cluster: Cluster, function: Callable[[], Result]) -> Result | ClusterError:
         """In the thread of a call: return the result of a function or its error, once that has been judged."""
-        thread, interrupts = self.world.scheduler.running, call.process.interrupts
+        thread = self.world.scheduler.running
+        interrupts = call.process.interrupts
         if will_be_interrupted := call.client in self._interrupts:
             interrupts[thread] = self._interrupts.pop(call.client)
             self.history.begin(Trouble.INTERRUPT, client=call.client)

@@ -111,7 +111,8 @@ class Tampering(Faults):
         for drive in self.site.drives.all():  # as before a shutdown, which saves the receipts
             drive.sync()
         self.site.cut_power()
-        n, disks = self._node(node), self.world.disks()
+        n = self._node(node)
+        disks = self.world.disks()
         newest = max((disk.prepared or disk.version).tid for disk in disks)
         witnesses = [m for m in self.world.masters if m != n and disks[m].tid == newest]
         backup = self._backups.get(n)

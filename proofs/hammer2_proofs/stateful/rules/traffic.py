@@ -53,7 +53,8 @@ class Traffic(Run):
         self.world.call(self._client(client), perform, wait=wait)
 
     def _take_turn(self, number: int, writes: int, freezes: bool, acknowledged: int, connection: Connection) -> None:
-        world, checker = self.world, self.checks.queues
+        world = self.world
+        checker = self.checks.queues
         connection.nodes.mount()  # only a mounted client keeps its caches
         queues = {n: device for n, device in enumerate(connection.devices) if isinstance(device, QueuedDevice)}
         read = {n: entry for n, queue in queues.items() if (entry := _entry_on(queue))}

@@ -198,7 +198,8 @@ class Version:
     @cached_property
     def freemap_blocks(self) -> list[Block]:
         """The nodes and leaves of the freemap."""
-        blocks, waiting = [], [*_entries_in(bytes(self.header.freemap))]
+        blocks = []
+        waiting = [*_entries_in(bytes(self.header.freemap))]
         while waiting:
             entry = waiting.pop()
             block = Block(entry, *self._read(entry), ())

@@ -64,7 +64,8 @@ def first_contents(crowded: bool) -> Contents:
 @lru_cache(maxsize=128)
 def first_images(masters: int, slaves: int, crowded: bool, sizes: tuple[int, ...] = (SIZE,)) -> tuple[Image, ...]:
     """Return the images of a store with the first contents. Callers must copy them. The sizes repeat."""
-    images, ids = [Image(sizes[n % len(sizes)]) for n in range(masters + slaves)], count(1)
+    images = [Image(sizes[n % len(sizes)]) for n in range(masters + slaves)]
+    ids = count(1)
     Store.make(images, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, lambda: next(ids).to_bytes(16, "big"))
     with Cluster(Connection(Devices(images))) as cluster:
         for (_, name), data in first_contents(crowded).items():
@@ -106,7 +107,7 @@ class Seen(NamedTuple):
     """The labels whose listing is reported as incomplete, and ANY_LABEL if a snapshot's label is reported as lost."""
 
     def matches(self, may_be_damaged: Callable[[tuple[str, str], bytes], bool], contents: Contents) -> bool:
-        """Return whether these contents were read. ``may_be_damaged`` excuses a file, given its key and content."""
+        """Return whether these contents were read. ``may_be_damaged`` permits a failed read, by key and content."""
         return not any(self.differences(may_be_damaged, contents))
 
     def differences(
@@ -150,12 +151,14 @@ def read_all(view: View) -> Seen:
         try:
             sizes, damaged, _ = view.listing(label or None)
         except DamagedError:
-            sizes, damaged = {}, [UNNAMED]
+            sizes = {}
+            damaged = [UNNAMED]
         for name in (*sizes, *damaged):
             if name.startswith(UNNAMED):
                 seen.incomplete.add(label.decode())
                 continue
-            key, content = (label.decode(), name.decode()), bytearray()
+            key = (label.decode(), name.decode())
+            content = bytearray()
             seen.files[key] = None
             with suppress(DamagedError):
                 view.copy(name, content.extend, label or None)

@@ -171,7 +171,8 @@ class Deployment:
 
     def perform(self, function: Callable[[], Result], client: int = 0) -> Result | None:
         """Call a function in a new process on a client's machine, as a command. Return None if the power fails."""
-        process, results = self._new_process(client), []
+        process = self._new_process(client)
+        results = []
         self._commands.append(process)
         try:
             thread = process.spawn(lambda: results.append(function()))
@@ -209,7 +210,8 @@ class Deployment:
         return n in self.nodes
 
     def _serve(self, n: int, process: Process) -> None:
-        is_old, inbox = n in self.old_nodes, Queue(process)
+        is_old = n in self.old_nodes
+        inbox = Queue(process)
         with suppress(DeviceError, BadVolumeError), closing(ServedNode(FileDevice(self._path(n)))) as node:
             self.network.servers[_address(self.ports[n])] = Server(n, inbox, process.is_paused)
             self.events.node_started(n)

@@ -1,4 +1,4 @@
-"""The faults of one run. A fault excuses only the failures that it can cause, and only for as long as it lasts."""
+"""The faults of one run. A fault permits only the failures that it can cause, and only for as long as it lasts."""
 
 import math
 from collections.abc import Collection, Iterable
@@ -72,7 +72,12 @@ class Episode:
 
 
 class FaultHistory:
-    """Answers the checkers' questions about what may go wrong."""
+    """Answers the checkers' questions about what may go wrong.
+
+    Each fault is recorded as an ``Episode``: its kind, its node or client, and its interval of time. Corruption lasts
+    until it is repaired, so it is recorded in sets instead. An interval that is too long hides bugs, and one that is
+    too short makes the checkers report a permitted failure.
+    """
 
     def __init__(self, world: World) -> None:
         """Follow the faults that strike in a world. Rules report the others."""
@@ -89,7 +94,7 @@ class FaultHistory:
         self.decayed: Final[set[int]] = set()
         """The nodes on which a rule has damaged blocks, since all disks were last clean."""
         self.worn: Final[set[int]] = set()
-        """The node, if any, with rot in arbitrary blocks."""
+        """The node, if any, with corruption in arbitrary blocks."""
         self.restored: Final[set[int]] = set()
         """The nodes that were restored from a backup since the last commit."""
         self.suspects: Final[set[int]] = set()
@@ -199,7 +204,7 @@ class FaultHistory:
                 self.lost.update(self.rotted.intersection(markers_of(contents.get(file, b""))))
 
     def expire(self) -> None:
-        """Withdraw the excuses for damage that the disks no longer have."""
+        """Stop permitting failures for damage that the disks no longer have."""
         disks = self._world.disks()
         self.worn.intersection_update(n for n, disk in enumerate(disks) if disk.problem or not disk.has_four_headers)
         if all(disk.tid == disks[0].tid for disk in disks):
@@ -247,7 +252,7 @@ class FaultHistory:
         return {n for n in impaired if not (is_cured and n == call.replaces)}
 
     def absent_nodes(self, began: float) -> set[int]:
-        """Return the nodes that were away all the time, and so cannot have failed in the middle of a call."""
+        """Return the nodes that were unreachable all the time, and so cannot have failed in the middle of a call."""
         absences = (episode for episode in self._episodes if episode.trouble is Trouble.ABSENCE)
         lasting = (episode for episode in absences if episode.began <= began and episode.ended == math.inf)
         return {episode.node for episode in lasting if episode.node is not None}

@@ -10,7 +10,10 @@ CHUNK_BYTES: Final = MAX_BLOCK_BYTES
 
 
 class Image:
-    """A device in memory that has no faults and takes no time."""
+    """A device in memory that has no faults and takes no time.
+
+    Chunks are immutable and a write replaces its whole chunk, so copies of an image can share their chunks.
+    """
 
     def __init__(self, size: int, chunks: dict[int, bytes] | None = None) -> None:
         """Start with these chunks by offset. The others are zeros."""
@@ -27,15 +30,15 @@ class Image:
 
     def get(self, offset: int, length: int) -> bytes:
         """Return a block, or a part of one."""
-        at = offset % CHUNK_BYTES
-        chunk = self.chunks.get(offset - at)
-        return bytes(length) if chunk is None else chunk[at : at + length]
+        start = offset % CHUNK_BYTES
+        chunk = self.chunks.get(offset - start)
+        return bytes(length) if chunk is None else chunk[start : start + length]
 
     def put(self, offset: int, data: bytes) -> None:
         """Store a block, or a part of one."""
-        at = offset % CHUNK_BYTES
-        old = memoryview(self.chunks.get(offset - at) or bytes(CHUNK_BYTES))
-        self.chunks[offset - at] = b"".join((old[:at], data, old[at + len(data) :]))
+        start = offset % CHUNK_BYTES
+        old = memoryview(self.chunks.get(offset - start) or bytes(CHUNK_BYTES))
+        self.chunks[offset - start] = b"".join((old[:start], data, old[start + len(data) :]))
 
     async def read(self, offset: int, length: int) -> bytes:
         """See ``Device``."""

@@ -58,12 +58,14 @@ class Network:
         """Remove a server. Unless its machine has lost power, its peers learn of that at once."""
         if (server := self.servers.pop(address, None)) is not None:
             server.is_open = False
-            for link in self.links if says_so else ():
-                link.lost(server)
+            if says_so:
+                for link in self.links:
+                    link.lost(server)
 
     def carry(self, route: Route, size: int, arrive: Callable[[], None]) -> None:
         """Let a message of this size arrive, after those sent before it."""
-        rng, now = self.scheduler.rng, self.scheduler.now
+        rng = self.scheduler.rng
+        now = self.scheduler.now
         route.sent += size
         route.free_at = max(route.free_at, now) + size / route.bytes_per_second + _LATENCY_SECONDS * rng.random()
         copies = 1
@@ -141,7 +143,8 @@ class Link:
 
     def _check_heartbeat(self) -> None:
         if (server := self._server) is not None:
-            route, now = self._route(server), self._owner.monotonic()
+            route = self._route(server)
+            now = self._owner.monotonic()
             if server.is_open and not (server.is_paused() or route.drops_requests or route.drops_replies):
                 self._silent_since = None
             elif self._silent_since is None:

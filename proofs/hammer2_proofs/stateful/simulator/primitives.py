@@ -54,7 +54,8 @@ class Lock(_Awaited):
     _depth = 0
 
     def __enter__(self) -> None:
-        owner, scheduler = self._owner, self._owner.scheduler
+        owner = self._owner
+        scheduler = self._owner.scheduler
         if scheduler.preemption and not owner.is_dead:
             scheduler.preempt()
         while self._depth and self._holder is not scheduler.running and not owner.is_dead:

@@ -41,7 +41,15 @@ class Thread:
 
 
 class Scheduler:
-    """The clock, the threads and the timers of one simulation."""
+    """The clock, the threads and the timers of one simulation.
+
+    Each thread is a greenlet, which runs until it blocks or ends. ``run`` then fires the timers that are due and draws
+    the next ready thread. The clock advances only when no thread is ready, so computing takes no virtual time and
+    waiting takes no real time.
+
+    Timers are never cancelled. Each wait has a unique number, and a timer wakes its thread only if the thread is still
+    in that wait. Otherwise the timer of a wait that ended early would cut a later wait short.
+    """
 
     def __init__(self, rng: Random) -> None:
         """Draw all schedules from ``rng``."""
@@ -88,13 +96,13 @@ class Scheduler:
 
     def check(self, checker: Callable[Arguments, None], *given: Arguments.args, **named: Arguments.kwargs) -> None:
         """Call a checker outside the simulated machine. ``run`` raises its failure, so the store cannot catch it."""
-        before = host.substitute(_REAL_HOST)
+        previous_host = host.substitute(_REAL_HOST)
         try:
             checker(*given, **named)
         except Exception as error:  # noqa: BLE001 - a crash of a checker is a failure too
             self._failure = self._failure or error
         finally:
-            host.substitute(before)
+            host.substitute(previous_host)
 
     # ---- for the simulation
 
@@ -124,8 +132,10 @@ class Scheduler:
 
     def _run(self, seconds: float, until: Callable[[], bool]) -> bool:
         self._hub = getcurrent()
-        end, turns = self.now + seconds, 0
-        timers, ready = self._timers, self._ready
+        end = self.now + seconds
+        turns = 0
+        timers = self._timers
+        ready = self._ready
         while self._failure is None:
             if until():
                 return True
@@ -158,7 +168,7 @@ class Scheduler:
             return
         self.running = thread
         thread.greenlet.parent = getcurrent()
-        before = host.substitute(thread.owner)
+        previous_host = host.substitute(thread.owner)
         was_collecting = gc.isenabled()
         gc.disable()  # a finalizer could switch threads, and the collector keeps its lists on the stack that is swapped
         try:
@@ -167,7 +177,7 @@ class Scheduler:
             else:
                 thread.greenlet.throw(error)
         finally:
-            host.substitute(before)
+            host.substitute(previous_host)
             self.running = None
             if was_collecting:
                 gc.enable()
