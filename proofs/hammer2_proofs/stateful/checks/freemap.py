@@ -31,13 +31,13 @@ class Freemaps:
             return
         for version in filter(None, (drive.disk.version, drive.disk.prepared)):
             if any(start < extent.stop and extent.start < end for extent in version.good_extents):
-                n = self._world.site.node_of(drive)
+                node = self._world.site.node_of(drive)
                 PROMISE.require(
-                    n in self._history.worn, f"block {start:#x} of node {n} is overwritten while it is in use"
+                    node in self._history.worn, f"block {start:#x} of node {node} is overwritten while it is in use"
                 )
 
-    def _prepared(self, n: int, version: Version) -> None:
+    def _prepared(self, node: int, version: Version) -> None:
         if max(version.blocks, default=0) >= ZONE_BYTES:
             self._world.events.met(Rare.SECOND_ZONE)
-        problem = version.undercount or ("" if n in self._history.leaky else version.leak)
-        PROMISE.require(not problem, f"node {n} gets a wrong freemap: {problem}")
+        problem = version.undercount or ("" if node in self._history.leaky else version.leak)
+        PROMISE.require(not problem, f"node {node} gets a wrong freemap: {problem}")

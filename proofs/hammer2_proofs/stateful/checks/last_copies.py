@@ -22,7 +22,7 @@ def _good_blocks(disks: Iterable[Disk]) -> set[bytes]:
 class LastCopies:
     """Follows each change that the store makes to a disk, while any disk is damaged.
 
-    Without damage, ``Majorities`` demands more: a copy on every majority.
+    Without damage, ``Majorities`` requires more: a copy on every majority.
     """
 
     def __init__(self, world: World, history: FaultHistory) -> None:

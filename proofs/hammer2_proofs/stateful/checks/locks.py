@@ -20,7 +20,7 @@ class _Lock:
 
     holder: bytes = b""
     token: bytes = b""
-    heard: float = 0
+    last_answered_at: float = 0
     """When the node last answered the holder, by its own clock."""
     promised: int = 0
     views: set[bytes] = field(default_factory=set)
@@ -31,7 +31,12 @@ class _Lock:
 
 
 class NodeLocks:
-    """Follows the requests and answers of all served nodes."""
+    """Follows the requests and answers of all served nodes.
+
+    The checker rebuilds each node's lock from the messages, so it does not depend on the node's own record of it. A
+    lock may pass to another client only after a release or a whole lease of silence. Otherwise two clients could
+    both believe that they hold it.
+    """
 
     def __init__(self, world: World, history: FaultHistory) -> None:
         """Follow a world."""
@@ -44,29 +49,31 @@ class NodeLocks:
         world.events.node_started.listeners.append(self._started)
         world.events.exchanged.listeners.append(self._exchanged)
 
-    def _started(self, n: int) -> None:
-        self._locks[n] = _Lock()
-        self._changes[n] += 1
+    def _started(self, node: int) -> None:
+        self._locks[node] = _Lock()
+        self._changes[node] += 1
 
     def _exchanged(self, exchange: Exchange) -> None:
-        n = exchange.node
+        node = exchange.node
         request = exchange.request
         answer = exchange.answer
-        lock = self._locks[n]
+        lock = self._locks[node]
         question = request.question
         refusal = answer.reason if isinstance(answer, m.Refusal) else None
         has_changed = exchange.has_written and not isinstance(question, m.Hello)  # Hello may rewrite a block as it is
         if refusal == "invalid":
-            PROMISE.require(not has_changed, f"node {n} has written for a request that it calls invalid")
+            PROMISE.require(not has_changed, f"node {node} has written for a request that it calls invalid")
             return
         is_refused = refusal == "fenced" and not has_changed
-        PROMISE.require(request.node in (None, n) or is_refused, f"node {n} answers a request for node {request.node}")
+        PROMISE.require(
+            request.node in (None, node) or is_refused, f"node {node} answers a request for node {request.node}"
+        )
         last = lock.last_requests.get(request.client, -1)
         if request.number <= last:
             self._world.events.met(Rare.REPEATED_REQUEST)
-            PROMISE.require(not has_changed, f"node {n} performs a request twice")
+            PROMISE.require(not has_changed, f"node {node} performs a request twice")
             PROMISE.require(
-                request.number == last or refusal, f"node {n} performs a request that a later one has overtaken"
+                request.number == last or refusal, f"node {node} performs a request that a later one has overtaken"
             )
             return
         lock.last_requests[request.client] = request.number
@@ -74,11 +81,14 @@ class NodeLocks:
             self._check_token(exchange, lock)
         if refusal == "fenced" and isinstance(question, m.Commit):
             self._world.events.met(Rare.FENCED_COMMIT)
-        self._changes[n] += has_changed or (isinstance(question, m.Replace) and refusal is None)
+        if has_changed or (isinstance(question, m.Replace) and refusal is None):
+            self._changes[node] += 1
         self._follow(exchange, lock)
         if isinstance(answer, m.State):
-            changes = self._changes_at_stamp.setdefault((n, answer.stamp), self._changes[n])
-            PROMISE.require(changes == self._changes[n], f"node {n} shows an old stamp after a write or a restart")
+            changes = self._changes_at_stamp.setdefault((node, answer.stamp), self._changes[node])
+            PROMISE.require(
+                changes == self._changes[node], f"node {node} shows an old stamp after a write or a restart"
+            )
 
     def _check_token(self, exchange: Exchange, lock: _Lock) -> None:
         match question := exchange.request.question:
@@ -111,33 +121,34 @@ class NodeLocks:
                     lock.release()
             lock.promised = answer.promised
         if client == lock.holder:
-            lock.heard = exchange.ended
+            lock.last_answered_at = exchange.ended
 
     def _check_grant(self, exchange: Exchange, lock: _Lock) -> None:
-        n = exchange.node
+        node = exchange.node
         if exchange.found_unsynced_header:
             self._world.events.met(Rare.LOCK_OVER_UNSYNCED_HEADER)
         PROMISE.require(
-            not exchange.drive.has_unsynced_header, f"node {n} grants its lock over a header that is not synced"
+            not exchange.drive.has_unsynced_header, f"node {node} grants its lock over a header that is not synced"
         )
         if lock.holder:
             self._world.events.met(Rare.EXPIRED_LEASE)
-            silent = exchange.ended - lock.heard
+            silent_seconds = exchange.ended - lock.last_answered_at
             PROMISE.require(
-                silent >= timing.LEASE_SECONDS - 1e-6, f"node {n} passes its lock on after {silent:.3f} s of a lease"
+                silent_seconds >= timing.LEASE_SECONDS - 1e-6,
+                f"node {node} passes its lock on after {silent_seconds:.3f} s of a lease",
             )
             PROMISE.require(
-                self._history.has_had_faults, f"a client without faults has neither renewed nor released node {n}"
+                self._history.has_had_faults, f"a client without faults has neither renewed nor released node {node}"
             )
 
     def _check_commit(self, exchange: Exchange, commit: m.Commit, lock: _Lock) -> None:
-        n = exchange.node
+        node = exchange.node
         drive = exchange.drive
-        PROMISE.require(commit.epoch >= lock.promised, f"node {n} accepts a commit from an epoch that has ended")
+        PROMISE.require(commit.epoch >= lock.promised, f"node {node} accepts a commit from an epoch that has ended")
         if commit.steps and isinstance(commit.steps[-1], m.Barrier | m.Promise):
-            PROMISE.require(not drive.unsynced, f"node {n} answers a commit before it has synced")
+            PROMISE.require(not drive.unsynced, f"node {node} answers a commit before it has synced")
         for step in commit.steps:
             if isinstance(step, m.Promise):
                 PROMISE.require(
-                    (drive.disk.promise or 0) >= step.epoch, f"node {n} answers a promise that its disk lacks"
+                    (drive.disk.promise or 0) >= step.epoch, f"node {node} answers a promise that its disk lacks"
                 )

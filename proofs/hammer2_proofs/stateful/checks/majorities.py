@@ -50,13 +50,17 @@ def _summary(disk: Disk) -> Hashable:
 
 
 class Majorities:
-    """Checks the synced content of the disks after each acknowledgement and read, also while other calls run."""
+    """Checks the synced content of the disks after each acknowledgement and read, also while other calls run.
+
+    Any majority may be all that survives a crash, so each must hold contents that the model allows. Mounting is
+    costly, so majorities whose disks have the same summaries share one mount.
+    """
 
     def __init__(self, world: World, history: FaultHistory) -> None:
         """Follow a world."""
         self._world: Final = world
         self._history: Final = history
-        self._yields: Final[dict[Hashable, Seen]] = {}
+        self._mount_results: Final[dict[Hashable, Seen]] = {}
         """The result of each mount, by the summaries of its disks."""
         world.events.answered.listeners.append(self._answered)
         world.events.prepared.listeners.append(self._prepared)
@@ -66,52 +70,54 @@ class Majorities:
         if request.kind != READ:
             self._check_promises()
 
-    def _prepared(self, n: int, version: Version) -> None:
-        before = self._world.disk(n).version
+    def _prepared(self, node: int, version: Version) -> None:
+        before = self._world.disk(node).version
         if before.tid == version.tid and version.missing_snapshots > before.missing_snapshots:
             self._world.events.met(Rare.DROPPED_SNAPSHOT)
 
     def _trusted_masters(self) -> dict[int, Disk]:
-        """Return the disks of the masters, without those that are new, restored from a backup or worn."""
-        disks = {n: self._world.disk(n) for n in self._world.masters}
+        """Return the disks of the masters, without those that are new, restored from a backup or corrupted."""
+        disks = {node: self._world.disk(node) for node in self._world.masters}
         return {
-            n: disk for n, disk in disks.items() if disk.tid and n not in self._history.restored | self._history.worn
+            node: disk
+            for node, disk in disks.items()
+            if disk.tid and node not in self._history.restored | self._history.worn
         }
 
     def check(self) -> None:
         """Require that each majority yields contents which the answers so far allow."""
         disks = self._trusted_masters()
         possible = self._world.model.possible()
-        summaries = {n: _summary(disk) for n, disk in disks.items()}
+        summaries = {node: _summary(disk) for node, disk in disks.items()}
         checked: set[Hashable] = set()
         for masters in combinations(disks, self._world.majority):
-            if (kinds := frozenset(Counter(summaries[n] for n in masters).items())) not in checked:
-                checked.add(kinds)
-                majority = {n: disks[n] for n in masters}
-                seen = self._yield_of(majority, kinds)
+            if (summary_counts := frozenset(Counter(summaries[node] for node in masters).items())) not in checked:
+                checked.add(summary_counts)
+                majority = {node: disks[node] for node in masters}
+                seen = self._files_after_mount(majority, summary_counts)
                 may_be_damaged = partial(self._may_be_damaged, [*majority.values()])
                 if not any(seen.matches(may_be_damaged, contents) for contents in possible):
                     differences = ([*seen.differences(may_be_damaged, contents)] for contents in possible)
                     nearest = min(sorted(differences), key=len)
                     raise PROMISE.broken(f"on the disks of masters {masters} alone, {'; '.join(nearest[:3])}")
 
-    def _yield_of(self, majority: dict[int, Disk], kinds: frozenset[Hashable]) -> Seen:
+    def _files_after_mount(self, majority: dict[int, Disk], summary_counts: frozenset[Hashable]) -> Seen:
         """Return the files that a mount of these disks reads. If it has no space to recover, rescue them."""
         first = next(iter(majority.values()))
-        if len(kinds) == 1 and first.prepared is None:
+        if len(summary_counts) == 1 and first.prepared is None:
             return first.version.seen
-        if kinds not in self._yields:
+        if summary_counts not in self._mount_results:
             self._world.events.met(Rare.UNEQUAL_MAJORITY)
             try:
-                self._yields[kinds] = mount_cold(
-                    [majority[n].image if n in majority else None for n in self._world.nodes]
+                self._mount_results[summary_counts] = mount_cold(
+                    [majority[node].image if node in majority else None for node in self._world.nodes]
                 )
             except ClusterError as error:
                 versions = sorted((disk.prepared or disk.version for disk in majority.values()), key=attrgetter("tid"))
                 is_full = not all(version.has_room_for(versions[-1]) for version in versions)
                 PROMISE.require(is_full, f"the disks of masters {tuple(majority)} cannot be mounted: {error}")
-                self._yields[kinds] = _rescued(versions)
-        return self._yields[kinds]
+                self._mount_results[summary_counts] = _rescued(versions)
+        return self._mount_results[summary_counts]
 
     def _may_be_damaged(self, disks: list[Disk], key: tuple[str, str], data: bytes) -> bool:
         newest = max(disk.tid for disk in disks)

@@ -1,7 +1,7 @@
 """The promise of the proof: the disks, acknowledgements and reads of all processes are a run of ``survival.py``.
 
-Promises and headers are taken from the masters' disks, and the steps of the clients are inferred from them. Unlike on
-the page, several versions may be on their way to one master, so each version keeps a client of its own.
+Promises and headers are taken from the masters' disks, and the steps of the clients are inferred from them. Unlike in
+the abstract protocol, several versions may be on their way to one master, so each version has its own client.
 """
 
 from collections.abc import Callable, Collection
@@ -71,8 +71,8 @@ _DECISIONS: Final = {
 }
 
 
-def _tid(on_media: int) -> Tid:
-    return Tid(Epoch(on_media >> EPOCH_BITS), on_media % (1 << EPOCH_BITS))
+def _tid(on_disk: int) -> Tid:
+    return Tid(Epoch(on_disk >> EPOCH_BITS), on_disk % (1 << EPOCH_BITS))
 
 
 def _flushed(n: int, disk: Disk) -> Flushed:
@@ -84,7 +84,10 @@ def _flushed(n: int, disk: Disk) -> Flushed:
 
 
 class PageRun:
-    """Explains each observation by steps of the abstract protocol. Raises Violation if a step is refused."""
+    """Explains each observation by steps of the abstract protocol. Raises Violation if a step is refused.
+
+    As in the abstract protocol, ``n`` is the index of a master and ``c`` that of a client.
+    """
 
     def __init__(self, masters: int, first: Flushed, promised: Epoch) -> None:
         """Start with masters that all hold one version."""
@@ -106,7 +109,8 @@ class PageRun:
         self._observations.append(observation)
         match observation:
             case Promised(n, epoch):
-                self._candidates.setdefault(epoch, []).append(c := self._add(page.Client()))
+                c = self._add(page.Client())
+                self._candidates.setdefault(epoch, []).append(c)
                 self._take(page.elect, c, epoch)
                 self._take(page.promise, c, n)
             case Flushed():
@@ -206,12 +210,14 @@ class PageRun:
 
     def _win(self, first: Flushed) -> int:
         """Win an epoch with the promises that report nothing newer than the content of its first version."""
-        asked = [self.state.clients[c] for c in self._candidates.get(first.tid.epoch, ())]
-        same = [asker.prior for asker in asked if self._last_writes[asker.prior.tid] == first.last_write]
+        candidates = [self.state.clients[c] for c in self._candidates.get(first.tid.epoch, ())]
+        same = [
+            candidate.prior for candidate in candidates if self._last_writes[candidate.prior.tid] == first.last_write
+        ]
         prior = max(same, key=lambda version: version.tid, default=page.EMPTY)
-        counted = [asker for asker in asked if asker.prior.tid <= prior.tid]
-        votes = frozenset(n for asker in counted for n in asker.votes)
-        later = frozenset(record for asker in counted for record in asker.later)
+        counted = [candidate for candidate in candidates if candidate.prior.tid <= prior.tid]
+        votes = frozenset(n for candidate in counted for n in candidate.votes)
+        later = frozenset(record for candidate in counted for record in candidate.later)
         c = self._add(page.Client(page.Phase.ELECT, first.tid.epoch, prior=prior, votes=votes, later=later))
         self._take(page.win, c, first.tid)
         return c
@@ -219,15 +225,16 @@ class PageRun:
     def _begin(self, flushed: Flushed) -> int:
         """Propose a write after the version before it, which must be committed."""
         tid = flushed.tid
-        self._commit(before := self._client_of(self._writers, tid._replace(sequence=tid.sequence - 1)))
-        c = self._add(self.state.clients[before])
+        previous_writer = self._client_of(self._writers, tid._replace(sequence=tid.sequence - 1))
+        self._commit(previous_writer)
+        c = self._add(self.state.clients[previous_writer])
         records = frozenset(map(self._write, sorted(flushed.records)))
         self._take(page.begin, c, tid, records | {self._write(tid)})
         return c
 
 
 class Page:
-    """Follows a world until a disk is restored or worn, which the theorem excludes."""
+    """Follows a world until a disk is restored or corrupted, which the theorem excludes."""
 
     def __init__(self, world: World, history: FaultHistory) -> None:
         """Follow a world."""

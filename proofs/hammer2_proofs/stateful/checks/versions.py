@@ -25,47 +25,50 @@ class Versions:
         self._history: Final = history
         self._known: Final[dict[Hashable, object]] = {}
         world.events.prepared.listeners.append(self._prepared)
-        for n in world.masters[:1]:
-            self._prepared(n, world.disk(n).version)
+        for node in world.masters[:1]:
+            self._prepared(node, world.disk(node).version)
 
     def _agrees(self, identity: Hashable, value: object) -> bool:
+        """Return whether a value equals the first one seen for this identity. Record it if it is the first."""
         return self._known.setdefault(identity, value) == value
 
-    def _prepared(self, n: int, version: Version) -> None:
+    def _prepared(self, node: int, version: Version) -> None:
         if version.live is not None and version.tid:
-            self._check_directory(n, version.live)
+            self._check_directory(node, version.live)
             PROMISE.require(
-                self._agrees(version.tid, {*version.snapshots}), f"node {n} gets other snapshots for a known tid"
+                self._agrees(version.tid, {*version.snapshots}), f"node {node} gets other snapshots for a known tid"
             )
         for root in filter(None, version.snapshots.values()):
-            self._check_directory(n, root)
+            self._check_directory(node, root)
         if version.checkpoint is not None:
-            self._check_checkpoint(n, version.checkpoint)
+            self._check_checkpoint(node, version.checkpoint)
 
-    def _check_directory(self, n: int, root: Block) -> None:
+    def _check_directory(self, node: int, root: Block) -> None:
         files = {key: inode for key, inode in root.inodes().items() if key & DIRHASH_VISIBLE}
         tids = {key: inode.entry.mirror_tid for key, inode in files.items()}
         name = InodeData.read(root.data).name
         is_same = self._history.worn or self._agrees((name, root.entry.mirror_tid), tids)
         PROMISE.require(
-            is_same, f"node {n} gets other files for {name!r} at tid {root.entry.mirror_tid} than another disk has"
+            is_same, f"node {node} gets other files for {name!r} at tid {root.entry.mirror_tid} than another disk has"
         )
         for inode in files.values():
-            self._check_file(n, inode)
+            self._check_file(node, inode)
 
-    def _check_file(self, n: int, inode: Block) -> None:
+    def _check_file(self, node: int, inode: Block) -> None:
         if (content := inode.content()) is not None:
             name = InodeData.read(inode.data).name
             tid = inode.entry.mirror_tid
             is_same = self._agrees((inode.entry.key, tid), (name, content))
-            PROMISE.require(is_same, f"node {n} gets another content for {name!r} at tid {tid} than another disk has")
+            PROMISE.require(
+                is_same, f"node {node} gets another content for {name!r} at tid {tid} than another disk has"
+            )
             if len(content) > file_data.RUN_BLOCKS * file_data.BLOCK_BYTES:
                 self._world.events.met(Rare.SEVERAL_RUNS)
 
-    def _check_checkpoint(self, n: int, checkpoint: Block) -> None:
+    def _check_checkpoint(self, node: int, checkpoint: Block) -> None:
         """A resync skips the files that a checkpoint calls complete."""
         for key, inode in checkpoint.inodes().items():
             if inode.entry.mirror_tid == UNDER_WAY:
                 self._world.events.met(Rare.CHECKPOINT_IN_FILE)
             elif key & DIRHASH_VISIBLE:
-                self._check_file(n, inode)
+                self._check_file(node, inode)

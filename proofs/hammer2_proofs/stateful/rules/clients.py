@@ -19,7 +19,7 @@ from hammer2_proofs.stateful.model import Change, Model, require
 from hammer2_spec.vocabulary import Lookup
 
 CLIENTS: Final = (1, 2)
-_MOST_EVENTS: Final = 100_000
+_MAX_EVENTS: Final = 100_000
 
 
 async def _make(change: Change, files: Filesystem) -> None:
@@ -137,7 +137,7 @@ class Clients:
         require(not held, f"idle clients hold {held}")
 
     def _pick(self, events: Sequence[Event]) -> Event:
-        require(len(self._runner.happened) < _MOST_EVENTS, "the clients and the resync workers never come to rest")
+        require(len(self._runner.happened) < _MAX_EVENTS, "the clients and the resync workers never come to rest")
         return self._chance.choice(events)
 
     def _check(self) -> None:

@@ -33,9 +33,9 @@ from hammer2_proofs.stateful.simulator.history import Trouble
 from hammer2_proofs.stateful.simulator.world import Call, Interrupted
 from hammer2_spec.protocol.state import SEQUENCES
 
-_MOST_UNDECIDED: Final = 6
+_MAX_UNDECIDED: Final = 6
 """No further change begins beyond this many open or unknown requests, because the model tracks all their orders."""
-_MOST_FILES_READ: Final = 7
+_MAX_FILES_READ: Final = 7
 """These include all files but the later ones of a ``put_many``."""
 _LONGEST_NAME: Final = "l" + "é" * 127
 _SHORT_QUEUE: Final = 60
@@ -138,9 +138,9 @@ class Operations(Run):
         """Start a change. The list that is returned will hold its error, or None if it is acknowledged."""
         world = self.world
         outcomes: list[ClusterError | None] = []
-        if world.model.undecided >= _MOST_UNDECIDED:
+        if world.model.undecided >= _MAX_UNDECIDED:
             world.end_calls()
-            if world.model.undecided >= _MOST_UNDECIDED and self.history.since(world.now):
+            if world.model.undecided >= _MAX_UNDECIDED and self.history.since(world.now):
                 return outcomes
 
         def make(cluster: Cluster) -> None:
@@ -199,7 +199,7 @@ class Operations(Run):
                         names = (
                             [name for name, size in listed.sizes.items() if size] if isinstance(listed, Listed) else []
                         )
-                        for name in names[:_MOST_FILES_READ]:
+                        for name in names[:_MAX_FILES_READ]:
                             self._look(client, Read("get", label, name))
 
     def _look(self, client: int, read: Read, wait: float = math.inf, timeout: float | None = None) -> list[object]:

@@ -20,7 +20,11 @@ _ERRORS: Final = {Kind.READ_ERROR: errno.EIO, Kind.WRITE_ERROR: errno.EIO, Kind.
 
 
 class Drive:
-    """The state of one image file."""
+    """The state of one image file.
+
+    ``cache`` is always ``disk`` with the ``unsynced`` writes applied in order. A sync makes them all durable, while a
+    power loss may keep only some of their sectors. This exposes code that relies on a write before syncing it.
+    """
 
     def __init__(self, path: Path, rng: Random, events: Events) -> None:
         """Start blank. Keep the file open, so that no other takes its inode number."""
@@ -69,8 +73,8 @@ class Drive:
         """Read, subject to the faults."""
         data = self.cache.get(offset, length)
         if self.faults and self._strike(Operation.READ, offset, length):
-            at = self._rng.choice((0, self._rng.randrange(length)))
-            return data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
+            position = self._rng.choice((0, self._rng.randrange(length)))
+            return data[:position] + bytes([data[position] ^ 1]) + data[position + 1 :]
         return data
 
     def write(self, data: bytes, offset: int) -> None:
@@ -102,9 +106,11 @@ class Drive:
             loss = next(random_losses(self.unsynced, self._rng.getrandbits(32), 1))
             for (offset, data), torn in zip(self.unsynced, loss, strict=True):
                 old = image.get(offset, len(data))
-                sectors = enumerate(range(0, len(data), SECTOR_BYTES))
-                kept = ((data if torn.kept >> n & 1 else old)[at : at + SECTOR_BYTES] for n, at in sectors)
-                image.put(offset, b"".join(kept))
+                sectors = []
+                for sector, start in enumerate(range(0, len(data), SECTOR_BYTES)):
+                    source = data if torn.kept >> sector & 1 else old
+                    sectors.append(source[start : start + SECTOR_BYTES])
+                image.put(offset, b"".join(sectors))
             self.changes += 1
             self._settle(image)
 

@@ -70,7 +70,10 @@ class Network:
         route.free_at = max(route.free_at, now) + size / route.bytes_per_second + _LATENCY_SECONDS * rng.random()
         copies = 1
         if route.fault_rate:
-            copies += (rng.random() < route.fault_rate) - (rng.random() < route.fault_rate)
+            if rng.random() < route.fault_rate:  # repetition
+                copies += 1
+            if rng.random() < route.fault_rate:  # loss
+                copies -= 1
         for _ in range(copies):
             delay = rng.choice((0.01, 0.3, 3)) if route.fault_rate and rng.random() < route.fault_rate else 0
             self.scheduler.call_at(route.free_at + delay, arrive)
@@ -113,7 +116,8 @@ class Link:
             self.lost(server)
         elif not (route := self._route(server)).drops_requests:
             reply = partial(self._reply, route, self._inbox)
-            self._network.carry(route, len(frame), arrive := partial(server.inbox.put, (frame, reply)))
+            arrive = partial(server.inbox.put, (frame, reply))
+            self._network.carry(route, len(frame), arrive)
             if route.echoes:
                 scheduler = self._network.scheduler
                 scheduler.call_at(route.free_at + 10 ** scheduler.rng.uniform(-3.5, -0.5), arrive)
