@@ -70,10 +70,12 @@ def write_volume(path: Path, files: int, snapshots: int = 0) -> None:
                 entries.append(dirent(b"f%d" % number, inum, 2))
             inum = 1024 + directory + first
             top += [inode(inum, inum, table(entries, 4)), dirent(b"d%d" % directory, inum, 1)]
-        body, names = table(top, 4), [b"DATA", *(b"DATA.%d" % number for number in range(snapshots))]
+        body = table(top, 4)
+        names = [b"DATA", *(b"DATA.%d" % number for number in range(snapshots))]
         superroot = inode(0, 0, table([inode(name_hash(name), 1, body, name=name) for name in names], 4))[1]
         header = bytearray(struct.pack("<Q32xQI460x128s", MAGIC, SIZE, 1, superroot).ljust(2**16, b"\0"))
-        for start, end, at in map(HEADER_SUMS.__getitem__, ("sect1", "sect0", "volheader")):
-            header[at : at + 4] = crc32c(bytes(header[start:end]))
+        for section in ("sect1", "sect0", "volheader"):
+            start, end, crc_offset = HEADER_SUMS[section]
+            header[crc_offset : crc_offset + 4] = crc32c(bytes(header[start:end]))
         file.seek(0)
         file.write(header)

@@ -55,7 +55,7 @@ def figures() -> Iterator[Figure]:
 
     with lzma.open(ROOT / GOLDEN) as file:
         configurations: list[Configuration] = [KIND.decode(line).configuration for line in islice(file, SAMPLE)]
-    interpreted = SAMPLE / cpu_seconds(lambda: [resolve(*one, SEED) for one in configurations])
+    interpreted = SAMPLE / cpu_seconds(lambda: [resolve(*configuration, SEED) for configuration in configurations])
     yield Figure("resolve by CPython", interpreted, "calls/CPU-s")
     decide_all(configurations[:1], SEED)
     converted = SAMPLE / cpu_seconds(lambda: decide_all(configurations, SEED))

@@ -20,7 +20,8 @@ from typing import NamedTuple
 from bench import ROOT, Figure, not_compared
 
 PEERS = ROOT / "bench" / "peers"
-STATES, TRANSITIONS = 6_449_116, 48_684_868
+STATES = 6_449_116
+TRANSITIONS = 48_684_868
 LARGE = {
     "calibration": "--tids 8",
     "protocol": "--slaves 1 --writes 3 --elections 2 --faults 2 --symmetry",

@@ -103,14 +103,14 @@ def replies(objects: dict[str, Path], sent: bytes, scratch: Path) -> bytes | Non
 @click.command(help=__doc__)
 def main() -> None:
     """Print each outcome and the score."""
-    every = [*mutants()]
+    all_mutants = [*mutants()]
     with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         files = (*SOURCES, "example_main.c")
         objects = {file: compiled((DIRECTORY / file).read_text(), scratch / f"{file}.o") for file in files}
         sent = {decision: requests(decision) for decision in CASES_PER_EXAMPLE}
-        right = {decision: replies(objects, sent[decision], scratch) for decision in sent}
-        if None in right.values():
+        expected = {decision: replies(objects, sent[decision], scratch) for decision in sent}
+        if None in expected.values():
             raise click.ClickException("the example itself fails")
 
         def result_of(mutant: Mutant) -> MutantResult:
@@ -118,17 +118,17 @@ def main() -> None:
             differing = (
                 function
                 for function in SOURCES[mutant.module]
-                if replies(mutated, sent[function], scratch) != right[function]
+                if replies(mutated, sent[function], scratch) != expected[function]
             )
             try:
                 return MutantResult.of(mutant, next((f"conform's cases of {decision}" for decision in differing), ""))
             except TimeoutError:
                 return MutantResult(mutant, Outcome.TIMED_OUT)
 
-        score = measure("the C example", map(result_of, every), len(every))
+        score = measure("the C example", map(result_of, all_mutants), len(all_mutants))
     unexplained = {*score.survivors} ^ EQUIVALENT.keys()
     click.echo(f"{score.summary}; unexplained: {', '.join(sorted(unexplained)) or 'none'}")
-    sys.exit(exit_status(score.mutants, len(every), passed=not unexplained))
+    sys.exit(exit_status(score.mutants, len(all_mutants), passed=not unexplained))
 
 
 if __name__ == "__main__":

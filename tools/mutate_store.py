@@ -120,9 +120,11 @@ PARTS_OF_THEIR_OWN = {"failures": FAILURES, "front-end": FRONT_END}
 """Parts that run only their own tests."""
 LONG = ("tests/cluster/test_service.py::test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes",)
 """Prefixes of the tests that are too long to run for each mutant."""
-CPU_SECONDS, TIMES = 20, 10
+CPU_SECONDS = 20
+TIMES = 10
 """A test is taken to loop after this many CPU seconds, plus this multiple of its time without a mutant."""
-TEST_SECONDS, PART_TEST_SECONDS = 900, 180
+TEST_SECONDS = 900
+PART_TEST_SECONDS = 180
 """Wall-clock limits, for deadlocks. They exceed the deadline after which a waiting test fails by itself."""
 ENDINGS = {0: Outcome.SURVIVED, 1: Outcome.KILLED, -signal.SIGPROF: Outcome.TIMED_OUT}
 """By the exit code of the tests' process. Any other ending is a crash."""
@@ -182,7 +184,12 @@ def tests_for(module: str, most: int) -> list[str]:
     *_, package, name = module.split(".")
     if part := part_of(module):
         return [f"tests/{name}" for name in NEAREST[part]]
-    nearest = "parts" if name in PARTS else "files" if name in FILES else "chains"
+    if name in PARTS:
+        nearest = "parts"
+    elif name in FILES:
+        nearest = "files"
+    else:
+        nearest = "chains"
     store = [group for group in NEAREST if group not in PARTS_OF_THEIR_OWN]
     groups = sorted(store, key=lambda group: group != ("device" if package == "device" else nearest))
     return [f"tests/{name}" for group in groups[:most] for name in NEAREST[group]]

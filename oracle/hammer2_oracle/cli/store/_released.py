@@ -170,7 +170,8 @@ def nodes_of(service: Service) -> list[Node]:
     """Return the state and the resync progress of every node."""
     nodes = []
     for n, watcher in enumerate(service.watchers):
-        done, in_step = watcher.progress, service.is_in_sync(n)
+        done = watcher.progress
+        in_step = service.is_in_sync(n)
         why = "" if in_step else about(f"node {n}", service.why(n))
         given_up = [printable(label) for label in watcher.removed_snapshots]
         nodes.append(Node(n, in_step, why, done.passes, done.copied, done.removed, done.skipped, given_up))

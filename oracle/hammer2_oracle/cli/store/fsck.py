@@ -1,5 +1,6 @@
 """``hammer2-cluster store fsck``: check each node, then compare the nodes."""
 
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -48,11 +49,14 @@ async def _check(node: int, device: Device, confirmed: int, counter: Counter) ->
 
 def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
     """Check every node, and compare those at the same version. Unreadable blocks are noted. Raises StoreError."""
-    with inspected(media := media_in(directory, must_write=False)) as members:
-        confirmed, nodes, files = members.confirmed_tid, [], {}
-        for node, (device, _, trouble) in enumerate(zip(*members, strict=True)):
-            if device is None or trouble:
-                nodes.append(Checked(node, 0, [trouble], []))
+    disks = media_in(directory, must_write=False)
+    with inspected(disks) as members:
+        confirmed = members.confirmed_tid
+        nodes = []
+        files = {}
+        for node, (device, _, error) in enumerate(zip(*members, strict=True)):
+            if device is None or error:
+                nodes.append(Checked(node, 0, [error], []))
                 continue
             with byte_progress(f"fsck of node {node}", at_once(used_bytes(device, confirmed))) as counter:
                 checked, unreadable = at_once(_check(node, device, confirmed, counter))
@@ -64,7 +68,7 @@ def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
                 continue
             nodes.append(checked)
             if unreadable:
-                media.note(notes.UNREADABLE, {node: unreadable[0]})
+                disks.note(notes.UNREADABLE, {node: unreadable[0]})
         return nodes, list(differences(files))
 
 
@@ -73,6 +77,11 @@ def in_json(found: Difference) -> dict[str, object]:
     return {"pfs": name_in_json(found.of.label), "tid": found.of.mirror_tid, "groups": found.groups} | name_in_json(
         found.name
     )
+
+
+def _format_nodes(nodes: Sequence[int]) -> str:
+    noun = "nodes" if len(nodes) > 1 else "node"
+    return f"{noun} {', '.join(map(str, nodes))}"
 
 
 def show(nodes: list[Checked], differing: list[Difference]) -> None:
@@ -85,6 +94,6 @@ def show(nodes: list[Checked], differing: list[Difference]) -> None:
             screen.line(f"node {node}: volume header {slot} is not valid; others are, no harm is done")
         screen.line(f"node {node}: {counted(blocks, 'block')}, {counted(len(problems), 'problem')}")
     for found in differing:
-        where = "; ".join(f"node{'s' * (len(group) > 1)} {', '.join(map(str, group))}" for group in found.groups)
-        of = f"{shown(found.of.label)}, tid {found.of.mirror_tid}"
-        screen.line(f"{of}: {shown(found.name)} is not the same on {where}")
+        where = "; ".join(_format_nodes(group) for group in found.groups)
+        version = f"{shown(found.of.label)}, tid {found.of.mirror_tid}"
+        screen.line(f"{version}: {shown(found.name)} is not the same on {where}")

@@ -15,7 +15,8 @@ class _Formatter(logging.Formatter):
 @contextmanager
 def logged() -> Iterator[logging.Logger]:
     """Write the log to standard error, with the time and the level."""
-    logger, handler = logging.getLogger("hammer2_cluster"), logging.StreamHandler()
+    logger = logging.getLogger("hammer2_cluster")
+    handler = logging.StreamHandler()
     handler.setFormatter(_Formatter("%(asctime)s %(levelname)s %(message)s"))
     level = logger.level
     logger.addHandler(handler)

@@ -17,19 +17,21 @@ Node = NodeReport
 
 def resynchronize(directory: Path, replace: int | None = None, size: int | None = None) -> list[Node]:
     """Resync a store, after giving node ``replace`` a new image of ``size`` bytes if asked. Raises StoreError."""
-    done: list[Node] = []
+    latest_reports: list[Node] = []
     with cluster_in(directory) as cluster, progress_display("resync") as update:
 
-        def tell(nodes: list[Node]) -> None:
-            done[:] = nodes
+        def show_progress(nodes: list[Node]) -> None:
+            latest_reports[:] = nodes
             update(text="; ".join(_in_words(node) for node in nodes if not node.in_step))
 
         try:
             return (
-                cluster.resync(progress=tell) if replace is None else cluster.replace(replace, size=size, progress=tell)
+                cluster.resync(progress=show_progress)
+                if replace is None
+                else cluster.replace(replace, size=size, progress=show_progress)
             )
         except KeyboardInterrupt:
-            copied = "; ".join(_in_words(node) for node in done if node.passes)
+            copied = "; ".join(_in_words(node) for node in latest_reports if node.passes)
             raise KeyboardInterrupt(f"{copied or 'nothing was copied'}; run resync to continue") from None
         except TimedOutError as error:
             if replace is None:
@@ -49,11 +51,11 @@ def _in_words(node: Node) -> str:
 def keep_healing(directory: Path) -> None:
     """Heal a store until Ctrl-C, and log the work. Raises StoreError if there is no store."""
     images(directory)
-    media = media_in(directory)
+    disks = media_in(directory)
     with logged() as log:
         with suppress(KeyboardInterrupt):
             log.info("watching %s", directory)
-            watch(media, threading.Event())
+            watch(disks, threading.Event())
         log.info("stopped")
 
 

@@ -43,8 +43,9 @@ def beside(names: Sequence[str], seeds: range, campaign: Campaign, seconds: floa
         finally:
             if not has_ended:
                 stopper.interrupt(0, None)
-    for round_ in rounds if has_ended else ():
-        _add(round_.result(), campaign)
+    if has_ended:
+        for round_ in rounds:
+            _add(round_.result(), campaign)
 
 
 def run_rounds(cluster: DaskCluster, names: Sequence[str], seed: int, campaign: Campaign, seconds: float) -> None:

@@ -59,7 +59,8 @@ def counterexamples(run: Run) -> Iterator[Counterexample]:
     if not run.passed("findings"):
         return
     for kind in KINDS:
-        for entry in kind.entries() if kind.can_be_replayed() else ():
-            yield Counterexample(
-                kind.subject, entry.number, entry.title, entry.description, entry.drawing(), entry.timeline()
-            )
+        if kind.can_be_replayed():
+            for entry in kind.entries():
+                yield Counterexample(
+                    kind.subject, entry.number, entry.title, entry.description, entry.drawing(), entry.timeline()
+                )

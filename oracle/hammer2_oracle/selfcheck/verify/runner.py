@@ -66,7 +66,11 @@ def run_steps(
     """
     started = time.monotonic()
     stopper = process.Stopper()
-    done = {step: result for step in steps if changed and (result := _reused(step, keep=keep))}
+    done: dict[Step, Result] = {}
+    if changed:
+        for step in steps:
+            if result := _reused(step, keep=keep):
+                done[step] = result
     runnable = [step for step in steps if not step.obstacle and step not in done]
     if jobs > 1:
         runnable.sort(key=lambda step: -step.cpu_budget)  # so that all jobs end at about the same time
@@ -78,6 +82,7 @@ def run_steps(
         run = partial(run_on, cluster) if cluster and not step.needs_checkout else process.run
         result = run(step, stopper, lambda line: say(step, line))
         sources = evidence.sources_of(step.command)
+        # If the inputs were edited during the run, the result is evidence for neither version.
         if evidence.text_of(step.command) == text and not stopper.interrupted:
             _store(result, sources, text, keep=keep)
         return result

@@ -22,7 +22,10 @@ FAILURE_LINES: Final = 20
 
 def duration(seconds: float) -> str:
     """Format a duration: 4.2 s, 3 min 07 s."""
-    return f"{seconds:.1f} s" if seconds < 59.95 else "{} min {:02} s".format(*divmod(round(seconds), 60))
+    if seconds < 59.95:  # more would be rounded to "60.0 s"
+        return f"{seconds:.1f} s"
+    minutes, remainder = divmod(round(seconds), 60)
+    return f"{minutes} min {remainder:02} s"
 
 
 def described(result: Result) -> str:
