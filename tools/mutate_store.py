@@ -122,7 +122,7 @@ LONG = ("tests/cluster/test_service.py::test_stress_run_ends_with_equal_nodes_an
 """Prefixes of the tests that are too long to run for each mutant."""
 CPU_SECONDS = 20
 TIMES = 10
-"""A test is taken to loop after this many CPU seconds, plus this multiple of its time without a mutant."""
+"""A test is taken to loop after CPU_SECONDS, plus this multiple of its time without a mutant."""
 TEST_SECONDS = 900
 PART_TEST_SECONDS = 180
 """Wall-clock limits, for deadlocks. They exceed the deadline after which a waiting test fails by itself."""
