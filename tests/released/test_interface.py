@@ -61,7 +61,7 @@ def broken_names(released):
 
 def test_released_names_accept_their_released_arguments(released):
     """Use a subprocess, because one module loads CrossHair, which disables icontract."""
-    program = "import json, sys, tests.released.test_interface as it; print(it.broken_names(json.load(sys.stdin)))"
+    program = "import json, sys, tests.released.test_interface as test; print(test.broken_names(json.load(sys.stdin)))"
     printed = subprocess.check_output([sys.executable, "-c", program], input=json.dumps(released), text=True, cwd=ROOT)
     assert printed == "[]\n"
 

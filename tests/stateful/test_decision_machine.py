@@ -109,11 +109,13 @@ def test_most_random_clusters_have_a_pfs_and_most_members_no_error() -> None:
 def test_machine_generates_varied_clusters_with_prior_verdicts() -> None:
     ASKED.clear()
     run_state_machine_as_test(Right, settings=FEW)
-    assert {-1, None} < {it.prior for it in ASKED}
-    assert any(it.pfs_nmasters is None for it in ASKED)
-    assert {PfsType.MASTER, PfsType.SLAVE} <= {slot.type for it in ASKED for slot in it.slots if slot.present}
-    assert any(sum(slot.present for slot in it.slots) > 3 for it in ASKED)
-    assert any(resolve(*it, REPAIRED).focus is not None for it in ASKED)
+    assert {-1, None} < {configuration.prior for configuration in ASKED}
+    assert any(configuration.pfs_nmasters is None for configuration in ASKED)
+    assert {PfsType.MASTER, PfsType.SLAVE} <= {
+        slot.type for configuration in ASKED for slot in configuration.slots if slot.present
+    }
+    assert any(sum(slot.present for slot in configuration.slots) > 3 for configuration in ASKED)
+    assert any(resolve(*configuration, REPAIRED).focus is not None for configuration in ASKED)
 
 
 def test_machine_without_an_adapter_raises_a_helpful_error() -> None:

@@ -135,7 +135,9 @@ class Cluster:
 
     def locked(self) -> list[str]:
         """Return the locked chains of the mounted nodes."""
-        mounted = [it for it in self.chains.volumes if it is not None and self.failures.is_mounted(it.hmp)]
+        mounted = [
+            volume for volume in self.chains.volumes if volume is not None and self.failures.is_mounted(volume.hmp)
+        ]
         return [chain.name for volume in mounted for chain in volume.vchain.subtree() if chain.locks]
 
     def unaccounted(self) -> list[str]:

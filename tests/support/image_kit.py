@@ -65,14 +65,16 @@ class Sample(Disk):
     def __init__(self, name, directory):
         super().__init__(name, directory, SAMPLES)
         self.facts = json.loads(lzma.decompress((SAMPLES / f"{name}.json.xz").read_bytes()))
-        self.refs = {it["path"]: it for it in self.facts["blockrefs"]}
+        self.refs = {blockref["path"]: blockref for blockref in self.facts["blockrefs"]}
         self.header = self.facts["current_header"] << 31
 
     def place(self, path, kind="INODE"):
         """Return the place of a path's INODE or DIRENT in PFS CL."""
-        entry = next(it for it in self.facts["trees"]["CL"] if it["path"] == path)
+        entry = next(entry for entry in self.facts["trees"]["CL"] if entry["path"] == path)
         key = hex(entry["inum"]) if kind == "INODE" else entry["dirent_key"]
-        return next(place for place, it in self.refs.items() if (it["type"], it["key"]) == (kind, key))
+        return next(
+            place for place, blockref in self.refs.items() if (blockref["type"], blockref["key"]) == (kind, key)
+        )
 
     def offset(self, place):
         return int(self.refs[place]["data_off"], 16) & ~63

@@ -70,7 +70,7 @@ class Queued(Devices):
     def open(self):
         with ExitStack() as stack:
             ports = enumerate(self.ports())
-            self.queues = [stack.enter_context(closing(QueuedDevice(it, f"disk {n}"))) for n, it in ports]
+            self.queues = [stack.enter_context(closing(QueuedDevice(port, f"disk {n}"))) for n, port in ports]
             yield Opened([*self.queues], [""] * len(self.queues))
 
 

@@ -75,7 +75,7 @@ def test_resync_counts_the_damaged_blocks_that_it_rewrites(tmp_path):
     image = tmp_path / "1.img"
     image.write_bytes(image.read_bytes().replace(b"marker", b"broken"))
     with h2.open(tmp_path, auto_resync=False) as cluster:
-        assert [(it.in_step, it.copied) for it in cluster.resync()] == [(True, 0), (True, 1), (True, 0)]
+        assert [(report.in_step, report.copied) for report in cluster.resync()] == [(True, 0), (True, 1), (True, 0)]
 
 
 def test_a_view_with_strides_is_content():
@@ -157,11 +157,13 @@ def test_a_read_beside_two_full_disks_warns_of_their_errors_and_of_the_node_that
         assert not cluster.warnings
 
 
-@pytest.mark.parametrize("bad", ["1", b"1", [1], -1, math.nan, 1j, Decimal(1), 10**400], ids=lambda it: f"{it!r:.12}")
+@pytest.mark.parametrize(
+    "bad", ["1", b"1", [1], -1, math.nan, 1j, Decimal(1), 10**400], ids=lambda value: f"{value!r:.12}"
+)
 def test_a_bad_timeout_gets_one_error_everywhere(tmp_path, bad):
     with h2.create(tmp_path, size=SIZE) as cluster:
         calls = [cluster.names, cluster.snapshots, cluster.resync, partial(cluster.replace, 0)]
-        calls += [partial(it, "a") for it in (cluster.get, cluster.size, cluster.remove, cluster.snapshot)]
+        calls += [partial(method, "a") for method in (cluster.get, cluster.size, cluster.remove, cluster.snapshot)]
         calls += [partial(cluster.put, "a", b""), h2.create, partial(h2.open, tmp_path)]
         for call in calls:
             with pytest.raises(ValueError, match=r"^a timeout is a number of seconds"):

@@ -55,7 +55,7 @@ class Store:
         return self.start(client, function)()[0]
 
     def put(self, client, name, data=b"x"):
-        return self.call(client, lambda it: it.put(name, data))
+        return self.call(client, lambda cluster: cluster.put(name, data))
 
     def status(self):
         last = self.site.client_count - 1
@@ -106,7 +106,7 @@ def test_healing_holds_up_no_put_beside_a_slow_or_hung_image(store, seconds):
     store.put(0, "first")
     store.site.drive(2).sync_seconds = seconds
     for _ in range(40):
-        result, took = store.start(0, lambda it: it.put("next", b"x"))()
+        result, took = store.start(0, lambda cluster: cluster.put("next", b"x"))()
         assert (result, took < 0.25) == (None, True)
         store.wait(0.2)
     store.site.drive(2).sync_seconds = 0.001
@@ -131,7 +131,7 @@ def test_puts_with_short_timeouts_do_not_each_wait_anew_for_a_stopped_node(store
     store.put(0, "first")
     store.site.nodes[0].pause(100)
     store.put(1, "other")
-    results = [store.call(0, lambda it: it.put("next", b"x", timeout=0.2)) for _ in range(5)]
+    results = [store.call(0, lambda cluster: cluster.put("next", b"x", timeout=0.2)) for _ in range(5)]
     assert results[-2:] == [None, None]
     store.site.nodes[0].pause(0)
     store.wait(60)
@@ -140,7 +140,7 @@ def test_puts_with_short_timeouts_do_not_each_wait_anew_for_a_stopped_node(store
 
 def test_damage_that_a_read_has_met_is_repaired(store):
     store.site.drive(1).tamper(lambda content: content.replace(b"<000000>", b"#000000>"))
-    assert store.call(0, lambda it: it.get("aa")).startswith(b"<000000>")
+    assert store.call(0, lambda cluster: cluster.get("aa")).startswith(b"<000000>")
     store.wait(0.01)
     assert "check code" in store.status().nodes[1].problem
     store.wait(10)
@@ -164,7 +164,7 @@ def test_a_copy_advances_while_two_clients_take_turns(store, monkeypatch):
 def test_close_waits_for_a_slow_node_or_says_that_it_left_it_behind(store, seconds, is_left):
     store.site.kill_client(1)
     store.site.drive(2).sync_seconds = seconds
-    warnings = store.call(0, lambda it: (it.put("new", b"x"), it.close(), it.warnings)[-1])
+    warnings = store.call(0, lambda cluster: (cluster.put("new", b"x"), cluster.close(), cluster.warnings)[-1])
     assert ("left behind" in warnings.get(2, ""), "new" not in store.files_on(2)) == (is_left, is_left)
 
 
@@ -172,10 +172,10 @@ def test_of_two_removes_one_succeeds_though_the_first_stalls_beyond_its_lease(st
     outcomes = set()
     for delay in range(12):
         store.put(1, "job")
-        first = store.start(0, lambda it: it.remove("job"))
+        first = store.start(0, lambda cluster: cluster.remove("job"))
         store.wait(delay / 2000)
         store.site.clients[0].process.pause(5)
-        second = store.call(1, lambda it: it.remove("job"))
+        second = store.call(1, lambda cluster: cluster.remove("job"))
         outcomes.add((type(first()[0]), type(second)))
     assert (type(None), type(None)) not in outcomes
     assert (h2.NotFoundError, type(None)) in outcomes
@@ -193,7 +193,7 @@ def swap_addresses(site, a, b):
 def test_replace_does_not_act_on_a_node_that_has_taken_the_address(store, old_nodes):
     store.site.old_nodes.update(old_nodes)
     swap_addresses(store.site, 2, 3)
-    assert "it is node 2, not node 3" in str(store.call(0, lambda it: it.replace(3)))
+    assert "it is node 2, not node 3" in str(store.call(0, lambda cluster: cluster.replace(3)))
     assert store.files_on(2) == {"aa", "bb"}
 
 
@@ -202,7 +202,7 @@ def test_an_open_client_follows_attach(store):
     store.put(0, "before")
     swap_addresses(store.site, 0, 1)
     store.site.attach()
-    assert store.call(0, lambda it: it.get("before")) == b"x"
+    assert store.call(0, lambda cluster: cluster.get("before")) == b"x"
     assert store.put(0, "after") is None
 
 
@@ -265,14 +265,14 @@ def test_a_hung_node_is_not_blamed_on_the_others(store):
     def fsck():
         with inspected(Directory(store.site.directory(0), must_write=False)) as members:
             return [
-                bool(why or at_once(problems_of(it, members.confirmed_tid)))
-                for it, _, why in zip(*members, strict=True)
+                bool(why or at_once(problems_of(device, members.confirmed_tid)))
+                for device, _, why in zip(*members, strict=True)
             ]
 
     store.site.nodes[2].pause(1e6)
     times = keep_writing(store, 1, 0.5)
     assert store.site.perform(fsck) == [False, False, True]
-    assert [it.in_step for it in store.call(0, lambda it: it.resync())] == [True, True, False]
+    assert [report.in_step for report in store.call(0, lambda cluster: cluster.resync())] == [True, True, False]
     assert max(times) < 1
 
 
@@ -280,10 +280,12 @@ def test_a_hung_node_is_not_blamed_on_the_others(store):
 def test_a_slow_download_keeps_its_version_and_holds_up_no_other(store, other):
     store.put(0, "large", LARGE[:200_000])
     target = io.BytesIO()
-    download = store.start(0, lambda it: it.download("large", target, progress=lambda _: host.current().sleep(10)))
+    download = store.start(
+        0, lambda cluster: cluster.download("large", target, progress=lambda _: host.current().sleep(10))
+    )
     store.wait(1)
     for data in (bytes(200_000), b"y" * 200_000):
-        result, seconds = store.start(other, lambda it, data=data: it.put("large", data))()
+        result, seconds = store.start(other, lambda cluster, data=data: cluster.put("large", data))()
         assert (result, seconds < 1) == (None, True)
     assert (download()[0], target.getvalue()) == (None, LARGE[:200_000])
 
@@ -295,13 +297,13 @@ def test_a_slow_replace_shares_the_store(store, other):
     for n in range(3):
         store.site.network.routes[0, n].bytes_per_second = 1.5e6
     times = keep_writing(store, other, 0.1)
-    reports, seconds = store.start(0, lambda it: it.replace(2))()
-    assert [it.why for it in reports] == [""] * 3
+    reports, seconds = store.start(0, lambda cluster: cluster.replace(2))()
+    assert [report.why for report in reports] == [""] * 3
     assert max(times) < 1 < seconds / 3
 
 
 def test_a_replace_leaves_no_warning_about_its_own_beginning(store):
-    assert store.call(0, lambda it: (it.replace(2), it.warnings)[-1]) == {}
+    assert store.call(0, lambda cluster: (cluster.replace(2), cluster.warnings)[-1]) == {}
 
 
 def test_clients_take_turns_whatever_their_wall_clocks(store):
@@ -309,14 +311,14 @@ def test_clients_take_turns_whatever_their_wall_clocks(store):
     for _ in range(4):
         keep_writing(store, 1, 0)
     store.wait(0.05)
-    assert max(store.start(0, lambda it: it.put("mine", b"x"))()[1] for _ in range(4)) < 0.5
+    assert max(store.start(0, lambda cluster: cluster.put("mine", b"x"))()[1] for _ in range(4)) < 0.5
 
 
 def slowly(store, client, name, seconds):
     """Start a download that waits after its first piece. Return a function that awaits its content."""
     target, pauses = io.BytesIO(), iter([seconds])
     ended = store.start(
-        client, lambda it: it.download(name, target, progress=lambda _: host.current().sleep(next(pauses, 0)))
+        client, lambda cluster: cluster.download(name, target, progress=lambda _: host.current().sleep(next(pauses, 0)))
     )
     store.wait(0.5)
     return lambda: ended()[0] or target.getvalue()
@@ -338,7 +340,7 @@ def test_a_download_keeps_its_version_while_the_nodes_change(store, event):
     if event == "healing":
         store.away(2, False)
     elif event == "replace":
-        store.call(0, lambda it: it.replace(2))
+        store.call(0, lambda cluster: cluster.replace(2))
     else:
         store.site.stop_node(2, loses_power=False)
         store.site.ports[2] = 7
@@ -354,7 +356,7 @@ def test_a_download_whose_version_is_gone_says_so(store):
     download = slowly(store, 0, "large", 20)
     store.put(0, "large", b"new")
     for node in range(3):
-        store.call(0, lambda it, node=node: it.replace(node))
+        store.call(0, lambda cluster, node=node: cluster.replace(node))
     error = download()
     assert isinstance(error, h2.NoQuorumError)
     assert "the version being read is gone" in str(error)
@@ -387,7 +389,7 @@ def drop_views(monkeypatch, node, times):
 @pytest.mark.parametrize(("times", "why"), [(3, ""), (100, VIEW_DROPPED)], ids=["for a while", "always"])
 def test_a_resync_does_not_blame_the_disk_for_a_dropped_view(store, monkeypatch, times, why):
     drop_views(monkeypatch, 1, times)
-    assert [report.why for report in store.call(0, lambda it: it.resync())] == ["", why, ""]
+    assert [report.why for report in store.call(0, lambda cluster: cluster.resync())] == ["", why, ""]
     assert store.status().healthy
 
 
@@ -401,7 +403,7 @@ def test_fsck_does_not_blame_the_disk_for_a_dropped_view(store, monkeypatch):
 @pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
 @pytest.mark.parametrize("cause", ["dropped", "no answer"])
 def test_a_lost_view_does_not_hide_the_last_good_copy_from_replace(store, monkeypatch, cause):
-    content = store.call(0, lambda it: it.get("aa"))
+    content = store.call(0, lambda cluster: cluster.get("aa"))
     for node in (0, 2):
         store.site.drive(node).tamper(lambda image: image.replace(b"<000000>", b"#000000>"))
     freeze, failures = RemoteNode.freeze, [DisconnectedError("it did not answer")]
@@ -417,14 +419,14 @@ def test_a_lost_view_does_not_hide_the_last_good_copy_from_replace(store, monkey
         drop_views(monkeypatch, 1, 1)
     else:
         monkeypatch.setattr(RemoteNode, "freeze", freeze_and_fail_once)
-    assert [report.in_step for report in store.call(0, lambda it: it.replace(1))] == [True] * 3
-    assert store.call(1, lambda it: it.get("aa")) == content
+    assert [report.in_step for report in store.call(0, lambda cluster: cluster.replace(1))] == [True] * 3
+    assert store.call(1, lambda cluster: cluster.get("aa")) == content
 
 
 @pytest.mark.parametrize("delay", [0, 2.1])
 def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
     store.site.drive(0).tamper(lambda content: content.replace(b"<000000>", b"#000000>"))
-    store.call(0, lambda it: it.get("aa"))
+    store.call(0, lambda cluster: cluster.get("aa"))
     times = keep_writing(store, 0, 1)
     store.wait(delay)
     store.site.nodes[2].pause(1e6)
@@ -448,10 +450,12 @@ def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeyp
 def test_the_copy_of_a_snapshot_holds_up_no_put(store):
     store.site.kill_client(1)
     store.away(2)
-    store.call(0, lambda it: (it.put("large", LARGE[:500_000]), it.snapshot("kept"), it.remove("large")))
+    store.call(
+        0, lambda cluster: (cluster.put("large", LARGE[:500_000]), cluster.snapshot("kept"), cluster.remove("large"))
+    )
     for n in range(3):
         store.site.network.routes[0, n].bytes_per_second = 2e5
-    store.call(0, lambda it: it._connection.nodes.unmount())  # noqa: SLF001 - so that the blocks are not cached
+    store.call(0, lambda cluster: cluster._connection.nodes.unmount())  # noqa: SLF001 - so that the blocks are not cached
     store.away(2, False)
     store.wait(1.9)
     times = keep_writing(store, 0, 3)

@@ -19,7 +19,7 @@ from tests.support.waiting import wait_until
 
 @contextmanager
 def gated_cluster():
-    media = Queued([GatedDevice(FaultyDevice(it)) for it in devices_with(3)])
+    media = Queued([GatedDevice(FaultyDevice(device)) for device in devices_with(3)])
     with h2.Cluster(Connection(media), timeout=120) as cluster:
         cluster.put("first", b"x")
         cluster.status()
@@ -119,7 +119,7 @@ def test_waiting_puts_share_one_commit_and_the_last_of_a_name_wins():
     with gated_cluster() as (cluster, media):
         before = cluster.status().nodes[0].tid
         with puts_in_line(cluster, media, [("a", b"1"), ("b", b"2"), ("c", b"3"), ("b", b"4")]) as futures:
-            assert [it.result() for it in futures] == [None] * 4
+            assert [future.result() for future in futures] == [None] * 4
         assert [*map(cluster.get, "abc")] == [b"1", b"4", b"3"]
         assert cluster.status().nodes[0].tid == before + 3
 
@@ -136,13 +136,13 @@ def test_a_group_shares_an_unknown_outcome(monkeypatch):
 
         monkeypatch.setattr(Connection, "write", fail_the_second)
         with puts_in_line(cluster, media, [("a", b"1"), ("b", b"2")]) as futures:
-            assert [type(it.exception()) for it in futures] == [h2.UnknownOutcomeError] * 2
+            assert [type(future.exception()) for future in futures] == [h2.UnknownOutcomeError] * 2
 
 
 def test_a_put_without_room_fails_no_other_of_its_group():
     with gated_cluster() as (cluster, media):
         with puts_in_line(cluster, media, [(f"{n}", bytes(1 << 16)) for n in range(30)] + [("tiny", b"")]) as futures:
-            errors = [it.exception() for it in futures]
+            errors = [future.exception() for future in futures]
         assert {*map(type, errors)} == {type(None), h2.NoSpaceError}
         assert {*cluster.names()} - {"a", "b", "first", "blocker", "tiny"} == {
             f"{n}" for n in range(30) if not errors[n]
@@ -180,5 +180,5 @@ def test_a_short_timeout_fails_no_other_put_of_its_group(monkeypatch):
         put = cluster.put
         monkeypatch.setattr(cluster, "put", lambda name, data, timeout=None: put(name, data, timeout=timeout))
         with puts_in_line(cluster, media, [("a", b"", 100), ("b", b"", 900), ("c", b"", 200)]) as futures:
-            assert [it.result() for it in futures] == [None] * 3
+            assert [future.result() for future in futures] == [None] * 3
         assert deadlines[1:] == [900]

@@ -34,7 +34,7 @@ def test_a_resize_that_fails_leaves_the_old_tid():
 def test_a_fifth_child_passes_its_tid_up_only_with_indirect_blocks():
     blocks = tuple(Tree(DATA, key << 16, 16, tid=2, value=2) for key in range(5))
     case = GROWN._replace(nodes=(Tree(tid=2, children=blocks), Tree(tid=1)), limit=2)
-    assert [synchronize(case._replace(indirect=it)).tree.tid for it in (False, True)] == [1, 2]
+    assert [synchronize(case._replace(indirect=indirect)).tree.tid for indirect in (False, True)] == [1, 2]
     assert synchronize(case._replace(indirect=True), parse("+stamp_last")).tree.tid == 1
 
 
@@ -42,9 +42,9 @@ def test_a_fifth_child_passes_its_tid_up_only_with_indirect_blocks():
 def test_a_delivered_write_raises_the_tids_above_it_only_at_a_flush(semantics):
     write = Event("deliver", 0, (0, 1), path=(2,), tid=9, chain=Tree(DATA, 0, 16, tid=9))
     case = GROWN._replace(nodes=(node(1, 1024),) * 2, events=(write,))
-    assert [it.tid for _, it in synchronize(case, parse(semantics)).tree.walk()] == [1, 1, 9]
+    assert [subtree.tid for _, subtree in synchronize(case, parse(semantics)).tree.walk()] == [1, 1, 9]
     flushed = case._replace(events=(write, Event("flush", 0, (0, 1))))
-    assert [it.tid for _, it in synchronize(flushed, parse(semantics)).tree.walk()] == [9, 9, 9]
+    assert [subtree.tid for _, subtree in synchronize(flushed, parse(semantics)).tree.walk()] == [9, 9, 9]
 
 
 @pytest.mark.parametrize("semantics", ["+replace_damaged", "+resize,+scan_inodes_only,+avoid_panics", "repaired"])

@@ -24,7 +24,7 @@ def entries(*tids):
     ],
 )
 def test_scan_yields_every_answer_and_ends(feeds, repairs, codes):
-    assert [it.code for it in vote.scan([MASTER] * 2, 2, feeds, repairs)] == codes
+    assert [result.code for result in vote.scan([MASTER] * 2, 2, feeds, repairs)] == codes
 
 
 @pytest.mark.parametrize("repairs", [UPSTREAM, REPAIRED])

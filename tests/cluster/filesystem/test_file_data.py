@@ -27,7 +27,7 @@ def test_a_file_may_end_anywhere_in_a_run(size):
     with h2.create(size=4 << 20) as cluster:
         cluster.put("a", CONTENT[:size])
         assert cluster.get("a") == CONTENT[:size]
-        assert [(it.in_step, it.copied) for it in cluster.resync()] == [(True, 0)] * 3
+        assert [(report.in_step, report.copied) for report in cluster.resync()] == [(True, 0)] * 3
 
 
 def refuse_a_block_within_a_run(monkeypatch, nodes):

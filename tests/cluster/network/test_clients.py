@@ -84,7 +84,7 @@ def served_store(tmp_path):
 
 def test_replace_gives_a_running_node_an_image_for_its_deleted_one(served_store, tmp_path):
     (tmp_path / "2.img").unlink()
-    assert [it.in_step for it in served_store.replace(2)] == [True] * 3
+    assert [report.in_step for report in served_store.replace(2)] == [True] * 3
     with h2.rescue(tmp_path / "2.node") as node:
         assert (node.get("a"), (tmp_path / "2.img").exists()) == (b"kept", True)
 
@@ -151,7 +151,7 @@ def test_histories_are_linearizable_when_messages_are_lost_delayed_and_repeated(
         assert all(node.in_step for node in cluster.resync())
         for key in "xy":
             perform(cluster, f"last {key}", "read", key)
-    assert sum(it.outcome == "ok" and it.f == "write" for it in history.operations) >= 5
+    assert sum(operation.outcome == "ok" and operation.f == "write" for operation in history.operations) >= 5
     assert check_history(history).linearizable
 
 
@@ -202,7 +202,7 @@ def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, 
     with first, second, ThreadPoolExecutor(1) as pool:
         for cluster in (second, first):
             cluster.get("a")
-        reads, futures = sum(it.count.reads for it in network.devices), []
+        reads, futures = sum(device.count.reads for device in network.devices), []
 
         def let_the_second_wait(_):
             futures.append(pool.submit(second.get, "a"))
@@ -210,7 +210,7 @@ def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, 
 
         first._read(None, let_the_second_wait)  # noqa: SLF001 - no callback of a small read runs in its turn
         assert futures[0].result() == b"x"
-        assert (sum(it.count.reads for it in network.devices) > reads) == mounts_again
+        assert (sum(device.count.reads for device in network.devices) > reads) == mounts_again
 
 
 def test_full_nodes_make_only_the_first_read_mount_again():

@@ -143,17 +143,17 @@ def test_a_view_keeps_its_content_until_it_is_dropped_or_forgotten(bench):
     token = bench.ask(m.Lock(1)).token
     thawed, forgotten = (ask_in_version_2(bench, m.Freeze(token)).token for _ in range(2))
     bench.ask(m.Commit(token, 1, [BLOCK]))
-    assert [bench.ask(m.Read(it, BLOCK.offset, 1024)).data for it in (thawed, token)] == [bytes(1024), BLOCK.data]
+    assert [bench.ask(m.Read(view, BLOCK.offset, 1024)).data for view in (thawed, token)] == [bytes(1024), BLOCK.data]
     ask_in_version_2(bench, m.Thaw(thawed))
     bench.now += timing.VIEW_SECONDS + 1
     bench.ask(m.Commit(token, 1, [BLOCK]))
-    assert {bench.ask(m.Read(it, BLOCK.offset, 1024)).reason for it in (thawed, forgotten)} == {"fenced"}
+    assert {bench.ask(m.Read(view, BLOCK.offset, 1024)).reason for view in (thawed, forgotten)} == {"fenced"}
 
 
 def test_only_the_most_recent_views_are_kept(bench):
     token = bench.ask(m.Lock(1)).token
     tokens = [ask_in_version_2(bench, m.Freeze(token)).token for _ in range(views.MOST_VIEWS + 1)]
-    assert [type(bench.ask(m.Read(it, 0, 1024))) for it in tokens] == [m.Refusal] + [m.Data] * views.MOST_VIEWS
+    assert [type(bench.ask(m.Read(token, 0, 1024))) for token in tokens] == [m.Refusal] + [m.Data] * views.MOST_VIEWS
     bench.node.close()
 
 
@@ -167,7 +167,7 @@ def test_disk_errors_refusals_and_takeovers_are_logged(bench, caplog):
     bench.ask(m.Lock(2), b"b")
     for _ in range(3):
         bench.ask(m.Commit(token, 1, [BLOCK]))
-    assert [(it.levelname, it.getMessage()[:17]) for it in caplog.records] == [
+    assert [(record.levelname, record.getMessage()[:17]) for record in caplog.records] == [
         ("ERROR", "disk error: block"),
         ("WARNING", "client 62 takes t"),
         ("WARNING", "refused a request"),

@@ -291,7 +291,9 @@ def test_unreadable_replacement_record_is_ignored() -> None:
     root = cluster.failures.root(0)
     content = at_once(tree_diff.content_of(root.volume, root.entry()))
     read = partial(tree_diff.content_of, root.volume)
-    [where] = [it.offset for it in at_once(tree_diff.entries_below(read, root.bref.type, content)) if it.key == 1]
+    [where] = [
+        entry.offset for entry in at_once(tree_diff.entries_below(read, root.bref.type, content)) if entry.key == 1
+    ]
     cluster.devices[0].faults.append(Fault(Kind.READ_ERROR, range(where, where + 1)))
     assert at_once(recorded(root)) == {}
     assert cluster.locked() == []

@@ -182,7 +182,11 @@ def test_overlapping_passes_pin_a_bounded_amount_of_space() -> None:
         sim.paused = {"task 3", "task 4"}
         sim.run(0, cluster.put(0, b"again", b"%d" % times + BIG))
         sim.exhaust()
-        free += [(len(it.pins), it.freemap.free_bytes) for it in cluster.chains.volumes if it is not None and it.pins]
+        free += [
+            (len(volume.pins), volume.freemap.free_bytes)
+            for volume in cluster.chains.volumes
+            if volume is not None and volume.pins
+        ]
     assert free[2:] == [(2, free[2][1])] * 10
 
 
@@ -486,7 +490,9 @@ def test_orphaned_pass_does_not_change_a_node_synchronized_by_a_later_session() 
     def run_until(is_so: Callable[[], bool]) -> None:
         """Run until the condition holds, with the pass paused."""
         me = "synchronization of 1"
-        while not is_so() and (events := [it for it in cluster.sim.events() if it.what == "step" or it.client != me]):
+        while not is_so() and (
+            events := [event for event in cluster.sim.events() if event.what == "step" or event.client != me]
+        ):
             cluster.sim.take(events[0])
 
     while cluster.control.state.nodes[1].sync is not Sync.PASS:

@@ -86,7 +86,7 @@ def test_fail_policy_fails_immediately_without_a_quorum() -> None:
 def test_unrelated_exception_is_not_retried() -> None:
     world = World()
     with pytest.raises(NotFoundError):
-        world.sim.run(0, perform(world, lambda it: read_all(it.filesystem, b"none"), WAIT))
+        world.sim.run(0, perform(world, lambda client: read_all(client.filesystem, b"none"), WAIT))
     world.sim.settle()
     assert not world.leaked()
 

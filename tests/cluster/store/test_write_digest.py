@@ -49,11 +49,13 @@ def chain(parent: Chain | None = None, *, hmp: int = 0, key: int = 7, flags: int
 
 
 CHANGES: dict[str, Callable[[Journal, Chain, Chain], Coroutine[Any, Any, Any]]] = {
-    "create": lambda journal, parent, it: journal.create(ClusterItem(parent), ClusterItem(it), None, 7, 0, 1, 1024, 0),
-    "rename": lambda journal, parent, it: journal.rename(ClusterItem(parent), it, None, 0),
-    "delete": lambda journal, parent, it: journal.delete(parent, it, 0),
-    "modify": lambda journal, _, it: journal.modify(it, 0),
-    "resize": lambda journal, parent, it: journal.resize(None, parent, it, 10, 0),
+    "create": lambda journal, parent, chain: journal.create(
+        ClusterItem(parent), ClusterItem(chain), None, 7, 0, 1, 1024, 0
+    ),
+    "rename": lambda journal, parent, chain: journal.rename(ClusterItem(parent), chain, None, 0),
+    "delete": lambda journal, parent, chain: journal.delete(parent, chain, 0),
+    "modify": lambda journal, _, chain: journal.modify(chain, 0),
+    "resize": lambda journal, parent, chain: journal.resize(None, parent, chain, 10, 0),
 }
 
 

@@ -80,11 +80,13 @@ def compiled(directory, text, names):
     def parsed(line):
         if line == "undefined":
             return line
-        code, error, focus, index, flags, ddflag, *slots = (None if it == "None" else int(it) for it in line.split())
+        code, error, focus, index, flags, ddflag, *slots = (
+            None if word == "None" else int(word) for word in line.split()
+        )
         return Result(code, error, focus, index, tuple(slots), flags, ddflag)
 
     def run(calls):
-        text = " ".join(str((it or 0) % 2**64) for call in calls for it in numbers(*call))
+        text = " ".join(str((number or 0) % 2**64) for call in calls for number in numbers(*call))
         done = subprocess.run(
             [directory / "driver"], input=text, capture_output=True, text=True, check=True, timeout=300
         )
@@ -122,7 +124,7 @@ def compare(directory, bodies, calls, helpers=""):
     for i, body in enumerate(bodies):
         function = Function(write_port(directory, INCLUDE + helpers + as_check(body)), "check")
         outputs, execution = function.run(symbolic, 70)
-        unsafe = disjunction(*(it.when for it in execution.hazards), *(when for _, when in execution.overruns))
+        unsafe = disjunction(*(hazard.when for hazard in execution.hazards), *(when for _, when in execution.overruns))
         for call, model in zip(calls, models, strict=True):
             exact = function.run(call)
             assert concrete_truth(unsafe, model) == bool(exact.execution.hazards), (body, call)
@@ -169,13 +171,15 @@ def test_random_expressions(tmp_path):
     operators = OPERATORS.split()[:10]
     values = [f"long v = {expression(random, 3)};" for _ in range(70)]
     values += [
-        f"{random.choice(TYPES)} x = {random.choice(OPERANDS)}; long v = x {it}= {random.choice(OPERANDS + LITERALS)};"
-        for it in operators * 3
+        f"{random.choice(TYPES)} x = {random.choice(OPERANDS)}; long v = x {operator}= {random.choice(OPERANDS + LITERALS)};"
+        for operator in operators * 3
     ]
     values += [
-        f"long v = cluster->array[0].error {it} {other};" for it in ("/", "%", ">>", "<") for other in ("3", "3u")
+        f"long v = cluster->array[0].error {operator} {other};"
+        for operator in ("/", "%", ">>", "<")
+        for other in ("3", "3u")
     ]
-    bodies = [f"{it} cluster->focus_index = v >> 32; return v;" for it in values]
+    bodies = [f"{statements} cluster->focus_index = v >> 32; return v;" for statements in values]
     defined, undefined = compare(tmp_path, bodies, extreme_calls(random, 8))
     assert defined > 500
     assert undefined > 20
@@ -221,8 +225,10 @@ MUTATIONS |= {"continue;": ";", "break;": ";", " = 0": " = 1", "hammer2_tid_t be
 
 def mutants(random, count):
     start = EXAMPLE.index("hammer2_pfs_t *pmp")
-    sites = [it for it in re.finditer("|".join(map(re.escape, MUTATIONS)), EXAMPLE) if it.start() > start]
-    return [EXAMPLE[: it.start()] + MUTATIONS[it[0]] + EXAMPLE[it.end() :] for it in random.sample(sites, count)]
+    sites = [site for site in re.finditer("|".join(map(re.escape, MUTATIONS)), EXAMPLE) if site.start() > start]
+    return [
+        EXAMPLE[: site.start()] + MUTATIONS[site[0]] + EXAMPLE[site.end() :] for site in random.sample(sites, count)
+    ]
 
 
 def random_calls(random, count, most):
@@ -230,14 +236,14 @@ def random_calls(random, count, most):
         tuple(random.choices([MASTER, 3, 4, 5, 8, 0], [8, 2, 1, 1, 1, 1], k=random.randint(0, most)))
         for _ in range(count)
     )
-    return [random_call(random, it, random.randint(0, len(it) + 1)) for it in types]
+    return [random_call(random, slot_types, random.randint(0, len(slot_types) + 1)) for slot_types in types]
 
 
 def test_the_example(tmp_path):
     calls = [*random_calls(Random(SEED), 150, 8), Call((Slot(MASTER),), None), Call((), None, TOP)]
     function = Function(write_port(tmp_path), "check")
-    got = compiled(tmp_path, EXAMPLE, ["hammer2_cluster_check"])([(0, it) for it in calls])
-    assert [function.run(it).outputs for it in calls] == got
+    got = compiled(tmp_path, EXAMPLE, ["hammer2_cluster_check"])([(0, call) for call in calls])
+    assert [function.run(call).outputs for call in calls] == got
 
 
 def test_mutants_of_the_example(tmp_path):
@@ -247,15 +253,15 @@ def test_mutants_of_the_example(tmp_path):
     for text in mutants(random, 14)[::3]:
         function = Function(write_port(tmp_path, text), "check")
         run = compiled(tmp_path, text, ["hammer2_cluster_check"])
-        answers = {it: function.run(it) for it in calls[:15]}
-        safe = {it: x.outputs for it, x in answers.items() if not (x.execution.hazards or x.execution.overruns)}
-        assert run([(0, it) for it in safe]) == [*safe.values()], text
+        answers = {call: function.run(call) for call in calls[:15]}
+        safe = {call: x.outputs for call, x in answers.items() if not (x.execution.hazards or x.execution.overruns)}
+        assert run([(0, call) for call in safe]) == [*safe.values()], text
         proof = Proof(function, standard, standard.claims(), range(3), lambda case, _: case)
         list(proof.run())
         equal = proof.standings[1]
         verdicts.add(equal.status)
-        proved = [it for it in calls if len(it.slots) in equal.proved]
-        assert run([(0, it) for it in proved]) == [answer(it, UPSTREAM)[0] for it in proved], text
+        proved = [call for call in calls if len(call.slots) in equal.proved]
+        assert run([(0, call) for call in proved]) == [answer(call, UPSTREAM)[0] for call in proved], text
         for call, got in equal.counterexample.calls if equal.counterexample else ():
             assert run([(0, call)]) == [got.outputs] != list(answer(call, UPSTREAM)), text
     assert Status.REFUTED in verdicts

@@ -294,8 +294,8 @@ def test_replaced_master_rejoins_only_if_recording_it_is_fair(
     stuck = check(search(model))
     what = "may stop before: all nodes are synchronized"
     assert [(stall.what, stall.states) for stall in stuck] == ([] if fair else [(what, 27)])
-    for it in stuck:
-        state = it.trace.steps[-1].state
+    for stall in stuck:
+        state = stall.trace.steps[-1].state
         assert any(node.blank for node in state.nodes)
         assert {action.name for action in model.actions if not action.fault and successors(model, action, state)} == {
             "BeginReplacement"

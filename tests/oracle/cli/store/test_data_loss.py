@@ -110,8 +110,8 @@ def test_a_lost_inode_blocks_neither_listing_nor_rebuilding(store, rebuild_first
     (store / "2.img").unlink()
     rot(store, "01", b"casualty", length)
     listing = json.loads(run("ls", store, "--json").stdout)
-    assert [it["name"] for it in listing["files"]] == ["precious"]
-    [name] = (it["name"] for it in listing["damaged"])
+    assert [entry["name"] for entry in listing["files"]] == ["precious"]
+    [name] = (entry["name"] for entry in listing["damaged"])
     assert name == "casualty" if length == 1 else name.startswith("damaged-0x")
     if rebuild_first:
         assert run("replace", store, "2").exit_code == 1
@@ -129,7 +129,9 @@ def test_a_lost_directory_block_is_named_and_can_be_removed(store):
     with opened(store, REPAIRED_2, must_write=True) as nodes:
         view = nodes.view()
         table = next(
-            it for it in entries_in(leading(view.live).type, at_once(view.replicas.content(view.live))) if it.keybits
+            entry
+            for entry in entries_in(leading(view.live).type, at_once(view.replicas.content(view.live)))
+            if entry.keybits
         )
         for volume in nodes.volumes:
             at_once(volume.device.write(table.offset, bytes(table.length)))
@@ -185,7 +187,9 @@ def restore_after_a_write(store, witness, restored):
         (store / f"{node}.img").write_bytes(image)
 
 
-@pytest.mark.parametrize("first", [("put", "-", "other"), ("get", "precious"), ("replace", "2")], ids=lambda it: it[0])
+@pytest.mark.parametrize(
+    "first", [("put", "-", "other"), ("get", "precious"), ("replace", "2")], ids=lambda command: command[0]
+)
 @pytest.mark.parametrize(("witness", "restored"), [("0", "1"), ("2", "01")])
 def test_a_restored_image_does_not_outvote_an_acknowledged_write(store, witness, restored, first):
     restore_after_a_write(store, witness, restored)

@@ -45,7 +45,7 @@ def test_every_command_works_on_a_store_with_local_and_remote_nodes(store, tmp_p
         assert run("status", store, "--check").exit_code == 1
         good("resync", store)
         good("replace", store, "2", "--size", "2M")
-        assert [it["size"] for it in json.loads(good("status", store, "--check", "--json"))["nodes"]][1:] == [
+        assert [node["size"] for node in json.loads(good("status", store, "--check", "--json"))["nodes"]][1:] == [
             1 << 20,
             2 << 20,
         ]
@@ -141,7 +141,7 @@ def test_any_address_beyond_loopback_needs_keys(text):
     for role in ("node", "client"):
         with pytest.raises(ValueError, match="node keys"):
             load_keys(None, role, Address.parse(text))
-    assert all(Address.parse(it).is_loopback for it in ("1", ":1", "localhost:1", "[::1]:1"))
+    assert all(Address.parse(address).is_loopback for address in ("1", ":1", "localhost:1", "[::1]:1"))
 
 
 def test_a_damaged_node_file_costs_only_its_node(store):
@@ -154,7 +154,7 @@ def test_a_damaged_node_file_costs_only_its_node(store):
 def test_how_to_matches_the_output_of_the_commands(tmp_path):
     page = (ROOT / "docs" / "how-to" / "run-nodes-on-the-network.md").read_text().partition("## Use several")[0]
     lines = re.findall(r"^    (.*)$", page, re.MULTILINE)
-    script = "\n".join(it.removeprefix("$ ") for it in lines if it.startswith("$ "))
+    script = "\n".join(line.removeprefix("$ ") for line in lines if line.startswith("$ "))
     path = f"{COMMAND.parent}{os.pathsep}{os.environ['PATH']}"
     with subprocess.Popen(
         ["bash", "-c", script],  # noqa: S607 - the user's shell
@@ -170,7 +170,7 @@ def test_how_to_matches_the_output_of_the_commands(tmp_path):
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
-    shown = "".join(f"{it}\n" for it in lines if not it.startswith("$ "))
+    shown = "".join(f"{line}\n" for line in lines if not line.startswith("$ "))
     assert re.sub(r"\d{3,}", "N", printed) == re.sub(r"\d{3,}", "N", shown)
 
 
