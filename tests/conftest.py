@@ -18,10 +18,15 @@ from hypothesis import HealthCheck, core, settings
 from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
+from hammer2_cluster import service
 from hammer2_cluster.api.client import connection
 from hammer2_cluster.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.core import host
+from hammer2_cluster.device import delays
+from hammer2_cluster.replication import soft
+from hammer2_cluster.runners import threaded
 from hammer2_oracle.selfcheck.claims import evidence, ledger
+from tests.support.clock_kit import CLOCK
 
 
 class Examples(DirectoryBasedExampleDatabase):
@@ -121,6 +126,16 @@ def seed_of(config: pytest.Config) -> str:
 def run_seed(request: pytest.FixtureRequest) -> str:
     """The run's seed. Importing seed_of instead would load the profile ``test`` again."""
     return seed_of(request.config)
+
+
+@pytest.fixture(autouse=True, scope="session")
+def store_ignores_the_load() -> Generator[None]:
+    """Measure the store's leases, grace periods and timeouts on a clock that the machine's load does not advance."""
+    with pytest.MonkeyPatch.context() as patch:
+        for module in (host, service, soft, threaded):
+            patch.setattr(module, "time", CLOCK.as_time_module())
+        patch.setattr(delays, "time", CLOCK)  # an injected delay must outlast a timeout on the same clock
+        yield
 
 
 @pytest.fixture(autouse=True)

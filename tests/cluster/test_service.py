@@ -1,7 +1,6 @@
 """A service on real threads, with injected failures."""
 
 import threading
-import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -31,6 +30,7 @@ from hammer2_cluster.store.volume_header import generations
 from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
+from tests.support.clock_kit import CLOCK
 from tests.support.store_kit import Ids, flush_half_way, reopen, tree_of
 from tests.support.stress import StressTest, nothing, read_all
 from tests.support.waiting import DEADLINE_SECONDS, wait_until
@@ -76,8 +76,7 @@ def get(service: Service, name: bytes, c: int = 0) -> bytes:
 def test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes(tmp_path: Path, run_seed: str) -> None:
     stress = StressTest(tmp_path, 120 if NIGHTLY else 30, int(run_seed))
     stress.run()
-    assert stress.done["written"] > stress.seconds
-    assert {"Preempt", "SyncFinish", "WriteFail", "Reconnect"} <= {*stress.service.control.taken}
+    assert stress.has_done_enough()
 
 
 def test_client_reads_the_writes_of_another_client() -> None:
@@ -323,10 +322,10 @@ def test_concurrent_control_actions_are_not_lost(monkeypatch: pytest.MonkeyPatch
         monkeypatch.setitem(STEPS, "Disconnect", slowly)
         one = threading.Thread(target=service.control.take, args=("Disconnect", 0))
         one.start()
-        assert begun.wait(20)
+        assert begun.wait(DEADLINE_SECONDS)
         service.control.take("GiveUp" if service.control.may("GiveUp", 0) else "CrashClient", 0)
         other_came.set()
-        one.join(20)
+        one.join(DEADLINE_SECONDS)
         assert not service.control.state.nodes[0].connected
         assert service.control.state.clients[0].phase is Phase.IDLE
 
@@ -364,11 +363,11 @@ def test_continuous_writers_take_turns_without_failing() -> None:
         threads = [threading.Thread(target=work, args=(n,)) for n in range(4)]  # two for each client
         for thread in threads:
             thread.start()
-        time.sleep(2)
+        CLOCK.sleep(2)
         wait_until(lambda: min(written) > 0)
         is_over.set()
         for thread in threads:
-            thread.join(20)
+            thread.join(DEADLINE_SECONDS)
         assert min(written) > 0
         for n, count in enumerate(written):
             assert get(service, b"%d" % n) == b"%d" % (count - 1), "no writer ended early"
@@ -472,7 +471,7 @@ def test_pass_that_times_out_while_starting_pins_nothing(monkeypatch: pytest.Mon
         def slowly(action: str, *indices: int, **when: Callable[[], bool]) -> bool:
             done = attempt(action, *indices, **when)
             if action == "SyncBegin" and (seconds := next(moments, 0)):
-                time.sleep(seconds)
+                CLOCK.sleep(seconds)
                 resumed.set()
             return done
 
@@ -495,7 +494,7 @@ def test_failed_reclaim_lets_the_next_node_proceed(monkeypatch: pytest.MonkeyPat
 
         async def snapshots_on(*_: object) -> list[Root]:
             if pause := next(moments, 0):
-                time.sleep(pause)  # noqa: ASYNC251 - blocks this node's thread while the other one starts to wait
+                CLOCK.sleep(pause)  # blocks this node's thread while the other one starts to wait
                 raise UnavailableError("its super-root cannot be read")
             return []
 
@@ -514,7 +513,7 @@ def test_failed_reclaim_lets_the_next_node_proceed(monkeypatch: pytest.MonkeyPat
             pmp = service.clients[0].filesystem.pmp
             resync = Resync(on, n, pmp, service.chains, service.control, service.failures, 200)
             threads.append(service.threads.serve(f"room on node {n}", make_room(resync)))
-            time.sleep(0.1)
+            CLOCK.sleep(0.1)
         for thread in threads:
             thread.join(DEADLINE_SECONDS)
         assert sorted(ended) == [1, 2]
@@ -536,13 +535,10 @@ def test_closing_a_service_cancels_waiters_and_ends_its_threads() -> None:
 
         thread = threading.Thread(target=work)
         thread.start()
-        time.sleep(0.1)
-    thread.join(20)
+        wait_until(lambda: 0 in service.threads._waits)  # noqa: SLF001 - the only sign that the client waits
+    thread.join(DEADLINE_SECONDS)
     assert len(ended) == 1
-    deadline = time.monotonic() + 20
-    while threading.active_count() > before:
-        assert time.monotonic() < deadline, threading.enumerate()
-        time.sleep(0.01)
+    wait_until(lambda: threading.active_count() <= before)
 
 
 def test_negative_size_is_refused_and_the_file_is_unchanged() -> None:

@@ -56,7 +56,7 @@ def test_all_links_resolve(document: Path) -> None:
         "README.md",
         "docs/how-to/use-a-cluster-from-python.md",
         "docs/reference/reference-cluster.md",
-        pytest.param("docs/tutorial/first-steps.md", marks=pytest.mark.slow),
+        "docs/tutorial/first-steps.md",
     ],
 )
 def test_python_examples_print_what_the_page_shows(page) -> None:

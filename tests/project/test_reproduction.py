@@ -2,6 +2,7 @@
 
 import os
 import shlex
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -48,6 +49,7 @@ def suite(tmp_path: Path) -> Path:
     """Return a directory with our pytest configuration and a few tests, three of which fail."""
     for name in ("tests/conftest.py", "pyproject.toml"):
         (tmp_path / Path(name).name).write_text((ROOT / name).read_text())
+    shutil.copytree(ROOT / "tests" / "support", tmp_path / "tests" / "support")
     (tmp_path / "test_planted.py").write_text(SUITE)
     (tmp_path / ".venv").symlink_to(Path(sys.executable).parent.parent)
     return tmp_path

@@ -1,5 +1,6 @@
 """Every step of `make verify` fails when a bug is injected into a copy of the sources that it checks."""
 
+import compileall
 import lzma
 import os
 import shutil
@@ -8,6 +9,7 @@ import sys
 from collections.abc import Sequence
 from itertools import islice
 from pathlib import Path
+from py_compile import PycInvalidationMode
 from typing import NamedTuple
 
 import pytest
@@ -240,10 +242,12 @@ def test_every_step_has_an_injected_bug() -> None:
 
 @pytest.fixture(scope="module")
 def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Copy the sources, with a few hundred of the recorded calls and traces."""
+    """Copy and compile the sources, with a few hundred of the recorded calls and traces."""
     made = tmp_path_factory.mktemp("copy")
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests"):
         shutil.copytree(ROOT / name, made / name, ignore=shutil.ignore_patterns("__pycache__"))
+    for name in ("spec", "impl", "proofs", "oracle"):  # by hash, because a bug may change neither size nor time
+        compileall.compile_dir(made / name, quiet=1, invalidation_mode=PycInvalidationMode.CHECKED_HASH)
     for name in ("resolve", "traces", "check", "sync"):
         with lzma.open(ROOT / "data" / "golden" / f"{name}-public.jsonl.xz") as records:
             (made / f"{name}.jsonl").write_bytes(b"".join(islice(records, 0, 3000, 10)))

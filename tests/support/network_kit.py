@@ -1,7 +1,6 @@
 """Slow devices, simulated networks and node processes for tests."""
 
 import threading
-import time
 from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager
 from random import Random
@@ -18,6 +17,7 @@ from hammer2_cluster.network.remote import RemoteNode
 from hammer2_cluster.network.simulated import SimulatedLink
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import generations
+from tests.support.clock_kit import CLOCK
 
 LOOPBACK = Address("127.0.0.1", 0)
 
@@ -99,7 +99,7 @@ class Network:
         with _LockedNode.mutex:
             if self.nodes[n] is not None:
                 self.nodes[n].is_dead = True
-            self.nodes[n] = _LockedNode(self.devices[n], lambda: self.speed * time.monotonic())
+            self.nodes[n] = _LockedNode(self.devices[n], lambda: self.speed * CLOCK.monotonic())
 
     def client(self, fault_rate=0):
         """Return a cluster, and its link to each node."""

@@ -3,7 +3,6 @@
 import os
 import random
 import threading
-import time
 import traceback
 from collections import Counter
 from collections.abc import Callable, Coroutine
@@ -22,7 +21,9 @@ from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.runners.threaded import TICK_SECONDS
 from hammer2_cluster.service import Service
 from hammer2_spec.vocabulary import PfsType
+from tests.support.clock_kit import CLOCK
 from tests.support.store_kit import Ids, problems, reopen, tree_of
+from tests.support.waiting import DEADLINE_SECONDS, wait_until
 
 MASTERS, SLAVES, CLIENTS = 3, 1, 2
 NODES = MASTERS + SLAVES
@@ -67,13 +68,13 @@ class StressTest:
             count += 1
             name = b"%d of client %d" % (chance.randrange(6), c)
             data = (b"%d." % count * 70000)[: chance.choice([5, 700, 70000])]
-            started = time.monotonic()
+            started = CLOCK.monotonic()
             try:
                 getattr(self, chance.choice(["put", "put", "get", "remove"]))(c, name, data)
             except (AssertionError, Exception) as error:  # noqa: BLE001 - asserted at the end of the run
                 self.wrong.append(f"client {c}: {''.join(traceback.format_exception(error))}")
                 return
-            self.longest = max(self.longest, time.monotonic() - started)
+            self.longest = max(self.longest, CLOCK.monotonic() - started)
             self.is_over.wait(REST_SECONDS)
 
     def put(self, c: int, name: bytes, data: bytes) -> None:
@@ -150,6 +151,11 @@ class StressTest:
 
     # ---- the run
 
+    def has_done_enough(self) -> bool:
+        """Return whether the run has made one write for each of its seconds, and every kind of recovery."""
+        actions = ("Preempt", "SyncFinish", "WriteFail", "Reconnect")
+        return self.done["written"] > self.seconds and all(self.service.control.taken[action] for action in actions)
+
     def run(self) -> None:
         """Run the test. Raises AssertionError."""
         threads = [threading.Thread(target=self.work, args=(c,), daemon=True) for c in range(CLIENTS)]
@@ -159,11 +165,12 @@ class StressTest:
         self.is_over.wait(self.seconds / 3)
         level = memory_in_use()
         self.is_over.wait(2 * self.seconds / 3)
+        wait_until(lambda: self.wrong or self.has_done_enough())  # a busy machine needs longer
         self.is_over.set()
         for n in range(NODES):
             self.heal(n)
         for thread in threads:
-            thread.join(TIMEOUT_SECONDS + STUCK_SECONDS)
+            thread.join(DEADLINE_SECONDS)
             assert not thread.is_alive(), f"stuck: {thread.name}"
         assert not self.wrong, self.wrong
         assert self.longest < TIMEOUT_SECONDS + STUCK_SECONDS

@@ -37,6 +37,7 @@ from hammer2_cluster.device.faults import EVERYWHERE, Fault, FaultyDevice, Kind
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.store.chains import at_once
+from tests.support.waiting import DEADLINE_SECONDS
 
 SIZE = 1 << 18
 A, B = b"a" * 1024, b"b" * 1024
@@ -195,7 +196,7 @@ def test_read_only_file_rejects_writes(tmp_path: Path, monkeypatch: pytest.Monke
     device.close()
 
 
-@pytest.mark.timeout(10)
+@pytest.mark.timeout(DEADLINE_SECONDS)
 @pytest.mark.parametrize("writable", [False, True])
 def test_special_files_are_rejected_without_blocking(tmp_path: Path, writable: bool) -> None:
     os.mkfifo(tmp_path / "pipe")

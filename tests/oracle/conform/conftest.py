@@ -7,7 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from hammer2_oracle.conform.cluster import concurrent, scenarios
+from hammer2_oracle.conform.port import examination, implementation
 from hammer2_oracle.conform.port.implementation import Implementation
+from tests.support.clock_kit import UnloadedClock
 from tests.support.waiting import wait_until
 
 SHORT_TIMEOUT_SECONDS = 10
@@ -35,10 +38,14 @@ def extended_while_busy(poller: "select.poll", pid: int) -> SimpleNamespace:
 
 @pytest.fixture(autouse=True)
 def _time_out_only_idle_ports(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let a short timeout expire for a port that hangs, but not for one that is starting or computing."""
+    """Let a short timeout or recovery window expire for a port that hangs, but not for one that is held up."""
     introduce = Implementation._introduce  # noqa: SLF001 - the first use of the poll objects
+    clock = UnloadedClock()
+    for module in (concurrent, examination, implementation, scenarios):
+        monkeypatch.setattr(module, "time", clock.as_time_module())
 
     def introduce_with_extended_polls(port: Implementation) -> object:
+        clock.children = [port.process.pid]
         for name in ("_answers", "_both") if port.timeout <= SHORT_TIMEOUT_SECONDS else ():
             setattr(port, name, extended_while_busy(getattr(port, name), port.process.pid))
         return introduce(port)

@@ -408,6 +408,12 @@ def test_a_receipt_is_identified_by_its_implementation() -> None:
     assert kind.identify(Receipt("my port 0.1", "m", "0" * 64, {})) == "my port 0.1"
 
 
+def test_the_vectors_of_one_decision_are_written_and_agree(tmp_path: Path) -> None:
+    assert invoke("vectors", "--decision", "check", "--profile", "one-node", "--out", tmp_path).exit_code == 0
+    report = check_report(tmp_path / "check.jsonl")
+    assert report["agreed"] == report["records"] > 0
+
+
 def test_an_unwritable_output_directory_gets_a_one_line_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     finished = invoke("vectors", "--out", tmp_path / "file" / "below")

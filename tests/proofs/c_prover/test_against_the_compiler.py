@@ -171,7 +171,8 @@ def test_random_expressions(tmp_path):
     operators = OPERATORS.split()[:10]
     values = [f"long v = {expression(random, 3)};" for _ in range(70)]
     values += [
-        f"{random.choice(TYPES)} x = {random.choice(OPERANDS)}; long v = x {operator}= {random.choice(OPERANDS + LITERALS)};"
+        f"{random.choice(TYPES)} x = {random.choice(OPERANDS)}; "
+        f"long v = x {operator}= {random.choice(OPERANDS + LITERALS)};"
         for operator in operators * 3
     ]
     values += [

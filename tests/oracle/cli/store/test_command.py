@@ -19,8 +19,10 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.cli.store._released import changing, mounted, opened, pieces_of
 from hammer2_oracle.cli.store.directory import StoreError
 from hammer2_spec.semantics import REPAIRED
+from tests.support.clock_kit import UnloadedClock
 from tests.support.paths import ROOT
 from tests.support.store_command_kit import COMMAND, good, refused, run
+from tests.support.waiting import wait_until
 
 FIRST = 2**32 + 1
 """The tid of the first write of the first session."""
@@ -290,10 +292,12 @@ def test_interrupted_put_is_reported_and_changes_nothing(store: Path, tmp_path: 
     with subprocess.Popen(command, stderr=subprocess.PIPE) as process, (tmp_path / "pipe").open("wb") as pipe:
         pipe.write(b"half")
         pipe.flush()
+        clock = UnloadedClock()
+        clock.children = [process.pid]
         while process.poll() is None:  # Python misses a signal that arrives just before a blocking read
             process.send_signal(signal.SIGINT)
-            with suppress(subprocess.TimeoutExpired):
-                process.wait(3)
+            end = clock.monotonic() + 3  # an earlier second signal could interrupt the report of the first
+            wait_until(lambda end=end: process.poll() is not None or clock.monotonic() > end)
         _, said = process.communicate()
     assert (process.returncode, said) == (3, b"hammer2-cluster: stopped\n")
     assert good("get", store, "a") == b"before"

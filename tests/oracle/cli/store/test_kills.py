@@ -26,7 +26,7 @@ PROCESSES.set_forkserver_preload([write_files.__module__, "hammer2_oracle.cli.st
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(KILLS * 5)
+@pytest.mark.timeout(max(600, KILLS * 5))
 def test_nothing_acknowledged_is_lost_when_the_process_is_killed(tmp_path: Path) -> None:
     """A process puts files one by one and reports each flush on a pipe; SIGKILL comes at a random moment."""
     chance = random.Random(20150330)

@@ -195,6 +195,19 @@ def test_a_host_name_may_have_an_underscore_and_only_an_ipv6_address(store, tmp_
         good("status", store, "--check")
 
 
+def test_the_node_command_serves_an_image_until_sigterm(store):
+    command = [COMMAND, "node", "serve", store / "0.img", "--listen", "127.0.0.1:0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server:
+        try:
+            [address] = re.findall(r"127\.0\.0\.1:\d+", server.stdout.readline())
+            good("attach", store, "0", address)
+            good("status", store, "--check")
+        finally:
+            server.terminate()
+            server.communicate()
+    assert server.returncode == 0
+
+
 def test_an_open_client_follows_new_keys(store, tmp_path):
     make_keys(keys := tmp_path / "keys")
     with ExitStack() as stack:

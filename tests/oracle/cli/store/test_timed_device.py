@@ -16,6 +16,7 @@ from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.store.chains import at_once
 from tests.support.store_command_kit import good, run
+from tests.support.waiting import DEADLINE_SECONDS
 
 SIZE = 1 << 18
 BLOCK = b"a" * 1024
@@ -60,7 +61,7 @@ def wait_for_the_end_of(name: str) -> None:
     """Wait for the threads of the devices with this name to end."""
     for thread in threading.enumerate():
         if thread.name == name:
-            thread.join(10)
+            thread.join(DEADLINE_SECONDS)
             assert not thread.is_alive()
 
 

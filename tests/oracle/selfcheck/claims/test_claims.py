@@ -18,6 +18,7 @@ from hammer2_oracle.cli.reports.claims import ClaimStatus, claim_statuses, statu
 from hammer2_oracle.selfcheck.claims import evidence, ledger
 from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks
+from hammer2_oracle.selfcheck.claims.marked_tests import marked_tests
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.protocol import verification
 from hammer2_proofs.schedules.judge import Judge
@@ -43,6 +44,16 @@ def no_stored_results(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(evidence, "sources_of", lambda _: "these")
     monkeypatch.setattr(ledger, "TESTED", tmp_path / "tests.json")
     monkeypatch.setattr(ledger, "digest", lambda: "these")
+
+
+@cache
+def marked_tests_of(checkout: Path) -> list[tuple[str, str, list[str]]]:
+    return list(marked_tests(checkout))
+
+
+@pytest.fixture(autouse=True)
+def parse_the_tests_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ledger, "marked_tests", marked_tests_of)
 
 
 def store_test_results(outcomes: dict[str, str], sources: str = "these") -> None:

@@ -121,6 +121,7 @@ def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     path = tmp_path / "tests" / "test_numbers.py"
     path.parent.mkdir()
     (path.parent / "conftest.py").write_text((TESTS / "conftest.py").read_text())
+    shutil.copytree(TESTS / "support", path.parent / "support")
     path.write_text(PROPERTY)
     return path
 
