@@ -235,6 +235,7 @@ def test_as_of_read_works_before_the_first_write_of_a_service() -> None:
         assert service.run(0, lambda: read_all(view, b"c")) == BIG
 
 
+@pytest.mark.slow
 def test_hung_node_and_disconnected_node_do_not_block_a_client_forever() -> None:
     service = Service(new_devices(), grace=SHORT_GRACE)
     put(service, b"c", BIG)
@@ -373,6 +374,7 @@ def test_continuous_writers_take_turns_without_failing() -> None:
             assert get(service, b"%d" % n) == b"%d" % (count - 1), "no writer ended early"
 
 
+@pytest.mark.slow
 def test_node_that_times_out_at_the_end_of_its_mount_is_excluded(
     monkeypatch,
 ) -> None:

@@ -272,6 +272,7 @@ def test_every_property_is_carried_from_each_size_to_the_next() -> None:
     }
 
 
+@pytest.mark.slow
 def test_every_property_is_proved_for_eight_slots() -> None:
     for prop in PROPERTIES:
         names: set[str] = set()

@@ -98,6 +98,7 @@ def test_the_pytest_adapter_saves_its_failing_example(tmp_path: Path) -> None:
     assert "1 failed" in again.stdout, again.stdout
 
 
+@pytest.mark.slow
 def test_the_command_for_logs_fails_if_one_of_them_is_illegal(workspace: Path) -> None:
     *_, judge = commands()
     (workspace / "logs").mkdir()

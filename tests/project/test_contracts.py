@@ -92,6 +92,7 @@ def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:
 INTEGERS = st.integers(-(2**33), 2**33)
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(INTEGERS, INTEGERS, st.integers(0, 8))
 def test_flag_words_compute_as_integers_do(a: int, b: int, n: int) -> None:
@@ -227,6 +228,7 @@ def test_a_change_to_code_or_contracts_fails_the_check(
     assert expected in output
 
 
+@pytest.mark.slow
 def test_removing_all_contracts_of_a_function_is_detected(sample: SamplePackage) -> None:
     sample.change("@icontract.ensure(lambda text, result: result == text[::-1])\n", "")
     status, output = sample.run()
@@ -234,6 +236,7 @@ def test_removing_all_contracts_of_a_function_is_detected(sample: SamplePackage)
     assert "turned: it is on the list and has no contract any more" in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [("no.such.function",), ("--list", "/no/such/list")])
 def test_bad_usage_names_the_argument(arguments: tuple[str, ...]) -> None:
     done = run(*arguments)

@@ -13,6 +13,7 @@ EXPLORE = "protocol/invariants.py", "the_focus_is_valid", "hammer2_oracle explor
 RESOLVE = "decision/properties.py", "the_past_plays_no_part"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "function", "command", "statement"),
     [

@@ -91,6 +91,7 @@ def test_every_finding_has_a_stored_search_effort() -> None:
     assert list(efforts()) == list(described()), f"python tools/findings.py --measure writes {EFFORT}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", ["F05", "F20", "P08", "P16", "P24", "V05"])
 def test_the_search_reproduces_the_stored_effort(number: str) -> None:
     kept = dict(efforts()[number])

@@ -62,6 +62,7 @@ def test_make_enables_bytecode_caching_despite_the_environment(clone: Path, monk
     assert "told: <>" in make(clone, "environment", f"PYTHON={python}").stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", TARGETS)
 def test_a_python_that_is_too_old_gets_one_clear_line(clone: Path, target: str) -> None:
     old = script(clone / "bin" / "python3.9", python_with_version("3.9.18"))

@@ -18,6 +18,7 @@ def test_every_claim_about_the_front_end_failures_and_resync_has_a_mutant() -> N
     assert {removal.claim for removal in removals()} == wanted
 
 
+@pytest.mark.slow
 def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
     every = checks()
     for removal in removals():

@@ -80,6 +80,7 @@ def sources(*directories: str) -> list[Path]:
     return sorted(path for directory in directories for path in (ROOT / directory).rglob("*.py"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("package", PACKAGES)
 def test_imports_point_one_way(package: str) -> None:
     wrong = {
@@ -114,11 +115,13 @@ def test_the_list_of_packages_is_exact() -> None:
     assert found == set(PACKAGES.values())
 
 
+@pytest.mark.slow
 def test_every_declared_dependency_is_imported() -> None:
     files = sources("impl", "proofs", "oracle")
     assert DECLARED - {found.package for path in files for found in imports_of(path.read_text(), "")} == set()
 
 
+@pytest.mark.slow
 def test_the_wheel_holds_the_typed_packages_and_nothing_else(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "pip", "-qq", "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir"]
     subprocess.run([*command, str(tmp_path), str(ROOT)], check=True)

@@ -96,6 +96,7 @@ def test_cut_short(number):
 """
 
 
+@pytest.mark.slow
 def test_an_interrupted_test_is_not_reported_as_failed(suite: Path) -> None:
     (suite / "test_cut_short.py").write_text(CUT_SHORT)
     printed = run(f"{sys.executable} -m pytest test_cut_short.py", suite)

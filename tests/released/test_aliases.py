@@ -6,6 +6,8 @@ import subprocess
 import sys
 from importlib import import_module
 
+import pytest
+
 from hammer2_cluster.core.objects import Cluster
 from hammer2_oracle.selfcheck.claims.evidence import every_source
 from hammer2_proofs.support.paths import PACKAGES
@@ -29,12 +31,14 @@ def test_an_old_path_runs_as_a_script():
     assert "--write" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
+@pytest.mark.slow
 def test_our_own_code_uses_no_old_path():
     old = re.compile(rf"({'|'.join(map(re.escape, ALIASES))})\b")
     files = [path for path in every_source() if path.suffix == ".py"]
     assert [(path, name) for path in files for name, _ in syntax_of(path.read_bytes()).imports if old.match(name)] == []
 
 
+@pytest.mark.slow
 def test_an_old_module_can_be_imported_from_its_old_package():
     imports = [f"from {old.rpartition('.')[0]} import {old.rpartition('.')[2]}" for old in ALIASES]
     imports += [

@@ -11,6 +11,7 @@ import pytest
 import hammer2_cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("headers", [2, 3, 4])
 @pytest.mark.parametrize("command", ["put", "snapshot", "delete"])
 def test_the_store_opens_whole_and_survives_replacing_every_node(tmp_path, command, headers):

@@ -55,6 +55,7 @@ def test_released_clients_get_the_released_answers(release, number, questions):
     assert replayed == ON_EVERY_NODE | questions | {"Report", "Data", "Busy"}
 
 
+@pytest.mark.slow
 def test_a_client_sends_only_the_messages_that_released_nodes_know(release, monkeypatch):
     known = {shape for node in range(3) for _, request, _ in recording(release, node) for shape in shapes(request)}
     handle = ServedNode.handle

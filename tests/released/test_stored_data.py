@@ -31,6 +31,7 @@ def contents(store, *options):
     return {name: run("store", "get", store, name, *options) for name in names}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("modified", [False, True], ids=["as written", "after resync and a write"])
 @pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c"])
 def test_the_store_opens_whole(tmp_path, release, modified):

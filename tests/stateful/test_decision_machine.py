@@ -106,6 +106,7 @@ def test_most_random_clusters_have_a_pfs_and_most_members_no_error() -> None:
     assert are_sound[True] > are_sound[False] > 0
 
 
+@pytest.mark.slow
 def test_machine_generates_varied_clusters_with_prior_verdicts() -> None:
     ASKED.clear()
     run_state_machine_as_test(Right, settings=FEW)

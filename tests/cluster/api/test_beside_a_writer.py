@@ -116,6 +116,7 @@ def test_status_reports_the_tids_if_the_writer_always_outruns_it(writer, tmp_pat
     assert result.stderr.count("is written faster than it can be read") == len(result.stderr.splitlines()) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("writer", ["local"], indirect=True)
 @pytest.mark.parametrize("fault", ["lag", "damage"])
 def test_a_writer_does_not_hide_the_fault_of_a_node_that_it_does_without(writer, tmp_path, monkeypatch, fault):
@@ -190,6 +191,7 @@ def test_fsck_finds_no_differences_in_a_view_that_another_client_has_displaced(w
     assert writer.cluster.status().healthy
 
 
+@pytest.mark.slow
 def test_a_reader_follows_the_writer_without_warnings(writer, tmp_path):
     with h2.open(tmp_path, read_only=True) as reader:
         assert reader.get("large") == LARGE
@@ -206,6 +208,7 @@ def test_the_rescue_of_a_served_node_keeps_its_version(writer, tmp_path):
     assert writer.cluster.status().healthy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", ["no view", "lost view"])
 def test_a_rescue_that_has_lost_its_version_says_so(writer, tmp_path, monkeypatch, cause):
     if cause == "no view":
@@ -221,6 +224,7 @@ def test_a_rescue_that_has_lost_its_version_says_so(writer, tmp_path, monkeypatc
         assert node.get("large") == writer.cluster.get("large")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("can_freeze", [True, False])
 def test_a_rescue_still_reports_real_damage(writer, tmp_path, monkeypatch, can_freeze):
     monkeypatch.setattr(RemoteNode, "can_freeze", can_freeze)
@@ -232,6 +236,7 @@ def test_a_rescue_still_reports_real_damage(writer, tmp_path, monkeypatch, can_f
     assert writer.cluster.get("large") == LARGE
 
 
+@pytest.mark.slow
 @either_kind
 @pytest.mark.parametrize("capacity", [0, (2 << 16) - 1], ids=["no room", "one byte short"])
 def test_a_full_temporary_directory_costs_only_the_views(writer, tmp_path, monkeypatch, capacity):

@@ -47,6 +47,7 @@ def test_files_and_snapshots_survive_reopening(tmp_path):
         cluster.names()
 
 
+@pytest.mark.slow
 def test_an_overwrite_leaves_nothing_of_the_old_content_and_spares_snapshots(tmp_path):
     contents = [b"a" * 512, b"b", b"", b"c" * 513, b"d" * 100, b"e" * 70_000, b"f" * 513, b"g" * 512, b"h" * 512]
     with h2.create(tmp_path / "store") as cluster:
@@ -124,6 +125,7 @@ def test_a_hung_disk_is_a_timeout_and_the_cluster_stays_usable(tmp_path, monkeyp
         assert cluster.names() == ["next"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reopens", [False, True])
 def test_a_read_beside_two_full_disks_warns_of_their_errors_and_of_the_node_that_is_ahead(
     tmp_path, monkeypatch, reopens

@@ -96,6 +96,7 @@ def test_a_stream_without_progress_fails(cluster, monkeypatch):
     assert cluster.names() == ["large"]
 
 
+@pytest.mark.slow
 def test_commands_transfer_all_bytes_through_unbuffered_non_blocking_pipes(tmp_path):
     h2.create(tmp_path, size=SIZE).close()
     command = [sys.executable, "-u", "-m", "hammer2_oracle", "store"]
@@ -143,6 +144,7 @@ def interrupted(call, moment=None):
     return [*dict.fromkeys(places)]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # an interrupt in a finalizer
 @pytest.mark.parametrize("operation", ["put", "get"])
 def test_an_interrupt_leaves_no_lock_held(cluster, operation, run_seed):
@@ -217,6 +219,7 @@ SHORTAGES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("short", SHORTAGES)
 def test_a_cluster_and_its_healer_outlast_a_shortage(tmp_path, monkeypatch, caplog, short):
     monkeypatch.setattr(timing, "LOOK_SECONDS", 0.02)
@@ -272,6 +275,7 @@ while len(os.listdir("/dev/fd")) > before: time.sleep(0.01)
 """
 
 
+@pytest.mark.slow
 def test_a_shortage_of_descriptors_leaks_no_socket(tmp_path):
     h2.create(tmp_path, size=SIZE).close()
     with ExitStack() as stack:
@@ -294,6 +298,7 @@ def test_a_dropped_cluster_warns_and_releases_its_threads_and_locks(tmp_path, op
 # ---- directories that change
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["link", "directory", "images"])
 def test_an_open_cluster_never_moves_to_another_store(tmp_path, monkeypatch, change):
     monkeypatch.setattr(timing, "FOLLOW_SECONDS", 0)

@@ -38,6 +38,7 @@ os.wait()
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("masters", ["1", "3"])
 @pytest.mark.parametrize("child", ["closes", "lingers"])
 def test_the_child_is_refused_at_once_and_does_not_disturb_the_parent(tmp_path, masters, child):

@@ -76,6 +76,7 @@ def store(request):
         yield store
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C80", "C90")
 @pytest.mark.parametrize("store", [{"slaves": 1}], indirect=True)
 @pytest.mark.parametrize("node", [2, 3], ids=["master", "slave"])
@@ -100,6 +101,7 @@ def test_nothing_is_healed_without_auto_resync(store):
     assert "missed" not in store.files_on(2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
 @pytest.mark.parametrize("seconds", [0.7, 30])
 def test_healing_holds_up_no_put_beside_a_slow_or_hung_image(store, seconds):
@@ -168,6 +170,7 @@ def test_close_waits_for_a_slow_node_or_says_that_it_left_it_behind(store, secon
     assert ("left behind" in warnings.get(2, ""), "new" not in store.files_on(2)) == (is_left, is_left)
 
 
+@pytest.mark.slow
 def test_of_two_removes_one_succeeds_though_the_first_stalls_beyond_its_lease(store):
     outcomes = set()
     for delay in range(12):
@@ -227,6 +230,7 @@ def test_a_slow_link_carries_each_byte_once(store, bytes_per_second):
     assert len(LARGE) < max(route.sent for route in routes) < 1.2 * len(LARGE)
 
 
+@pytest.mark.slow
 def test_a_remote_sync_may_take_as_long_as_a_local_one(store):
     for n in range(3):
         store.site.drive(n).sync_seconds = 60
@@ -290,6 +294,7 @@ def test_a_slow_download_keeps_its_version_and_holds_up_no_other(store, other):
     assert (download()[0], target.getvalue()) == (None, LARGE[:200_000])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", [0, 1], ids=["thread", "client"])
 def test_a_slow_replace_shares_the_store(store, other):
     for n in range(60):
@@ -324,6 +329,7 @@ def slowly(store, client, name, seconds):
     return lambda: ended()[0] or target.getvalue()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("store", "event"),
     [({"layout": "local"}, "healing"), ({"layout": "local"}, "replace"), ({}, "replace"), ({}, "attach")],
@@ -400,6 +406,7 @@ def test_fsck_does_not_blame_the_disk_for_a_dropped_view(store, monkeypatch):
     assert [(node.problems, node.damaged_headers) for node in nodes] == [([], []), ([VIEW_DROPPED], []), ([], [])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
 @pytest.mark.parametrize("cause", ["dropped", "no answer"])
 def test_a_lost_view_does_not_hide_the_last_good_copy_from_replace(store, monkeypatch, cause):
@@ -423,6 +430,7 @@ def test_a_lost_view_does_not_hide_the_last_good_copy_from_replace(store, monkey
     assert store.call(1, lambda cluster: cluster.get("aa")) == content
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("delay", [0, 2.1])
 def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
     store.site.drive(0).tamper(lambda content: content.replace(b"<000000>", b"#000000>"))

@@ -37,6 +37,7 @@ def require_rebuilt(store, target, size=SIZE):
         assert image.get("file") == b"content"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["sound", "missing", "empty", "zeros", "behind a second link"])
 def test_replace_rebuilds_the_image_where_the_link_leads(store, target, state):
     if state == "empty":
@@ -65,6 +66,7 @@ def test_a_served_node_replaces_the_target_of_its_link(store, target, is_deleted
     require_rebuilt(store, target)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("destination", "refusal"),
     [

@@ -133,6 +133,7 @@ def test_snapshots_share_a_renamed_file_on_a_node_that_never_had_it(devices):
     assert devices[2].content.count(OVER_HALF_A_DISK[:64]) == 1
 
 
+@pytest.mark.slow
 def test_equal_files_of_one_commit_stay_apart():
     """They have the same keys, tids and check codes, and a block can have only 254 references."""
     make(devices := memory(3, 4 * MIB))

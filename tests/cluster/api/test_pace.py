@@ -60,6 +60,7 @@ def test_a_service_does_not_wait_for_a_hung_node():
         assert service.wait_for_nodes(120) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [Fault(Kind.HANG), Fault(Kind.SLOW, ticks=10**6)], ids=["hang", "slow"])
 def test_service_does_not_wait_for_a_node_with_an_injected_delay(fault):
     with closing(Service(devices_with(3), grace=10**6)) as service:
@@ -139,6 +140,7 @@ def test_a_group_shares_an_unknown_outcome(monkeypatch):
             assert [type(future.exception()) for future in futures] == [h2.UnknownOutcomeError] * 2
 
 
+@pytest.mark.slow
 def test_a_put_without_room_fails_no_other_of_its_group():
     with gated_cluster() as (cluster, media):
         with puts_in_line(cluster, media, [(f"{n}", bytes(1 << 16)) for n in range(30)] + [("tiny", b"")]) as futures:
@@ -150,6 +152,7 @@ def test_a_put_without_room_fails_no_other_of_its_group():
         assert errors[0] is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("then", ["write", "close"])
 def test_a_long_resync_is_spread_over_many_writes(monkeypatch, then):
     monkeypatch.setattr("hammer2_cluster.api.client.pacing.STEPS_PER_WRITE", 0)

@@ -128,6 +128,7 @@ def test_the_exception_comes_out_wherever_the_signal_arrives(calls, install, run
     assert reached > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind",
     [

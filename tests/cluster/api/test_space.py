@@ -78,6 +78,7 @@ def test_freed_extents_join_again():
     assert extents.usable_bytes(16) == extents.usable_bytes(10) == MIB
 
 
+@pytest.mark.slow
 def test_small_batches_do_not_fragment_an_image():
     devices = empty()
     with opened(devices) as cluster:

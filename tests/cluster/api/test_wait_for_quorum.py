@@ -42,6 +42,7 @@ def opened(store):
     return h2.open(store, wait_for_quorum=True, auto_resync=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("call", "files"),
     [

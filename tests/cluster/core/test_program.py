@@ -35,6 +35,7 @@ def reproduction(command: str) -> str:
     return finished.stdout.splitlines()[-1].removeprefix("Reproduce with: ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("directory", "started"),
     [

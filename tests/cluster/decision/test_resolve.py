@@ -143,6 +143,7 @@ def test_out_of_range_input_error_names_field_value_and_range(configuration: Con
     assert message in str(refused.value)
 
 
+@pytest.mark.slow
 @given(configurations(), semantics())
 def test_public_entry_returns_the_verdict_or_raises_the_assertion(
     configuration: Configuration, chosen: Semantics

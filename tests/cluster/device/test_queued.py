@@ -26,6 +26,7 @@ def once_it_waits(action, call):
     Deadline(is_cancelled=action).run(lambda: at_once(call))
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from(["read", "write", "forget"]), blocks), max_size=30))
 def test_reads_see_all_earlier_writes_whatever_their_sizes(steps):
     model = MemoryDevice(SIZE)

@@ -200,6 +200,7 @@ def labels_on_each(images: Sequence[MemoryDevice]) -> list[set[bytes]]:
     return [{root.inode.name for root in found} for found in roots]
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C87", "C97")
 def test_crash_while_a_flush_is_undone_leaves_a_volume_that_can_be_opened() -> None:
     """A flush that completes after its node's eviction is undone, including both headers."""

@@ -154,6 +154,7 @@ def test_image_of_garbage_is_refused(seed: int) -> None:
 # ---- full and failing devices
 
 
+@pytest.mark.slow
 def test_full_store_reports_no_space_and_loses_nothing() -> None:
     devices = memory(2, SIZE)
     store = make(devices, radixes=[10, 12])
@@ -241,6 +242,7 @@ def test_snapshot_stays_removed_although_a_lagging_node_holds_it() -> None:
     assert problems(devices) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Kind.WRITE_ERROR, Kind.FULL])
 def test_write_that_fails_at_any_moment_leaves_the_last_flush(kind: Kind) -> None:
     for after in range(0, 40, 1 if THOROUGH else 3):
@@ -330,6 +332,7 @@ def test_node_disconnect_during_a_write_loses_no_data() -> None:
     assert content_of(store, filesystem) == {b"before": b"b" * 5000, b"after": b"a" * 5000}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Kind.READ_ERROR, Kind.CORRUPTION])
 def test_node_that_missed_a_part_of_a_write_is_not_in_sync(kind: Kind) -> None:
     """A node that missed a change because of a read error must not get the new tid."""
@@ -369,6 +372,7 @@ CHANGES: dict[str, Callable[[Store, Filesystem], None]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize(("failing", "after"), [(1, 0), (2, 0), (3, 0), (2, 1), (2, 3), (2, 5)])
 def test_change_that_fails_on_a_majority_is_refused_and_rolled_back(change: str, failing: int, after: int) -> None:

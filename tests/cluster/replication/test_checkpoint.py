@@ -299,6 +299,7 @@ def test_comparison_ignores_checkpoints(media: Media) -> None:
     assert list(differences(files)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C97")
 def test_corrupt_checkpoint_blocks_are_copied_again(media: Media) -> None:
     images = interrupted_images(media)

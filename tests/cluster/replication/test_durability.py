@@ -118,6 +118,7 @@ def test_image_that_cannot_sync_votes_only_for_a_version_that_is_known_to_be_com
                 cluster.get("f")
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C94")
 def test_masters_that_make_room_in_turn_do_not_rely_on_a_slave(tmp_path):
     def data(size):

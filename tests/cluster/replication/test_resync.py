@@ -209,6 +209,7 @@ def test_pass_pins_only_the_space_of_its_snapshot() -> None:
     assert not problems(cluster.devices)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("clients", "has_begun"), [(1, 0), (2, 0), (2, 1)])
 def test_continuous_writers_do_not_starve_a_resync(clients: int, has_begun: int) -> None:
     cluster, pick = fallen_behind(clients=clients), by_seed(0)

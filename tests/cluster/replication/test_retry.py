@@ -147,6 +147,7 @@ def test_operation_that_is_cancelled_at_any_point_releases_everything(name: str)
         assert cancelled > 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OPERATIONS)
 def test_operation_whose_quorum_is_lost_at_any_point_releases_everything(name: str) -> None:
     failed = 0

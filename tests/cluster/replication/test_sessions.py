@@ -307,6 +307,7 @@ def test_change_that_fails_before_modifying_keeps_the_session_and_nodes() -> Non
     assert all(node.eligible for node in cluster.control.state.nodes)
 
 
+@pytest.mark.slow
 def test_cancelled_write_leaves_the_old_or_the_new_content() -> None:
     for moment in range(60, 200, 7):
         cluster, pick = Cluster(watched=True), by_seed(moment)
@@ -1060,6 +1061,7 @@ def test_alternating_writers_do_not_evict_slow_nodes() -> None:
     assert equal_nodes(cluster, (0, 1, 2))
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C06", "C87")
 @pytest.mark.parametrize("seed", range(30))
 def test_media_of_idle_nodes_match_the_control_state(seed: int) -> None:

@@ -111,6 +111,7 @@ def test_every_schedule_matches_the_sequential_runner(
     assert all(end == expected for end in ends)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_random_schedules_on_three_nodes_match_the_sequential_runner(program: Program) -> None:
     expected = sequential_result(program, 3)

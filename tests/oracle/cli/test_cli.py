@@ -141,6 +141,7 @@ def test_a_full_disk_gets_one_line(arguments: list[str], unbuffered: str) -> Non
     assert one_line(errors) == "hammer2-cluster: cannot write the output: No space left on device"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unbuffered", ["", "1"])
 @pytest.mark.parametrize("arguments", [["--help"], ["explore", "--list"], ["resolve", "--no-pfs"]])
 def test_a_broken_pipe_exits_silently(arguments: list[str], unbuffered: str) -> None:
@@ -216,6 +217,7 @@ def test_every_exception_becomes_an_exit_status_and_a_message(
     assert ("Traceback" in result.stderr) == (status == Status.INTERNAL_ERROR)
 
 
+@pytest.mark.slow
 def test_the_cli_module_runs_with_python_m() -> None:
     module = [sys.executable, "-m", "hammer2_oracle.cli"]
     shown = subprocess.run([*module, "--version"], capture_output=True, text=True, check=True)
@@ -228,6 +230,7 @@ def test_the_version_is_printed() -> None:
     assert run("--version").stdout.split()[1] == version("hammer2-cluster")
 
 
+@pytest.mark.slow
 def test_json_is_one_object_on_one_line() -> None:
     for arguments in (["check", str(GOLDEN), "--json"], ["resolve", "--no-pfs", "--json"]):
         assert json.loads(one_line(run(*arguments).stdout))["command"] == arguments[0]

@@ -101,12 +101,14 @@ def test_the_report_names_the_semantics_that_wrong_answers_match() -> None:
     assert json_report("seed", "repaired")["like"].keys() >= {"the original"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("semantics", ["seed", "repaired", "+sound_votes,+ranked_roots", "-honest_access"])
 def test_repairs_are_inferred_from_the_answers(semantics: str) -> None:
     found = json_report(semantics, "seed", options=["--semantics", "auto"])
     assert (found["status"], found["semantics"], found["unexplained"]) == (Status.AGREE, semantics, 0)
 
 
+@pytest.mark.slow
 def test_a_port_that_aborts_on_the_original_assertions_is_not_sent_more_of_them() -> None:
     found = json_report("seed", "seed", "assert")
     assert found["status"] == Status.AGREE
@@ -115,6 +117,7 @@ def test_a_port_that_aborts_on_the_original_assertions_is_not_sent_more_of_them(
     assert found["agrees"] == found["decisions"] - found["undefined"] > 200
 
 
+@pytest.mark.slow
 def test_any_answer_is_accepted_where_the_original_is_undefined() -> None:
     found = json_report("repaired", "seed")
     assert found["undefined"] > 10
@@ -222,6 +225,7 @@ def test_output_after_the_last_reply_is_an_error() -> None:
     assert found["stopped"] == r"sent a malformed message: after its last reply: 'one more thing\n'"
 
 
+@pytest.mark.slow
 def test_replies_sent_before_their_requests_are_rejected() -> None:
     handshake = (
         '{"started":{"protocol":1,"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}'
@@ -273,6 +277,7 @@ def test_an_error_reply_is_accepted_where_the_original_asserts() -> None:
     assert judgement.standing is CaseResult.UNDEFINED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "result"), [("skip", "skipped"), ("fail", "failed")])
 def test_skipping_and_failing_are_counted_with_their_reasons(fault: str, result: str) -> None:
     found = json_report("repaired", "repaired", fault, "0")
@@ -305,12 +310,14 @@ def test_inference_prefers_the_fewest_repairs() -> None:
     assert inferred([]) == (SEED, 0)
 
 
+@pytest.mark.slow
 def test_answers_that_fit_no_semantics_fail_inference() -> None:
     found = json_report("seed", "seed", "error", options=["--semantics", "auto"])
     assert found["status"] == Status.DIFFER
     assert found["unexplained"] > 0
 
 
+@pytest.mark.slow
 def test_the_semantics_option_overrides_the_claimed_semantics() -> None:
     found = json_report("seed", "seed", options=["--semantics", "repaired"])
     assert (found["status"], found["semantics"]) == (Status.DIFFER, "repaired")
@@ -394,6 +401,7 @@ def test_the_seed_determines_the_random_cases() -> None:
     assert cases_for(1) == cases_for(1) != cases_for(2)
 
 
+@pytest.mark.slow
 def test_a_nondeterministic_answer_is_marked_unstable() -> None:
     found = json_report("seed", "seed", "unstable", "50")
     assert not found["divergences"][0]["stable"]
@@ -449,6 +457,7 @@ def test_a_nonzero_exit_after_stop_fails() -> None:
     assert found["stopped"] == "exited: after stop: exit status 3"
 
 
+@pytest.mark.slow
 def test_standard_error_passes_through() -> None:
     assert "diagnostic output" in conform("seed").stderr
 
@@ -550,6 +559,7 @@ def test_documented_messages_match_the_schema() -> None:
         published.validate(json.loads(line))
 
 
+@pytest.mark.slow
 def test_every_json_key_is_documented() -> None:
     page = (ROOT / "docs" / "reference" / "conform.md").read_text()
     found = json_report("repaired", "seed")
@@ -581,6 +591,7 @@ def test_cases_run_while_shrinking_are_not_counted() -> None:
     assert noted == [good]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("port", [["port.py", "seed"], ["operations_port.py", "seed"], ["small_cluster.py"]])
 def test_every_part_uses_the_given_seed(monkeypatch: pytest.MonkeyPatch, port: list[str]) -> None:
     seed = Mock(wraps=hypothesis.seed)

@@ -38,6 +38,7 @@ def test_a_report_is_written_through_a_symbolic_link():
     assert Path("real.xml").stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.slow
 def test_an_argument_that_is_not_utf8_is_stored_and_replayed():
     latin = os.fsdecode(b"caf\xe9")
     result = conform("--html", "r.html", "--junit", "r.xml", *PORT, "wrong", latin)
@@ -48,6 +49,7 @@ def test_an_argument_that_is_not_utf8_is_stored_and_replayed():
     assert CliRunner().invoke(main, ["replay", str(path)]).exit_code == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "cause"), [("signal", "killed by"), ("floods", "still running")])
 def test_a_signal_or_endless_output_is_a_failure(fault, cause):
     result = conform("--timeout", "2", *PORT, fault)
@@ -67,6 +69,7 @@ def test_an_endless_loop_costs_three_timeouts():
     assert Path("hanging").read_text() == "hangs\n" * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 3), (signal.SIGINT, 3), (signal.SIGKILL, -9)])
 def test_stopping_conform_stops_the_port(number, status):
     hanging = Path("hanging")

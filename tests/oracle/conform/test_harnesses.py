@@ -78,6 +78,7 @@ def test_a_correct_perl_port_passes(perl_port: list[str]) -> None:
     assert_passes(run_conformance(perl_port, QUICK))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("semantics", ["seed", "repaired"])
 def test_a_correct_python_port_passes(semantics: str) -> None:
     assert_passes(run_conformance([*PYTHON_PORT, semantics], QUICK))
@@ -95,6 +96,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     return ["perl", str(PORTS / request.param)]
 
 
+@pytest.mark.slow
 def test_a_correct_c_or_perl_cluster_passes(cluster: list[str]) -> None:
     report = run_conformance(cluster, QUICK._replace(lives=40))
     assert (report.status, report.introduction.parts) == (Status.AGREE, ["scenarios"])
@@ -107,6 +109,7 @@ def test_a_correct_c_or_perl_cluster_passes(cluster: list[str]) -> None:
 # ---- faulty ports
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["early", "forgets", "cached", "empty-votes"])
 def test_a_faulty_c_or_perl_cluster_fails(cluster: list[str], fault: str) -> None:
     report = run_conformance([*cluster, fault], QUICK._replace(lives=0))
@@ -152,6 +155,7 @@ def test_every_injected_bug_of_the_c_port_is_detected(c_port: str, bug: int) -> 
     assert not report.unstable
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BOUNDARY_BUGS)
 def test_boundary_bugs_are_detected_without_random_cases(c_port: str, bug: int) -> None:
     report = run_conformance([c_port, str(bug)], QUICK._replace(slots=0, lives=0))
@@ -163,6 +167,7 @@ def test_the_list_of_injected_bugs_is_complete() -> None:
     assert {n for n in range(1, 100) if re.search(rf"WRONG\({n}, |wrong == {n}\b", text)} == set(BUGS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "output"),
     [
@@ -198,6 +203,7 @@ def test_a_c_port_that_does_not_reply_times_out(
     assert str(report.tally.first[0].reply).startswith(output)
 
 
+@pytest.mark.slow
 def test_a_c_port_that_claims_missing_repairs_fails(c_port: str) -> None:
     report = run_conformance([c_port, "repaired"], QUICK)
     assert report.status == Status.DIFFER
@@ -257,6 +263,7 @@ LAST_MASTER_WINS = ("if focus is None or focus_type == PfsType.SLAVE:", "if True
 """Edits that let a member take the focus from an earlier, equal one (L484-502)."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("semantics", "right", "wrong"),
     [("seed", *LAST_SLAVE_WINS), ("seed", *LAST_MASTER_WINS), ("repaired", *LAST_MASTER_WINS)],

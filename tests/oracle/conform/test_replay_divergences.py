@@ -70,6 +70,7 @@ def test_every_divergence_matches_the_published_schema() -> None:
         assert divergence.stable
 
 
+@pytest.mark.slow
 def test_the_same_divergence_is_saved_once() -> None:
     files = saved_divergences("repaired", "seed")
     assert files == saved_divergences("repaired", "seed")
@@ -88,6 +89,7 @@ def test_replay_draws_remaining_failures_and_reports_fixed_ones() -> None:
     assert fixed.stdout.splitlines() == [*(f"{file}: FIXED" for file in files), "7 divergences: 7 FIXED"]
 
 
+@pytest.mark.slow
 def test_the_printed_command_replays_one_divergence() -> None:
     text = invoke("conform", *QUICK, "--", *FAKE, "repaired", "seed").stdout
     line = next(line for line in text.splitlines() if " replay " in line)
@@ -119,12 +121,14 @@ def test_an_intermittent_failure_is_not_reported_as_fixed(fault: str, reason: st
     assert found["divergences"][0]["why"] == f"it {reason}, and passed 20 tries"
 
 
+@pytest.mark.slow
 def test_an_intermittent_failure_is_retried_until_it_recurs() -> None:
     file, *_ = saved_divergences("seed", "seed", "unstable", "50")
     found = replay_report(file, "seed", "seed", "unstable", "3")
     assert (found["status"], found["fails"]) == (Status.DIFFER, 1)
 
 
+@pytest.mark.slow
 def test_a_skipped_case_is_not_reported_as_fixed() -> None:
     file, *_ = saved_divergences("repaired", "seed")
     found = replay_report(file, "seed", "seed", "skip-all")
@@ -147,6 +151,7 @@ def test_a_malformed_divergence_gets_a_one_line_error(text: str, message: str) -
         assert finished.stderr == f"hammer2-cluster: {file}: {message}\n"
 
 
+@pytest.mark.slow
 def test_a_divergence_with_unknown_semantics_is_rejected() -> None:
     file, *_ = saved_divergences("repaired", "seed")
     file.write_text(file.read_text().replace('"semantics": "seed",\n "impl', '"semantics": "unknown",\n "impl'))
@@ -159,6 +164,7 @@ def test_a_directory_without_divergences_gets_a_one_line_error() -> None:
     assert finished.stderr == "hammer2-cluster: .: contains no divergences: expected files named *.divergence.json\n"
 
 
+@pytest.mark.slow
 def test_the_report_is_printed_when_the_save_directory_is_unwritable() -> None:
     Path("file").write_text("")
     finished = invoke("conform", *QUICK, "--save", "file/below", "--json", "--", *FAKE, "repaired", "seed")

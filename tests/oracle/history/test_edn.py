@@ -171,6 +171,7 @@ def test_an_endless_map_or_string_is_refused(parse, monkeypatch):
             parse(text, 64)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [None, 1, 3000, 7999])
 def test_long_histories_keep_their_line_numbers_in_both_formats(fault):
     events = [event(0, kind, f, n) for n in range(2000) for f in ("write", "read") for kind in ("invoke", "ok")]

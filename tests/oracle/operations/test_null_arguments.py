@@ -3,12 +3,14 @@
 import json
 import lzma
 
+import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_proofs.support.paths import DATA
 
 
+@pytest.mark.slow
 def test_null_for_any_pointer_argument_diverges_there():
     edited = {}
     with lzma.open(DATA / "golden" / "traces-public.jsonl.xz") as lines:

@@ -253,6 +253,7 @@ def test_the_schema_rejects_unknown_fields() -> None:
     assert not validator.is_valid(document)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("repair", sorted({*Semantics._fields} - UNRECORDED))
 def test_each_repair_makes_some_recorded_trace_diverge(repair: str) -> None:
     """The recordings are of the original, so enabling any one repair makes some trace diverge."""
@@ -260,6 +261,7 @@ def test_each_repair_makes_some_recorded_trace_diverge(repair: str) -> None:
     assert any(check_trace(trace, semantics) for trace in traces()), f"{repair} changes nothing that was recorded"
 
 
+@pytest.mark.slow
 def test_repaired_semantics_accept_some_recorded_traces_and_reject_others() -> None:
     verdicts = [check_trace(trace, REPAIRED) for trace in traces()[::5]]
     assert 0 < sum(verdict is None for verdict in verdicts) < len(verdicts)

@@ -66,6 +66,7 @@ def check(tmp_path: Path, *traces: ProtocolTrace, options: tuple[str, ...] = ())
 # ---- legal traces
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_a_legal_trace_is_accepted_with_any_gaps(name: str) -> None:
     trace = random_trace(name, 150)
@@ -149,6 +150,7 @@ def test_an_action_that_cannot_happen_is_rejected_at_its_event_with_its_guard(na
     assert len(seen) > 15
 
 
+@pytest.mark.slow
 def test_every_guard_of_every_action_says_why_it_refuses() -> None:
     for cluster in CLUSTERS.values():
         rules = Rules(cluster)
@@ -304,6 +306,7 @@ def test_a_malformed_trace_gets_a_one_line_error_with_its_field(
 # ---- ITF
 
 
+@pytest.mark.slow
 def test_an_exported_counterexample_is_read_by_itf_py_and_check(tmp_path: Path) -> None:
     file = tmp_path / "found.itf.json"
     again = tmp_path / "again.itf.json"

@@ -329,6 +329,7 @@ def test_every_kind_is_registered_under_its_own_name() -> None:
     assert all(sum(keys <= other for other in marks) == 1 for keys in marks)  # formats share keys, but never all
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCHEMAS)
 def test_the_published_schema_is_current_and_strict(name: str) -> None:
     assert (ROOT / "docs" / "reference" / f"{name}.schema.json").read_text() == text_of(name)
@@ -345,6 +346,7 @@ def vector_schema() -> jsonschema.Draft202012Validator:
     return jsonschema.Draft202012Validator(json.loads(text_of("resolve-vector")))
 
 
+@pytest.mark.slow
 def test_the_schema_accepts_the_recordings() -> None:
     for line in random.Random(1).sample(golden_lines(), 1000):
         vector_schema().validate(json.loads(line))

@@ -47,6 +47,7 @@ def check(tmp_path):
     return run
 
 
+@pytest.mark.slow
 def test_a_disk_is_predicted_and_a_correct_replica_is_not(check):
     assert check(load("disk")[::5], *PATCHED).exit_code == 0
     assert check(load("cured")[:5], *PATCHED).exit_code == 1
@@ -79,6 +80,7 @@ def test_the_real_crash_after_step_3_needs_a_create_that_fails_halfway(check):
     assert "the_thread_never_panics" in check([crash], "--properties-only").stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["disk", "step3"])
 def test_the_schema_and_the_reader_require_the_same_fields(check, name):
     validator = jsonschema.Draft202012Validator(json.loads(schemas.text_of("sync-record")))

@@ -51,6 +51,7 @@ def check(tmp_path, capsys):
     return run
 
 
+@pytest.mark.slow
 def test_recordings_agree_beside_records_of_collect(check):
     collect = {"id": 1, "k": "scan", "m": 1, "t": [6], "ev": []}
     status, out, _ = check([collect, *recordings(), collect], "--json")

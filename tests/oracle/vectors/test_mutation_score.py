@@ -40,6 +40,7 @@ def full_score() -> MutationScore:
     return strength(VECTORS, REPAIRED, EVERY)
 
 
+@pytest.mark.slow
 def test_most_mutants_are_killed_and_the_others_are_named() -> None:
     found = full_score()
     assert found.killed > 0.6 * found.mutants > 4
@@ -49,6 +50,7 @@ def test_most_mutants_are_killed_and_the_others_are_named() -> None:
     assert max(found.properties.values()) <= found.killed
 
 
+@pytest.mark.slow
 def test_vectors_of_empty_clusters_kill_fewer_mutants() -> None:
     nothing = [vector for vector in VECTORS if not vector.s and vector.p is None]
     assert strength(nothing, REPAIRED, EVERY).killed < full_score().killed
@@ -60,6 +62,7 @@ def test_an_equivalent_mutant_survives_and_a_crashing_one_is_killed(monkeypatch:
     assert (found.killed, found.survivors) == (2, ["mutant 0"])
 
 
+@pytest.mark.slow
 def test_mutants_of_a_disabled_repair_are_not_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     wrong = TEXT.replace("semantics.honest_access and (focus", "semantics.honest_access and not (focus")
     as_mutants(monkeypatch, wrong, of="choose")
@@ -67,6 +70,7 @@ def test_mutants_of_a_disabled_repair_are_not_counted(monkeypatch: pytest.Monkey
     assert strength(resolve_vectors(SEED, "quick"), SEED).mutants == 0
 
 
+@pytest.mark.slow
 def test_an_ill_typed_answer_kills_the_mutant_without_violating_a_property(monkeypatch: pytest.MonkeyPatch) -> None:
     as_mutants(monkeypatch, TEXT.replace("access | synced)", "access | synced and None)"), of="choose")
     found = strength(VECTORS, REPAIRED)
@@ -125,6 +129,7 @@ def scenarios_of_one_cluster(monkeypatch: pytest.MonkeyPatch) -> Scenarios:
     return scenarios.scenarios.__wrapped__("quick", 1)
 
 
+@pytest.mark.slow
 def test_protocol_mutants_are_killed_survive_or_time_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -140,6 +145,7 @@ def test_protocol_mutants_are_killed_survive_or_time_out(
     )  # legal traces alone cannot kill a more permissive mutant
 
 
+@pytest.mark.slow
 def test_most_mutants_of_the_protocol_are_killed_by_its_traces(monkeypatch: pytest.MonkeyPatch) -> None:
     found = scenarios_of_one_cluster(monkeypatch)
     monkeypatch.setattr(strength_protocol, "MODULES", (reading,))

@@ -75,6 +75,7 @@ def test_accept_vectors_agree_and_reject_vectors_diverge(directory: Path) -> Non
         assert found["records"] == found[count] == sum(file["records"] for file in its)
 
 
+@pytest.mark.slow
 def test_the_manifest_matches_the_files(directory: Path) -> None:
     made = manifest_of(directory)
     jsonschema.validate(made, json.loads(text_of("manifest")))
@@ -99,6 +100,7 @@ def test_vectors_are_reproducible_byte_for_byte(directory: Path, tmp_path: Path)
         assert (tmp_path / name).read_bytes() == (directory / name).read_bytes()
 
 
+@pytest.mark.slow
 def test_vectors_cover_every_operation_and_every_outcome(directory: Path) -> None:
     files = {file["name"]: file["coverage"] for file in manifest_of(directory)["files"]}
     traces = files["traces-accept.jsonl"]
@@ -111,6 +113,7 @@ def test_vectors_cover_every_operation_and_every_outcome(directory: Path) -> Non
     assert len(files["traces-reject.jsonl"]["edits"]) >= 5
 
 
+@pytest.mark.slow
 def test_decisions_and_operations_take_every_branch_that_can_be_taken(directory: Path) -> None:
     files = {file["name"]: file["coverage"] for file in manifest_of(directory)["files"]}
     decisions = files["resolve-accept.jsonl"]
@@ -147,6 +150,7 @@ def test_decisions_take_every_branch_under_every_semantics(semantics: Semantics)
     assert len(few["branches not taken"]) > 10
 
 
+@pytest.mark.slow
 def test_scenarios_take_every_action_and_every_branch_that_can_be_taken(directory: Path) -> None:
     files = {file["name"]: file["coverage"] for file in manifest_of(directory)["files"]}
     legal = files["protocol-accept.jsonl"]
@@ -163,6 +167,7 @@ def test_scenarios_take_every_action_and_every_branch_that_can_be_taken(director
     assert set(wrong["actions refused by their guards"]) == set(legal["actions"])
 
 
+@pytest.mark.slow
 def test_every_legal_scenario_has_an_illegal_variant(directory: Path) -> None:
     right, wrong = (
         [json.loads(line) for line in (directory / f"protocol-{verdict}.jsonl").read_text().splitlines()]
@@ -198,6 +203,7 @@ def test_every_pair_of_slots_takes_every_pair_of_member_kinds(count: int) -> Non
             assert {(row[i], row[j]) for row in rows} == every
 
 
+@pytest.mark.slow
 def test_the_full_set_contains_the_quick_set_of_decisions() -> None:
     quick, full = (sets.encoded(sets.resolve_vectors(REPAIRED, size)) for size in ("quick", "full"))
     assert set(quick) < set(full)
@@ -242,10 +248,12 @@ def differing_fields(receipt: Receipt, tmp_path: Path) -> list[str]:
     return [difference.field for difference in differences(kind_named("receipt").decode(file.read_bytes()))]
 
 
+@pytest.mark.slow
 def test_a_receipt_of_a_whole_run_agrees(directory: Path, tmp_path: Path) -> None:
     assert differing_fields(receipt_of(directory), tmp_path) == []
 
 
+@pytest.mark.slow
 def test_a_receipt_with_missing_wrong_or_unexplained_results_fails(directory: Path, tmp_path: Path) -> None:
     name = FILES[2]
     right = receipt_of(directory).executed[name].right
@@ -271,6 +279,7 @@ def test_a_receipt_with_missing_wrong_or_unexplained_results_fails(directory: Pa
     assert differing_fields(extra, tmp_path) == ["executed.more.jsonl"]
 
 
+@pytest.mark.slow
 def test_a_receipt_against_another_manifest_differs(directory: Path, tmp_path: Path) -> None:
     other = msgspec.structs.replace(receipt_of(directory), sha256="0" * 64)
     assert differing_fields(other, tmp_path) == ["sha256"]
@@ -279,6 +288,7 @@ def test_a_receipt_against_another_manifest_differs(directory: Path, tmp_path: P
     assert "expected a manifest, got nowhere.json: No such file" in invoke("check", tmp_path / "receipt.jsonl").stdout
 
 
+@pytest.mark.slow
 def test_check_judges_a_whole_set_and_leaves_a_receipt(directory: Path, tmp_path: Path) -> None:
     receipt = tmp_path / "receipt.jsonl"
     done = invoke("check", "--vectors", directory, "--receipt", receipt)
@@ -301,6 +311,7 @@ def test_check_judges_a_whole_set_and_leaves_a_receipt(directory: Path, tmp_path
     assert "protocol-accept.jsonl does not match the hash in the manifest; regenerate the vectors" in done.stderr
 
 
+@pytest.mark.slow
 def test_undecided_vectors_are_recorded_as_skipped(
     directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -310,6 +321,7 @@ def test_undecided_vectors_are_recorded_as_skipped(
     assert receipt.executed[FILES[0]] == Executed(3, 0, {"undecided": 2})
 
 
+@pytest.mark.slow
 def test_check_rejects_missing_or_conflicting_inputs(directory: Path) -> None:
     for words in ((), ("--vectors", str(directory), "x.jsonl"), ("--vectors", str(directory), "--json")):
         assert invoke("check", *words).exit_code == Status.BAD_INPUT
@@ -320,6 +332,7 @@ def run_port(directory: Path, where: Path, *port: str) -> Result:
         return invoke("conform", "--timeout", "30", "--vectors", directory, "--", sys.executable, *port)
 
 
+@pytest.mark.slow
 def test_a_correct_port_gets_a_passing_receipt(directory: Path, tmp_path: Path) -> None:
     for port, part in (("port.py", "operations"), ("operations_port.py", "resolve")):
         finished = run_port(directory, tmp_path, str(PORTS / port), "seed")
@@ -354,6 +367,7 @@ def test_a_faulty_port_fails_accept_and_reject_vectors(directory: Path, tmp_path
     assert re.search(r"^    resolve-reject.jsonl:\d+: accepted, but must be rejected$", finished.stdout, re.MULTILINE)
 
 
+@pytest.mark.slow
 def test_vectors_detect_signed_tid_comparison(directory: Path) -> None:
     lines = (directory / "resolve-accept.jsonl").read_bytes().splitlines()
     asked = [msgspec.json.decode(line, type=Vector).configuration for line in lines]
@@ -390,6 +404,7 @@ def test_protocol_errors_are_recorded_in_the_receipt(
     assert "breaches" in {divergence["field"] for divergence in check_report(tmp_path / "receipt.jsonl")["divergences"]}
 
 
+@pytest.mark.slow
 def test_files_that_differ_from_the_manifest_are_rejected(directory: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy"
     shutil.copytree(directory, copy)

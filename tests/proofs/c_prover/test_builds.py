@@ -48,6 +48,7 @@ def test_an_option_that_changes_the_language_or_the_output_is_refused(compiler, 
     assert option.split()[0] in outcome("", "return 0;", compiler=f"{compiler} {option}")
 
 
+@pytest.mark.slow
 def test_a_condition_is_refused_while_a_header_of_the_port_is_missing():
     source = '#include "config.h"', "\n#ifdef FAST\nreturn 1;\n#endif\nreturn 0;"
     assert "tests FAST, which the missing config.h may define" in outcome(*source)
@@ -78,6 +79,7 @@ def test_the_user_states_the_size_of_enumerations_for_a_preprocessed_file(compil
         preprocessed(compiler, "-dD", "-fshort-enums")
 
 
+@pytest.mark.slow
 def test_a_primitive_in_assembler_is_assumed_on_request(compiler):
     body = "int n = 1; atomic_set_int(&n, 2); return n;"
     assert "add --assume atomic_set_int" in outcome(IN_ASSEMBLER, body)
@@ -98,6 +100,7 @@ def test_a_macro_in_assembler_is_assumed_after_its_header():
     assert set(port.unit.text.files) == {"port.c", "bug.h"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("top", "body", "code"),
     [
@@ -117,6 +120,7 @@ def test_the_idioms_of_kernels_are_understood(top, body, code):
     assert outcome(top, body) == code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("top", "body", "reason"),
     [
@@ -137,12 +141,14 @@ def test_their_misuse_is_refused_or_undefined(top, body, reason):
     assert reason in outcome(top, body)
 
 
+@pytest.mark.slow
 def test_a_call_before_any_declaration_is_listed_or_refused():
     top = "#include <port_os.h>\nint f(void) { return is_max(ARGUMENT); }\nint is_max(uint64_t n) { return !~n; }"
     assert "is_max is called without a prototype" in outcome(top, "return f();", defines=["ARGUMENT=-1"])
     assert function(top, "return f();", defines=["ARGUMENT=~0UL"]).unit.assumptions.prototypes == {"is_max"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "top",
     [

@@ -12,6 +12,7 @@ def run(*arguments):
     return CliRunner().invoke(ports.main, [*arguments, "--seconds", "600"], catch_exceptions=False)
 
 
+@pytest.mark.slow
 def test_no_wrong_port_is_proved():
     result = run("--seed", "1", "--ports", "5")
     assert result.exit_code == 0, result.stdout

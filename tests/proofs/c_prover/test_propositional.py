@@ -3,6 +3,7 @@
 from collections import Counter
 from random import Random
 
+import pytest
 import z3
 
 from hammer2_proofs.c_prover.propositional import Abstraction
@@ -27,6 +28,7 @@ def condition(random, depth):
     return random.choice([a < b, a <= b, a > b, a >= b, a == b, a != b, P[1]])
 
 
+@pytest.mark.slow
 def test_random_queries_on_a_shared_circuit():
     random, seen = Random(20150330), Counter()
     for _ in range(6):
@@ -47,6 +49,7 @@ def test_a_difference_that_no_sample_shows_is_not_merged_away():
     assert callable(Abstraction([]).ask([z3.Or(P[0], needle) != P[0]], 100))
 
 
+@pytest.mark.slow
 def test_terms_over_the_byte_are_compared_exactly():
     random, byte, seen = Random(1), X[0], Counter()
     domain = [byte >= 0, byte <= 255]

@@ -33,6 +33,7 @@ def choice(condition):
     return f"\n#if {condition}\nreturn 1;\n#else\nreturn 0;\n#endif\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("top", "body", "code"),
     [
@@ -72,6 +73,7 @@ def test_the_code_means_what_the_compiler_takes_it_to(top, body, code):
     assert outcome(top, body) == code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("top", "body", "reason"),
     [
@@ -113,6 +115,7 @@ def test_doubtful_code_is_refused_or_undefined(top, body, reason):
     assert reason in outcome(top, body)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("top", "body"),
     [
@@ -165,6 +168,7 @@ def test_the_options_of_the_compiler_count(monkeypatch, command, result):
     assert result in str(outcome("", "return (char)255;"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("top", ['#include "h0.h"', f"#define D(x) (x + x)\nint n = {'D(' * 40}0{')' * 40};"])
 @pytest.mark.usefixtures("preprocessor")
 def test_preprocessing_is_bounded(monkeypatch, top):
@@ -210,6 +214,7 @@ def test_the_built_in_preprocessor_agrees_with_the_compiler(monkeypatch):
     assert 0 < len(doubtful) < 2 * len(groups) - 200
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("preprocessor")
 def test_a_name_that_a_later_missing_header_may_turn_into_a_macro_is_refused():
     declaration, include = "enum { INT_MAX = 7 };", "#include <no/such/limits.h>"
@@ -221,6 +226,7 @@ PARAM = "#include <sys/param.h>\n"
 PASTE = "#define GLUE(a, b) a##b\n#define JOIN(a, b) GLUE(a, b)\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("top", "body"),
     [

@@ -153,6 +153,7 @@ MISTAKES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new", "semantics"), MISTAKES)
 def test_injected_bug_is_found_within_two_slots(old: str, new: str, semantics: Semantics) -> None:
     assert search(1, resolve, semantics) == configurations(1, 2)
@@ -203,6 +204,7 @@ def test_injected_bug_is_found_in_machine_code_and_confirmed_by_cpython() -> Non
     assert decide(*last.configuration, SEED) != resolve(*last.configuration, SEED)
 
 
+@pytest.mark.slow
 def test_command_prints_counts_and_fails_on_a_mismatch(monkeypatch: pytest.MonkeyPatch) -> None:
     count = sum(configurations(nslots, 1) for nslots in range(2))
     for expected, status, said in ((count, 0, "naive reference agree"), (count + 1, 1, f"expected {count + 1} ")):
@@ -237,6 +239,7 @@ def test_interrupt_reports_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     assert result.stdout == "enumeration: stopped; 1,234 configurations decided alike by then\n"
 
 
+@pytest.mark.slow
 def test_module_is_a_command() -> None:
     finished = subprocess.run(
         [sys.executable, "-m", "hammer2_proofs.decision.enumeration", "--help"],

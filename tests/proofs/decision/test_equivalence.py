@@ -130,6 +130,7 @@ BUGS = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
 def test_injected_bug_is_refuted_by_the_expected_obligation(bug: str) -> None:
     old, new, count, name = BUGS[bug]
@@ -151,6 +152,7 @@ def test_bug_that_needs_eight_slots_is_found() -> None:
     assert detail.endswith("returns    7\nspecified  8")
 
 
+@pytest.mark.slow
 def test_domain_of_the_proofs_is_that_of_valid_configurations() -> None:
     draw = random.Random(20150330)
     seen: Counter[bool] = Counter()

@@ -53,6 +53,7 @@ def test_decision_is_right_for_any_number_of_slots(semantics: Semantics) -> None
     assert not_proved(any_number_of_slots(semantics)) == {}
 
 
+@pytest.mark.slow
 @both
 def test_cvc5_also_proves_the_quorum_function(semantics: Semantics) -> None:
     assert not_proved(by_induction(of("quorum", semantics)), "cvc5") == {}
@@ -64,6 +65,7 @@ def test_quantified_specification_equals_the_declarative_one(semantics: Semantic
     assert not_proved(x for claim in declared(semantics, length) for x in written_out(claim)) == {}
 
 
+@pytest.mark.slow
 @both
 def test_specification_determines_a_unique_verdict(semantics: Semantics) -> None:
     assert not_proved([*no_choice_is_left(semantics), *a_best_one_exists()]) == {}
@@ -85,6 +87,7 @@ def changed(path: Path, before: str, after: str) -> ModuleType:
     return module
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("semantics", "before", "after", "fails"),
     [

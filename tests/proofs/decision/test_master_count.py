@@ -30,6 +30,7 @@ def test_writability_with_a_master_count_of_zero(semantics, slots, writable):
     assert json.loads(result.stdout)["writable"] is writable
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("index", [0, 1])
 def test_without_the_repair_z3_finds_two_masters_with_disjoint_quorums(index):
     example = Search(INTERSECTION[index], all_but("counted_masters")).smallest()

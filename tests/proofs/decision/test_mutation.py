@@ -61,6 +61,7 @@ class Spurious(GivesUp):
         return Configuration((), None, None, 0), REPAIRED
 
 
+@pytest.mark.slow
 def test_every_function_has_many_mutants(mutation: Mutation) -> None:
     assert len(mutation.mutants) >= LEAST_MUTANTS >= 60
     assert {m.function for m in mutation.mutants} == {
@@ -69,6 +70,7 @@ def test_every_function_has_many_mutants(mutation: Mutation) -> None:
     assert len({m.operator for m in mutation.mutants}) >= 15
 
 
+@pytest.mark.slow
 def test_forced_conditions_are_refuted_by_concrete_calls(
     monkeypatch: pytest.MonkeyPatch, mutation: Mutation, calls: Bank
 ) -> None:
@@ -84,6 +86,7 @@ def test_forced_conditions_are_refuted_by_concrete_calls(
             assert load(result.mutant).resolve(*configuration, semantics) == result.kill.got != expected
 
 
+@pytest.mark.slow
 def test_mutant_that_needs_a_partial_repair_set_is_refuted(mutation: Mutation, calls: Bank) -> None:
     wrong_between = "`semantics.no_focus_error` became `semantics.honest_access`"
     [result] = MutationTester(calls, GivesUp()).judge(chosen(mutation, wrong_between))
@@ -127,6 +130,7 @@ def test_mutant_that_survives_makes_the_command_fail(
     assert f"Reproduce with: {program()} prove --mutation" in printed
 
 
+@pytest.mark.slow
 def test_prover_refutes_a_mutant_that_the_known_calls_miss(mutation: Mutation) -> None:
     weak = Bank([asked(Configuration((), 1, None, 0), REPAIRED)])
     [result] = MutationTester(weak).judge(chosen(mutation, "`focus is None or error != 0` became `focus is None`"))
@@ -134,6 +138,7 @@ def test_prover_refutes_a_mutant_that_the_known_calls_miss(mutation: Mutation) -
     assert len(weak.calls) == 2
 
 
+@pytest.mark.slow
 def test_mutant_outside_the_dialect_needs_a_concrete_counterexample(mutation: Mutation, calls: Bank) -> None:
     [leaving] = chosen(mutation, "`nquorum = 0` deleted")
     assert [result.outcome for result in MutationTester(calls).judge([leaving])] == [Outcome.REFUTED]
@@ -178,6 +183,7 @@ def test_no_mutant_that_a_call_refutes_is_proved_equivalent(mutation: Mutation, 
     assert not [mutant.description for mutant in some if proved(mutant)]
 
 
+@pytest.mark.slow
 def test_mutant_that_is_wrong_for_one_slot_only_is_not_proved_equivalent(mutation: Mutation) -> None:
     [wrong] = [m for m in mutation.mutants if "len(slots) > 1" in m.text]
     assert not mutant_proof.absent_slots_at_the_end_change_nothing("resolve", load(wrong))
@@ -242,6 +248,7 @@ def refuted(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> bool:
     return any(given and not holds for given, holds in evaluations(wanted, semantics, calls))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
 def test_hypothesis_of_each_property_is_satisfiable(wanted: AnyProperty, calls: Bank) -> None:
     for semantics in (SEED, REPAIRED):
@@ -254,6 +261,7 @@ def test_negated_property_is_refuted_when_repaired(wanted: AnyProperty, calls: B
     assert refuted(negated, REPAIRED, calls)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
 def test_no_property_is_refuted_when_repaired(wanted: AnyProperty, calls: Bank) -> None:
     assert not refuted(wanted, REPAIRED, calls)

@@ -39,6 +39,7 @@ def test_false_counting_law_is_refuted() -> None:
     assert discharge(wrong).status is Status.REFUTED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("semantics", ["repaired", "+ranked_roots,+ranked_soft"])
 def test_adjacent_slots_commute(semantics: str) -> None:
     asked = list(symmetry.obligations(parse(semantics)))
@@ -46,6 +47,7 @@ def test_adjacent_slots_commute(semantics: str) -> None:
     assert {discharge(obligation).status for obligation in asked} == {Status.PROVED}
 
 
+@pytest.mark.slow
 def test_slots_do_not_commute_if_their_order_decides() -> None:
     asked = symmetry.obligations(parse("repaired,-ranked_roots"))
     refuted = [o.name for o in asked if discharge(o).status is Status.REFUTED]
@@ -57,6 +59,7 @@ def test_loop_that_can_assert_is_not_a_fold() -> None:
         list(symmetry.obligations(SEED))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "smallest"),
     [
@@ -102,6 +105,7 @@ def test_property_is_proved_for_all_configurations(name: str) -> None:
     assert proved(NAMED[name], REPAIRED).standing is PropertyStatus.HOLDS
 
 
+@pytest.mark.slow
 def test_property_that_does_not_hold_is_not_proved() -> None:
     prop = NAMED["hard_access_needs_a_majority_of_sound_masters_at_one_tid"]
     assert proved(prop, parse("repaired,-sound_votes"), timeout=2).standing is PropertyStatus.UNDECIDED
@@ -117,6 +121,7 @@ def test_counting_assumptions_are_consistent() -> None:
         assert solver.check() == z3.sat, prop.name
 
 
+@pytest.mark.slow
 def test_proof_without_the_laws_of_counting_fails() -> None:
     prop = NAMED["a_majority_of_sound_masters_at_one_tid_is_enough"]
     [*_, asked] = obligations(prop, REPAIRED)
@@ -228,6 +233,7 @@ NEEDED_TO_LEAVE_NO_CHOICE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("left_out", sorted(NEEDED_TO_LEAVE_NO_CHOICE))
 def test_without_one_of_these_properties_two_verdicts_are_possible(left_out: str) -> None:
     found = [

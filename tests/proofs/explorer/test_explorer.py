@@ -58,6 +58,7 @@ def test_workers_lose_no_state_in_levels_of_many_rounds(workers: int) -> None:
     assert search(calibration.model(3, 1, 5), workers=workers).states == 6_449_116
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2, 5, 1000])
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_injected_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> None:
@@ -70,6 +71,7 @@ def test_injected_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> Non
         assert titles == SIX_STEPS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("bounds", [(1, 1, 2, False), (2, 1, 1, False), (3, 0, 1, False), (2, 0, 2, True)])
 def test_compiled_search_agrees_with_the_reference(bounds: tuple[int, int, int, bool], symmetry: bool) -> None:
@@ -84,12 +86,14 @@ def test_compiled_search_agrees_with_the_reference(bounds: tuple[int, int, int, 
     }
 
 
+@pytest.mark.slow
 def test_kernel_is_not_reused_for_another_bound() -> None:
     assert Kernels(calibration.model(3, 1, 2)).text != Kernels(calibration.model(3, 1, 3)).text
     for tids, states in ((2, 295_334), (3, 1_079_016), (2, 295_334)):
         assert search(calibration.model(3, 1, tids)).states == states
 
 
+@pytest.mark.slow
 def test_second_start_compiles_nothing(tmp_path: Path) -> None:
     program = """
 from hammer2_proofs.explorer import calibration, machine
@@ -237,6 +241,7 @@ def test_memory_exhaustion_is_undecided() -> None:
     assert 0 < found.states < 1_079_016
 
 
+@pytest.mark.slow
 def test_interrupt_is_undecided_and_keeps_partial_results() -> None:
     def interrupt(progress: Progress) -> None:
         assert progress.states > 0
@@ -437,6 +442,7 @@ def test_unwritable_itf_path_is_refused_before_the_search(tmp_path: Path) -> Non
     assert f"{nowhere}: there is no such directory" in refused.stderr
 
 
+@pytest.mark.slow
 def test_unreached_action_fails_with_an_explanation() -> None:
     nothing_fails = ["protocol", "--writes", "1", "--elections", "0", "--faults", "0", "--losses", "0"]
     output = CliRunner().invoke(explore, nothing_fails)
@@ -464,6 +470,7 @@ def test_meaningless_liveness_check_is_refused(arguments: list[str], complaint: 
 AWAY = ["protocol", "--writes", "1", "--elections", "15", "--faults", "1", "--with", "stay-away", "--progress-property"]
 
 
+@pytest.mark.slow
 def test_liveness_report_says_what_holds_and_what_is_unchecked(tmp_path: Path) -> None:
     itf = tmp_path / "none.itf.json"
     held = CliRunner().invoke(explore, [*AWAY, "--itf", str(itf)])
@@ -474,6 +481,7 @@ def test_liveness_report_says_what_holds_and_what_is_unchecked(tmp_path: Path) -
     assert "not checked, with --symmetry: fair cycles" in CliRunner().invoke(explore, [*AWAY, "--symmetry"]).stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("without", "status"), [([], 0), (["--without", "disabled-is-evidence", "--faults", "2"], 1)])
 def test_liveness_has_the_same_verdict_with_two_workers(without, status):
     assert [CliRunner().invoke(explore, [*AWAY, *without, "--workers", workers]).exit_code for workers in "12"] == [
@@ -481,6 +489,7 @@ def test_liveness_has_the_same_verdict_with_two_workers(without, status):
     ] * 2
 
 
+@pytest.mark.slow
 def test_liveness_is_undecided_if_successors_were_omitted(monkeypatch: pytest.MonkeyPatch) -> None:
     def leaving_some_out(model: Model[Any, Any], **options: Any) -> Found:  # the options of search
         return replace(search(model, **options), outside=3)
@@ -494,6 +503,7 @@ def test_liveness_is_undecided_if_successors_were_omitted(monkeypatch: pytest.Mo
     assert "once faults stop" not in result.stdout
 
 
+@pytest.mark.slow
 def test_ctrl_c_during_the_liveness_check_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(_: Found) -> None:
         raise KeyboardInterrupt
@@ -510,6 +520,7 @@ def test_ctrl_c_during_the_liveness_check_is_undecided(monkeypatch: pytest.Monke
     assert output["states"] == 14_912
 
 
+@pytest.mark.slow
 def test_liveness_violation_is_drawn_and_exported(tmp_path: Path) -> None:
     itf = tmp_path / "stuck.itf.json"
     stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf)])
@@ -560,6 +571,7 @@ def test_out_of_memory_reports_the_covered_depth() -> None:
     assert 0 < as_object["frontier"] < as_object["states"]
 
 
+@pytest.mark.slow
 def test_unallocatable_memory_limit_is_a_usage_error() -> None:
     program = """
 import resource

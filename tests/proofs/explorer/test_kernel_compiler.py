@@ -50,6 +50,7 @@ def expressions() -> tuple[Machine, dict[str, Any]]:
     return Machine(text, keep=False), in_python(text)
 
 
+@pytest.mark.slow
 @given(SMALL, SMALL, SMALL)
 @settings(max_examples=300, deadline=None)
 def test_expressions_match_python(expressions: tuple[Machine, dict[str, Any]], a: int, b: int, c: int) -> None:
@@ -96,6 +97,7 @@ def walk() -> Machine:
     return Machine(WALK, keep=False)
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(-12, 12), min_size=1, max_size=20))
 @settings(max_examples=300, deadline=None)
 def test_loops_branches_and_vectors_match_python(walk: Machine, numbers: list[int]) -> None:

@@ -30,12 +30,14 @@ def alone(**options):
     return results(search(MODEL, few=0, **options))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("workers", [2, 3, 17])
 def test_result_is_independent_of_the_number_of_workers(symmetry, workers):
     assert results(search(MODEL, symmetry=symmetry, workers=workers)) == alone(symmetry=symmetry)
 
 
+@pytest.mark.slow
 def test_table_grows_in_the_middle_of_levels(monkeypatch):
     expected = alone()
     monkeypatch.setattr(pool, "FIRST_TABLE", 4)
@@ -45,6 +47,7 @@ def test_table_grows_in_the_middle_of_levels(monkeypatch):
     assert np.count_nonzero(found.pools[0].table) == found.states
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory", [1, 2**12, 2**20, 2**22])
 def test_memory_limit_ends_the_search_at_the_same_point(memory):
     one, *several = (search(BUGGY, workers=workers, memory=memory, keep_going=True) for workers in (1, 2, 17))
@@ -57,6 +60,7 @@ def test_memory_limit_ends_the_search_at_the_same_point(memory):
         assert (one.states, one.frontier, one.hash) == (within.states, within.frontier, within.hash)
 
 
+@pytest.mark.slow
 def test_threads_that_insert_the_same_states_at_once_store_each_once():
     kernels, count = Kernels(MODEL), 200_000
     machine, rows = kernels.load(), np.arange(count, dtype=np.uint64)
@@ -114,6 +118,7 @@ def test_search_in_which_a_worker_dies_has_no_result(monkeypatch, on_main_thread
     assert set(threading.enumerate()) <= before
 
 
+@pytest.mark.slow
 def test_liveness_is_independent_of_the_number_of_workers():
     switches = frozenset({"stay-away", "without-disabled_is_evidence"})
     model = build("protocol", {"writes": 1, "elections": 15, "faults": 1}, switches)

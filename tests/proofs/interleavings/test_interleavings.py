@@ -44,6 +44,7 @@ def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
     assert nodes[2].state != "in sync"
 
 
+@pytest.mark.slow
 def test_a_resync_does_not_wait_for_a_superseded_session():
     nodes = run("lock 0; unlock 0; lock 0 yes; lock 1; resync 1; unlock 1; unlock 0", Bounds(masters=1, slaves=1))
     assert nodes[0].state == "in sync"
@@ -140,6 +141,7 @@ def test_a_summary_that_forgets_too_much_is_reported(monkeypatch):
     assert "different successors" in search(Bounds(faults=0), depth=2, lookahead=1).error
 
 
+@pytest.mark.slow
 def test_the_exact_search_reaches_the_same_states():
     bounds = Bounds(masters=1, faults=0)
     merged = search(bounds, depth=3)

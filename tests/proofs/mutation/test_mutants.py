@@ -146,6 +146,7 @@ def test_positions_count_bytes_where_a_line_is_not_ascii(mutated: Callable[[str]
     assert "return 'größer' == a" in bodies(mutation)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", [resolve, accessors, data])
 def test_mutant_differs_from_the_original_in_one_place(module: ModuleType) -> None:
     original = Path(str(module.__file__)).read_text(encoding="utf-8").splitlines()
@@ -163,12 +164,14 @@ def test_mutants_are_deterministic_and_in_source_order(of_resolve: Mutation) -> 
     assert len({mutant.name for mutant in one}) == len(one)
 
 
+@pytest.mark.slow
 def test_mutant_is_loaded_beside_the_original(of_resolve: Mutation) -> None:
     module = load(described(of_resolve, "`nmasters >= nquorum` became `nmasters < nquorum`"))
     assert module.resolve(*ONE_MASTER, REPAIRED).focus is None
     assert resolve.resolve(*ONE_MASTER, REPAIRED).focus == 0
 
 
+@pytest.mark.slow
 def test_inspect_and_the_lifter_see_the_mutants_source(of_resolve: Mutation) -> None:
     module = load(described(of_resolve, "`slot.tid > tid` became `slot.tid < tid`"))
     assert "slot.tid < tid" in inspect.getsource(module.outranks)

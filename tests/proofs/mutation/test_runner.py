@@ -15,6 +15,7 @@ from hammer2_proofs.vote import mutation as vote
 UNCHANGED = mutate_store.unchanged(cluster_check.__name__)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("run", [list, lambda draw: list(in_workers(int, draw, 2))])
 def test_a_budget_tries_a_prefix_of_the_seeded_order(run, monkeypatch):
     monkeypatch.setattr(runner, "cpu_seconds", itertools.count().__next__)

@@ -39,6 +39,7 @@ def hunted(file: Path) -> tuple[int, str]:
     return result.exit_code, result.output
 
 
+@pytest.mark.slow
 def test_mutants_have_unique_locations_and_keep_their_stored_reasons(mutants: tuple[Mutant, ...], file: Path) -> None:
     places = {place_of(mutant): mutant for mutant in mutants}
     assert len(places) == len(mutants)
@@ -102,6 +103,7 @@ def test_infinite_loop_times_out(
     assert (status, "survivors: 1 timed out" in output, "a loop without an end" in output) == (3, True, True), output
 
 
+@pytest.mark.slow
 def test_every_phase_of_the_hunt_reports_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     signs: list[object] = []
     monkeypatch.setattr(hunt_survivors, "still_going", lambda *told: signs.append(told))

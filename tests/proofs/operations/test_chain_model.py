@@ -310,6 +310,7 @@ def test_call_that_the_contract_does_not_allow_is_a_misuse(rule: str) -> None:
         VIOLATIONS[rule](Node())
 
 
+@pytest.mark.slow
 def test_every_rule_is_broken_by_a_call() -> None:
     calls = [node for node in ast.walk(ast.parse(inspect.getsource(model))) if isinstance(node, ast.Call)]
     rules = {

@@ -45,6 +45,7 @@ def few_traces() -> Replayed:
         return Replayed([decode(line) for line in file.read().splitlines()[::8]], SEED)
 
 
+@pytest.mark.slow
 def test_code_specialised_for_the_original_replays_the_recordings(original_code: Code) -> None:
     judge = few_traces()
 
@@ -84,6 +85,7 @@ def mutant(description: str) -> Mutant:
     return next(mutant for mutant in every_mutant() if mutant.description.endswith(description))
 
 
+@pytest.mark.slow
 def test_mutant_is_killed_by_a_covering_case_and_the_original_is_intact() -> None:
     judge = few_traces()
     coverage = coverage_of(judge)
@@ -96,6 +98,7 @@ def test_mutant_is_killed_by_a_covering_case_and_the_original_is_intact() -> Non
     assert all(judge.wrong_in(case) is None for case in cases)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("case", "outcome"),
     [

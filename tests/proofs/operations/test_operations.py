@@ -95,6 +95,7 @@ def test_snapshot_taken_twice_on_one_node_is_not_a_quorum(monkeypatch: pytest.Mo
     assert [broken.rule for broken in search(every, REPAIRED, 0, Coverage())] == ["A snapshot is on a quorum"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("injected", [False, True])
 def test_unexercised_chain_layer_answer_fails_the_run(
     injected: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

@@ -88,6 +88,7 @@ def test_injected_verdict_bug_is_detected(
     assert stable_name(detected) in compared(model, states).refuted
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("cleared_caches")
 def test_injected_vote_counting_bug_is_detected(
     model: Model[Setup, State], states: list[State], monkeypatch: pytest.MonkeyPatch

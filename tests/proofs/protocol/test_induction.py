@@ -89,6 +89,7 @@ def follow_over_its_own_writes(_m: Setup, s: State, c: int, k: int) -> State | N
     return s._replace(soft=replaced(s.soft, k, soft._replace(tid=client.tid)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("step", "status"), [(soft_follow, Status.PROVED), (follow_over_its_own_writes, Status.REFUTED)]
 )

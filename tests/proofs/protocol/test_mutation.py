@@ -108,6 +108,7 @@ def mutants() -> tuple[Mutant, ...]:
     return mutate(failures).mutants
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("became", "proved"),
     [

@@ -132,6 +132,7 @@ def test_every_mechanism_is_described() -> None:
     assert set(DESCRIPTIONS) == set(MECHANISMS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("injected", "steps", "detected"),
     [
@@ -266,6 +267,7 @@ def test_all_nodes_synchronize_after_faults_stop_despite_endless_writes() -> Non
     assert check(found) == []
 
 
+@pytest.mark.slow
 def test_endless_writes_never_exhaust_an_epoch() -> None:
     found = search(build("protocol", {"elections": 1, "faults": 0, "losses": 0}, frozenset({"endless"})))
     assert found.complete
@@ -280,6 +282,7 @@ def test_endless_writes_starve_a_node_without_a_priority_rule(rule: str) -> None
     assert [failure.what.partition(" fair cycles")[1] for failure in failures] == [" fair cycles"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fair", [True, False])
 def test_replaced_master_rejoins_only_if_recording_it_is_fair(
     fair: bool,

@@ -44,6 +44,7 @@ def without_action(model: Model[TreeSetup, Tree], name: str) -> Model[TreeSetup,
     return replace(model, actions=tuple(action for action in model.actions if action.name != name))
 
 
+@pytest.mark.slow
 def test_partly_copied_abandoned_write_requires_a_lost_source() -> None:
     assert search(without_action(tree(2), "LoseSource")).never == ["half of a copy was left behind with its source"]
 
@@ -68,6 +69,7 @@ def test_compiled_and_plain_tree_agree() -> None:
     assert (found.states, found.depth) == (4_333, 23)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("without", "broken"),
     [
@@ -97,6 +99,7 @@ def test_pass_that_ends_without_a_flush_is_found() -> None:
     assert traces(found)[ENDED].steps[-1].action == "EndPass"
 
 
+@pytest.mark.slow
 def test_marked_leaf_may_get_its_tid_first() -> None:
     found = search(tree(2, "stamp_last"))
     assert found.complete

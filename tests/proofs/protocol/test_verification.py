@@ -29,6 +29,7 @@ def test_run_with_the_recorded_counts_passes(monkeypatch: pytest.MonkeyPatch) ->
     assert verified(monkeypatch, SMALL).exit_code == verification.HOLDS
 
 
+@pytest.mark.slow
 def test_changed_count_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     record = recorded()
     record[key(SMALL)]["transitions"] += 1
@@ -38,6 +39,7 @@ def test_changed_count_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     assert ": transitions 212696, recorded 212697" in result.stdout
 
 
+@pytest.mark.slow
 def test_unrecorded_run_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verification, "recorded", dict)
     result = verified(monkeypatch, SMALL)

@@ -44,6 +44,7 @@ def test_guided_runs_find_a_replayable_violation_without_replacement_records() -
     assert run(EVERY["media-are-lost"], wrong.moves) is None
 
 
+@pytest.mark.slow
 def test_guided_runs_extend_earlier_ones_and_are_reproducible() -> None:
     def met(seed: int) -> list[tuple[int, Hashable]]:
         found = []

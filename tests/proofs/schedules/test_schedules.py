@@ -39,6 +39,7 @@ from tests.support.paths import ROOT
 TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PLANTS)
 def test_search_finds_and_names_an_injected_bug(name: str) -> None:
     plant = PLANTS[name]
@@ -49,6 +50,7 @@ def test_search_finds_and_names_an_injected_bug(name: str) -> None:
     assert plant.shows in found.counterexample.what
 
 
+@pytest.mark.slow
 def test_block_copy_bug_needs_a_replaced_file() -> None:
     plant = PLANTS["copies-without-blocks"]
     with plant.apply():
@@ -90,6 +92,7 @@ def test_shrunk_counterexample_is_locally_minimal() -> None:
             assert other is None or len(other.moves) >= len(short.moves)
 
 
+@pytest.mark.slow
 def test_printed_command_reproduces_the_counterexample(tmp_path: Path) -> None:
     report = tmp_path / "report.json"
     told = CliRunner().invoke(main, ["--plant", "flush-on-a-write-disabled-node", "--json", str(report)])
@@ -211,6 +214,7 @@ def test_reduced_and_unreduced_searches_reach_the_same_final_states() -> None:
     assert soundness.reduction_agrees(soundness.REDUCED[0])
 
 
+@pytest.mark.slow
 def test_following_tried_moves_reaches_the_same_states_in_fewer_runs() -> None:
     scenario = replace(soundness.COMES_BACK, programs=(("record",),))
     (ended, seen), (followed, also_seen) = (
@@ -220,6 +224,7 @@ def test_following_tried_moves_reaches_the_same_states_in_fewer_runs() -> None:
     assert followed.schedules < ended.schedules
 
 
+@pytest.mark.slow
 def test_following_that_loses_moves_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     nearest_open = searching._nearest_open  # noqa: SLF001 - to break it
 
@@ -273,6 +278,7 @@ def test_ablation_of_a_protocol_mechanism_violates_a_property() -> None:
     assert "what was acknowledged" in result.what
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("repair", SCRIPTS)
 def test_scripted_schedule_fails_only_without_its_repair(repair: str) -> None:
     script = SCRIPTS[repair]
@@ -318,6 +324,7 @@ def test_ablation_self_test_passes_and_reports_missed_bugs(
     assert REASONS.keys() <= {*MECHANISMS}
 
 
+@pytest.mark.slow
 def test_skipping_faults_without_effect_loses_no_state(monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = Scenario("", (("write",),), faults=1, kinds=("write-error", "sync-error", "full"), masters=2)
     found = search(scenario)
@@ -470,6 +477,7 @@ def test_code_visits_only_model_states_and_untaken_actions_are_listed() -> None:
     assert not {"Begin", "Acknowledge"} & {*never_taken([found])}
 
 
+@pytest.mark.slow
 def test_state_outside_the_model_is_detected() -> None:
     found = search(TWO_CLIENTS)
     state = min(found.abstract)  # no write has begun, so no node can hold one

@@ -81,6 +81,7 @@ def explored(patch: pytest.MonkeyPatch, changes: dict[str, object], *arguments: 
     return result.exit_code, result.output.splitlines()
 
 
+@pytest.mark.slow
 def test_exploration_without_problems_exits_with_0(monkeypatch: pytest.MonkeyPatch) -> None:
     status, lines = explored(monkeypatch, {})
     assert status == 0
@@ -92,6 +93,7 @@ def test_deep_scenario_that_runs_out_of_time_counts_as_incomplete(monkeypatch: p
     assert "1 incomplete (1 stopped at their time limit)" in lines[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", PROBLEMS)
 def test_each_problem_is_reported_and_exits_with_1(monkeypatch: pytest.MonkeyPatch, what: str) -> None:
     status, lines = explored(monkeypatch, PROBLEMS[what], *["--deep"] * ("soundness" in str([*PROBLEMS[what]])))

@@ -58,6 +58,7 @@ def test_constants_are_goals_and_hypotheses_too(solver: Solver) -> None:
     assert discharge(asked(False), solver).status is Status.REFUTED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("solver", SOLVERS)
 def test_solver_that_gives_up_is_undecided(solver: Solver) -> None:
     result = discharge(hard_obligation(), solver, timeout=0.3)
@@ -65,6 +66,7 @@ def test_solver_that_gives_up_is_undecided(solver: Solver) -> None:
     assert result.detail
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("solver", SOLVERS)
 def test_hypotheses_that_the_solver_cannot_decide_are_undecided(solver: Solver) -> None:
     hard = hard_obligation()
@@ -99,6 +101,7 @@ def test_unconstrained_variable_gets_a_default_value(solver: Solver) -> None:
     assert result.detail == "(False, 0)"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0.01, 0.5])
 def test_ctrl_c_ends_a_proof(seconds: float) -> None:
     question = hard_obligation()

@@ -11,6 +11,7 @@ from hammer2_proofs.stateful.simulator.events import Rare
 from hammer2_proofs.stateful.system import System
 
 
+@pytest.mark.slow
 def test_download_goes_on_behind_the_delivered_pieces(monkeypatch):
     delivered_before_each_attempt = []
     run = Download.run
@@ -29,6 +30,7 @@ def test_download_goes_on_behind_the_delivered_pieces(monkeypatch):
     assert delivered_before_each_attempt[-1] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["move", "write", "remove"])
 def test_change_in_doubt_is_settled_when_the_quorum_returns(monkeypatch, kind):
     seconds_in_doubt = []

@@ -37,6 +37,7 @@ BUGS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "function", "old", "new"), BUGS, ids=[f"{bug[0]}-{bug[1].__name__}" for bug in BUGS])
 def test_bug_is_refuted_and_replayed(monkeypatch, name, function, old, new):
     variant, action = edited(function, old, new), ACTIONS[name]
@@ -50,6 +51,7 @@ def test_bug_is_refuted_and_replayed(monkeypatch, name, function, old, new):
         assert re.search(r"client \d: version is \d+\.\d+ \{.*\}, but \d+\.\d+ \{.+\} on the page", result.detail)
 
 
+@pytest.mark.slow
 def test_link_holds_for_one_master():
     assert {discharge(obligation).status for obligation in Link(1).obligations()} == {Status.PROVED}
 

@@ -62,6 +62,7 @@ def arguments_of(function):
     return [logic.symbolic(name, kind) for name, kind in list(logic.parameters(function).items())[1:]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", page.ACTIONS, ids=lambda action: action.__name__)
 def test_lifted_action_equals_cpython(action):
     arguments = arguments_of(action)
@@ -72,6 +73,7 @@ def test_lifted_action_equals_cpython(action):
         assert action(read(STATE), *map(read, arguments)) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "claim", [*page.THEOREM, invariants.equal_tids_have_equal_writes], ids=lambda claim: claim.__name__
 )
@@ -90,6 +92,7 @@ def test_example_run_takes_every_action_and_reads_the_write_from_a_replaced_disk
     assert states[-1].clients[1].version.writes == states[-1].masters[0].disk.writes == states[-1].known == {0, 1}
 
 
+@pytest.mark.slow
 def test_every_action_and_invariant_is_in_the_proof():
     defined = {
         member
@@ -103,6 +106,7 @@ def test_every_action_and_invariant_is_in_the_proof():
     assert all(goal.obligation.stratified for goal in induction.Induction().goals())
 
 
+@pytest.mark.slow
 def test_weakened_guard_prints_a_state_a_step_and_the_invariant(monkeypatch):
     weakened = ablations.edited(page.accept, " or master.incoming.tid < master.disk.tid", "")
     monkeypatch.setattr(induction, "ACTIONS", (weakened,))

@@ -23,6 +23,7 @@ def without(edits):
     return ablations.in_place(function, ablations.edited(function, old, new))
 
 
+@pytest.mark.slow
 def test_unsettled_choice_that_votes_is_refuted_by_a_run():
     with without(ablations.MOUNTING):
         output = refutation("mounting")
@@ -38,12 +39,14 @@ def test_slave_that_counts_as_a_holder_is_refuted_by_a_run():
     assert "breaks: acknowledged snapshots survive" in output
 
 
+@pytest.mark.slow
 def test_store_that_votes_with_an_unsettled_choice_is_refuted(monkeypatch):
     monkeypatch.setattr(step, "_prove", lambda *_: None)
     monkeypatch.setattr(making, "_unsettled_header", lambda _found, chosen: chosen)
     assert "the store votes with generation" in refutation("mounting")
 
 
+@pytest.mark.slow
 def test_store_that_counts_slaves_is_refuted(monkeypatch):
     monkeypatch.setattr(reclaim, "counts_as_holder", lambda n, full_node, _masters: n != full_node)
     assert "1 do without a copy, and in the model 0" in refutation("snapshots")

@@ -42,6 +42,7 @@ def visible(outcome):
     return tuple(entry[:3] if entry[0] == "got" else entry for entry in outcome.log), outcome.end, outcome.tree
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("repairs", [UPSTREAM, REPAIRED], ids=["upstream", "repaired"])
 def test_the_explored_orders_are_real_and_cover_random_schedules(repairs):
     draw = random.Random(1)
@@ -67,6 +68,7 @@ def test_the_stored_runs_are_runs_of_the_findings():
         assert synchronize(record.case(), applying(FINDINGS[label[:3]].shown_with)) == record.outcome()
 
 
+@pytest.mark.slow
 def test_the_advice_and_the_property_table_hold_on_recorded_cases():
     cases = [with_limit(record.case()) for record in [*recordings().values()][::50] if record.k != "wide"]
     assert sum(assumed(history_of(case, UPSTREAM)) for case in cases) > len(cases) / 2

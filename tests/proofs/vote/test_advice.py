@@ -23,18 +23,21 @@ def test_the_one_line_fix_is_rejected():
     assert found.startswith("wait_for_pending breaks the_scan_terminates")
 
 
+@pytest.mark.slow
 def test_the_exploration_alone_finds_the_hang():
     after = Repairs(wait_for_pending=True)
     runs = advice.compared_scans(Bounds((MASTER,) * 3, 3, (1,), 2), UPSTREAM, after)
     assert any("the_scan_terminates" in violated(run, after) - violated(run, UPSTREAM) for run in runs)
 
 
+@pytest.mark.slow
 def test_the_solver_alone_finds_a_worse_call():
     after = Repairs(counted_masters=True)
     call = next(advice.worse_calls(UPSTREAM, after))
     assert violated(call, after) - violated(call, UPSTREAM)
 
 
+@pytest.mark.slow
 def test_a_repair_of_2015_is_unsafe_alone():
     assert of_resolve.planner(2).regression(frozenset(), frozenset({"ranked_soft"}))
 

@@ -245,6 +245,7 @@ def calls():
     return list(Profile().cases("check", 2, 3000, 1))
 
 
+@pytest.mark.slow
 @both_versions
 def test_the_page_gives_check(repairs):
     assert any(call.nmasters is None for call in calls())
@@ -252,6 +253,7 @@ def test_the_page_gives_check(repairs):
         assert (check(call, repairs),) == answer(call, repairs), call
 
 
+@pytest.mark.slow
 @both_versions
 def test_the_page_gives_collect(repairs):
     for run in Profile(repairs).cases("collect", 1, 600, 1):

@@ -87,6 +87,7 @@ def test_recorded_calls_agree_with_the_original() -> None:
     assert summary["divergences"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [FEW, 20_000], ids=["by CPython", "in machine code"])
 def test_a_changed_answer_is_reported_with_its_row_and_field(tmp_path: Path, count: int) -> None:
     rng = random.Random(20150330)
@@ -152,6 +153,7 @@ def test_a_divergence_is_drawn_as_a_row_of_slots(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("from_stdin", [False, True])
 @pytest.mark.parametrize(
     "semantics", [REPAIRED, SEED._replace(majority_tid=True), REPAIRED._replace(ranked_soft=False)]
@@ -213,6 +215,7 @@ def test_unreadable_lines_are_all_counted_but_only_a_few_are_listed(tmp_path: Pa
     assert "(and 999 more lines of this file)" in run(path).stderr
 
 
+@pytest.mark.slow
 def test_a_truncated_file_is_checked_up_to_the_truncation(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl.xz"
     path.write_bytes(GOLDEN.read_bytes()[:300_000])
@@ -354,6 +357,7 @@ def test_interrupt_within_a_batch_keeps_the_divergences_found(
     assert summary["status"] == Status.DIFFER
 
 
+@pytest.mark.slow
 def test_a_fatal_read_error_says_that_the_rest_was_not_checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     damaged = tmp_path / "damaged.jsonl.xz"
     text = bytearray(GOLDEN.read_bytes())
@@ -367,6 +371,7 @@ def test_a_fatal_read_error_says_that_the_rest_was_not_checked(tmp_path: Path, m
     assert run(long).stderr.endswith("MiB; the rest of the file was not checked\n")
 
 
+@pytest.mark.slow
 def test_machine_code_that_contradicts_cpython_is_an_internal_error(monkeypatch: pytest.MonkeyPatch) -> None:
     rows = [vectors.KIND.decode(line.encode()) for line in golden()[: FEW + 1]]
     right = vectors.compiled_suspects

@@ -75,13 +75,13 @@ def test_every_kind_has_a_matrix_and_a_page(number: str, matrix: str) -> None:
     assert "\n## Counterexample" in rendering.markdown(entries()[number])
 
 
-@pytest.mark.parametrize(
-    "number", [pytest.param(number, marks=[pytest.mark.slow] * (number != "Q01")) for number in vote.FINDINGS]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("number", vote.FINDINGS)
 def test_a_finding_of_the_vote_is_found_again(number: str) -> None:
     assert json.loads(printed(number, "--reproduce", "--json"))["again"]["breaks"] in vote.FINDINGS[number].examples
 
 
+@pytest.mark.slow
 def test_reproduce_shows_the_properties_of_both_check_and_collect() -> None:
     lines = printed("Q01", "--reproduce").splitlines()
     assert {line.removeprefix("violated: ") for line in lines[1::2]} == vote.FINDINGS["Q01"].examples.keys()
@@ -140,6 +140,7 @@ def test_most_findings_of_the_decision_have_an_example_of_the_original() -> None
 OPERATION_FINDINGS = [number for number in FINDINGS if number not in DECISION_FINDINGS]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [OPERATION_FINDINGS[0], OPERATION_FINDINGS[-1]])
 def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(number: str) -> None:
     (command,) = [line.strip()[2:] for line in printed(number).splitlines() if line.strip().startswith("$ ")]
@@ -151,6 +152,7 @@ def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(numb
         assert (finished.returncode, finished.stderr) == (status, ""), asked
 
 
+@pytest.mark.slow
 def test_json_output_contains_every_finding() -> None:
     everything: dict[str, Any] = json.loads(printed("--json"))
     assert set(everything["findings"]) == set(FINDINGS)
@@ -226,6 +228,7 @@ def test_reproduce_requires_a_finding_number() -> None:
     assert "--reproduce needs the number of a finding, such as F01" in result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("finding", LITERAL_FINDINGS.values(), ids=lambda finding: finding.title)
 def test_a_defect_in_the_comments_is_shown_with_its_claims_and_lines(finding: LiteralFinding) -> None:
     number = next(number for number in PROTOCOL_NUMBERS if printed(number).startswith(f"{number}  {finding.title}\n"))

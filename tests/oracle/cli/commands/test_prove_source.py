@@ -41,6 +41,7 @@ def standings(result):
     return {claim["name"]: claim for claim in json.loads(result.stdout)["claims"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "slots", "shown"),
     [
@@ -63,6 +64,7 @@ def test_a_bug_is_refuted_with_the_fewest_slots(changes, slots, shown):
     assert shown in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [
@@ -75,6 +77,7 @@ def test_the_types_and_constants_of_the_header_count(change):
     assert prove(EXAMPLE, *CHECK, header=edited(HEADER, *change)).exit_code == 1
 
 
+@pytest.mark.slow
 def test_large_sizes_are_sampled_before_their_proof(monkeypatch):
     monkeypatch.setattr(proof, "SAMPLED_FROM", 1)
     result = prove(edited(EXAMPLE, "if (!is_voter(pmp", "if (i == 1 || !is_voter(pmp"), *CHECK, "--slots", "2")
@@ -82,6 +85,7 @@ def test_large_sizes_are_sampled_before_their_proof(monkeypatch):
     assert "a counterexample with 1 slot is not ruled out" in result.stdout
 
 
+@pytest.mark.slow
 def test_harmless_rewrites_are_proved():
     text = edited(
         EXAMPLE,
@@ -96,6 +100,7 @@ def test_harmless_rewrites_are_proved():
     assert (result.exit_code, result.stdout.count("holds for 0 to 2 slots")) == (0, 2)
 
 
+@pytest.mark.slow
 def test_another_way_to_resolve_is_proved_for_the_original_and_refuted_for_the_repairs():
     assert "proved for 0 to 4 slots" in prove(RESOLVE, "--semantics", "seed", "--slots", "4").stdout
     result = prove(RESOLVE, "--semantics", "+majority_tid")
@@ -137,6 +142,7 @@ ONE_NODE = """KKASSERT(cluster->nchains == 1); cluster->error = cluster->array[0
     cluster->focus = cluster->array[0].chain; return cluster->error;"""
 
 
+@pytest.mark.slow
 def test_a_one_node_port_needs_its_profile():
     text, header = (
         '#include "example_hammer2.h"\n' + as_check(ONE_NODE),
@@ -155,6 +161,7 @@ def test_the_one_node_profile_is_that_of_conform():
     assert all(profile.accepted(case)[1] == answer(claims.as_one_node_sees(case), UPSTREAM) for case in admitted)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "behaviour"),
     [
@@ -192,6 +199,7 @@ def test_an_output_that_keeps_its_old_value_is_refuted():
     assert "cluster.focus" in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "named"),
     [
@@ -222,6 +230,7 @@ def test_a_construct_outside_the_subset_is_named_with_its_line(body, named):
     assert re.search(rf"port\.c:3: .*{re.escape(named)}", result.stderr)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     [
@@ -253,6 +262,7 @@ static __inline int other(struct vnode *vp) { TAILQ_FOREACH(x, &y, z) { __asm("n
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "save",
     [
@@ -272,6 +282,7 @@ def test_a_kernel_file_is_read_as_it_was_saved(save):
     assert "hammer2_cluster_resolve at port.c:26\n" in result.stdout
 
 
+@pytest.mark.slow
 def test_the_report_says_what_was_read_and_what_was_assumed():
     Path("disk.h").write_text("enum { HAMMER2_PFSTYPE_SLAVE = 3 };\n#define HAMMER2_PFSTYPE_SUPROOT (1 << 3)\n")
     options = ("--semantics", "seed", "--slots", "1", "--header", "disk.h")
@@ -293,6 +304,7 @@ def test_a_timeout_is_undecided():
     assert "undecided for" in result.stdout
 
 
+@pytest.mark.slow
 def test_ctrl_c_reports_the_sizes_that_were_proved(monkeypatch):
     attempt = proof.Proof._attempt  # noqa: SLF001 - the place to interrupt
 
@@ -327,6 +339,7 @@ def test_the_options_need_a_source():
     assert "--slots needs --source" in run("prove", "--slots", "2").stderr
 
 
+@pytest.mark.slow
 def test_a_counterexample_is_replayed_on_the_compiled_port():
     needs("a C compiler")
     assert run("harness", "c-port-example").exit_code == 0
@@ -350,6 +363,7 @@ def test_the_previous_ddflag_takes_every_value():
     assert "ddflag: expected" in result.stdout
 
 
+@pytest.mark.slow
 def test_the_high_bits_of_a_wide_output_count():
     text = edited(EXAMPLE, "| granted;", "| granted | 1UL << 32;")
     result = prove(text, *CHECK, header=edited(HEADER, "uint32_t\t\tflags;\n\tint", "uint64_t flags; int"))
@@ -357,17 +371,20 @@ def test_the_high_bits_of_a_wide_output_count():
     assert "cluster.flags is left without a valid value" in result.stdout
 
 
+@pytest.mark.slow
 def test_outputs_are_not_compared_after_a_failed_assertion():
     early = "cluster->flags &= ~(HAMMER2_CLUSTER_RDHARD | HAMMER2_CLUSTER_WRHARD); cluster->focus = NULL;"
     options = ("--decision", "check", "--semantics", "+clear_flags", "--slots", "1")
     assert prove(edited(EXAMPLE, "cluster->focus = NULL;", early), *options).exit_code == 0
 
 
+@pytest.mark.slow
 def test_the_one_node_profile_includes_the_super_root():
     text = edited(EXAMPLE, "voters += is_voter(type);", "voters += is_voter(type); KKASSERT(type != 8);")
     assert "suproot" in prove(text, *CHECK, "--profile", "one-node").stdout
 
 
+@pytest.mark.slow
 def test_a_result_is_printed_before_larger_sizes_are_tried(monkeypatch):
     attempt = proof.Proof._attempt  # noqa: SLF001 - the place to look at the output
 
@@ -386,6 +403,7 @@ def test_a_syntax_error_inside_a_function_has_its_own_line():
     assert f"port.c:{line}: cannot parse" in prove(edited(EXAMPLE, "holders++", "holders +"), *CHECK).stderr
 
 
+@pytest.mark.slow
 def test_the_printed_command_repeats_the_compiler_and_its_options(monkeypatch):
     needs("a C compiler")
     monkeypatch.setenv("CC", "cc -funsigned-char")
@@ -399,6 +417,7 @@ def test_the_printed_command_repeats_the_compiler_and_its_options(monkeypatch):
     assert "--assume atomic_set_int" in command
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "usual", "status"), [("HAMMER2_CHECK_NULL", "1", 1), ("HAMMER2_CITEM_NULL", "4", 2)])
 def test_a_literal_in_place_of_a_renumbered_constant_is_not_proved(name, usual, status):
     header = re.sub(rf"{name}\s+\w+", f"{name} 8", HEADER)
@@ -409,6 +428,7 @@ PROPERTIES = ("--decision", "check", "--properties-only", "--slots", "2")
 HAS_A_PFS = "pmp != NULL || cluster->nchains == 0"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("asserted", ["pmp == NULL", "cluster->nchains < 2"])
 def test_a_property_that_a_panic_keeps_out_of_reach_is_vacuous(asserted):
     result = prove(edited(EXAMPLE, HAS_A_PFS, asserted), *PROPERTIES, "success_needs_a_quorum")
@@ -438,6 +458,7 @@ def test_the_repaired_example_reaches_every_hypothesis():
     assert "18 of 18 properties proved" in result.stdout
 
 
+@pytest.mark.slow
 def test_a_property_of_several_nodes_fails_a_one_node_port_only_if_it_is_named():
     options = ("--decision", "check", "--properties-only", "--profile", "one-node")
     result = prove(as_check(ONE_NODE), *options)

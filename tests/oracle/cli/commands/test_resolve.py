@@ -176,6 +176,7 @@ def test_a_bad_argument_is_refused_with_field_value_and_range(command: str) -> N
     assert result.stdout == ""
 
 
+@pytest.mark.slow
 @given(configurations(), ANY_SEMANTICS)
 def test_the_command_agrees_with_the_resolve_function(configuration: Configuration, semantics: Semantics) -> None:
     answer = json_report(f"--semantics={describe(semantics)} {shlex.join(arguments(configuration))}")
@@ -211,6 +212,7 @@ def test_every_error_and_denied_access_has_a_reason(configuration: Configuration
             assert configuration.slots[verdict.focus].error == verdict.error
 
 
+@pytest.mark.slow
 @given(configurations())
 def test_a_disabled_repair_is_not_mentioned(configuration: Configuration) -> None:
     whole = explain(configuration, SEED)
@@ -225,6 +227,7 @@ def test_the_focus_is_a_counted_member_or_the_prior_focus(configuration: Configu
         assert explanation.parts[focus].counted or explanation.focus_why.startswith("kept from before")
 
 
+@pytest.mark.slow
 @given(configurations(), ANY_SEMANTICS)
 def test_the_counted_masters_equal_the_number_of_votes(configuration: Configuration, semantics: Semantics) -> None:
     explanation = explain(configuration, semantics)
@@ -236,6 +239,7 @@ def test_the_counted_masters_equal_the_number_of_votes(configuration: Configurat
     assert sum(counted) == explanation.agreed.nmasters
 
 
+@pytest.mark.slow
 @given(configurations(), st.sampled_from([SEED, REPAIRED]), st.data())
 def test_an_ignored_member_does_not_affect_focus_or_access(
     configuration: Configuration, semantics: Semantics, data: st.DataObject

@@ -102,6 +102,7 @@ def test_a_half_copied_leaf_is_shown_as_mixed() -> None:
     assert notation.data(model.setup, 1) == "1"
 
 
+@pytest.mark.slow
 def test_tid_renumbering_has_its_own_row_so_no_step_lowers_a_tid() -> None:
     model, cycle = starvation_cycle()
     assert [line[1] for line in rows(model, cycle)].count(f"({RENUMBERED})") == 1
@@ -129,6 +130,7 @@ def test_only_identical_traces_are_grouped() -> None:
     assert [*together([("a", 1), ("b", 2), ("c", 1)])] == [(["a", "c"], 1), (["b"], 2)]
 
 
+@pytest.mark.slow
 def test_tables_are_not_wrapped_in_a_pipe() -> None:
     printed = run_explore("protocol", "--clients", "2", "--without", "flush-before-ack").stdout
     drawn = [line for line in printed.splitlines() if line.startswith("│")]
@@ -225,6 +227,7 @@ def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
     assert "the interpreter, some 100 MiB, comes on top" in output
 
 
+@pytest.mark.slow
 def test_a_search_that_stopped_early_does_not_call_a_witness_unreachable() -> None:
     output = run_explore("protocol", "--semantics", "seed").output
     assert re.search(r"all writes are acknowledged +not so far", output)

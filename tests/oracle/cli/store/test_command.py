@@ -72,6 +72,7 @@ def test_names_are_bytes(store: Path) -> None:
     assert "1 to 255 bytes" in refused("put", store, "/dev/null", "n" * 256)
 
 
+@pytest.mark.slow
 def test_rm_removes_a_file_but_not_from_a_snapshot(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"before")
     good("snapshot", store, "then")
@@ -246,6 +247,7 @@ def test_get_writes_through_links_and_into_devices_and_replaces_neither(store: P
         assert cat.communicate()[0] == b"content"
 
 
+@pytest.mark.slow
 def test_failed_get_keeps_the_existing_target(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "a", stdin=bytes(100_000))
     assert refused("get", store, "a", "/dev/full") == "/dev/full: No space left on device"
@@ -268,6 +270,7 @@ def bash(script: str, command: Path, *arguments: Path) -> "subprocess.CompletedP
     )
 
 
+@pytest.mark.slow
 def test_full_host_disk_prints_one_line_and_loses_nothing(store: Path, tmp_path: Path) -> None:
     """A file size limit simulates the full disk: the images are sparse, and writes beyond the limit fail."""
     good("put", store, "-", "a", stdin=b"before" * 1000)
@@ -285,6 +288,7 @@ def test_full_host_disk_prints_one_line_and_loses_nothing(store: Path, tmp_path:
     assert good("get", store, "a") == (tmp_path / "big").read_bytes()
 
 
+@pytest.mark.slow
 def test_interrupted_put_is_reported_and_changes_nothing(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "a", stdin=b"before")
     os.mkfifo(tmp_path / "pipe")
@@ -321,6 +325,7 @@ def test_interrupt_is_reported_even_if_cleanup_fails(store: Path) -> None:
         cluster.run(half_way())
 
 
+@pytest.mark.slow
 def test_progress_is_shown_on_a_terminal(store: Path, tmp_path: Path) -> None:
     (tmp_path / "big").write_bytes(bytes(1 << 20))
     commands: list[list[str | Path]] = [

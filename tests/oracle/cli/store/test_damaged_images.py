@@ -94,6 +94,7 @@ def corrupt(image: Path, what: bytes) -> None:
     image.write_bytes(content)
 
 
+@pytest.mark.slow
 def test_every_command_names_a_node_that_fails_during_it(store: Path, tmp_path: Path) -> None:
     data = {b"small": b"small content", b"large": b"large content" * 10_000}
     for file, content in data.items():
@@ -256,6 +257,7 @@ main(["store", "init", directory, "--masters", "3", "--size", "1M"])
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moments", [["make"], ["replace"], ["replace", "unlink"]], ids=" ".join)
 def test_init_can_be_repeated_after_a_kill(tmp_path: Path, moments: list[str]) -> None:
     """Kill init after it has created two images, renamed two, or removed two of an earlier init."""

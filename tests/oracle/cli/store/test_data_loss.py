@@ -94,6 +94,7 @@ def test_the_space_of_a_deleted_snapshot_is_freed_for_the_resync(store):
     heals(store)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", [b"MARKER", b"precious", b"ROOT"], ids=["data", "inode", "root"])
 def test_one_good_copy_of_each_block_is_enough(store, text):
     fail(store, "2")
@@ -103,6 +104,7 @@ def test_one_good_copy_of_each_block_is_enough(store, text):
     heals(store)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length", [1, 5], ids=["name recovered", "name lost"])
 @pytest.mark.parametrize("rebuild_first", [False, True])
 def test_a_lost_inode_blocks_neither_listing_nor_rebuilding(store, rebuild_first, length):
@@ -122,6 +124,7 @@ def test_a_lost_inode_blocks_neither_listing_nor_rebuilding(store, rebuild_first
     heals(store)
 
 
+@pytest.mark.slow
 def test_a_lost_directory_block_is_named_and_can_be_removed(store):
     with hammer2_cluster.open(store) as cluster:
         for n in range(20):
@@ -154,6 +157,7 @@ def test_a_refused_remove_never_takes_effect(store):
     assert good("get", store, "precious") == DATA
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("away", ["", "2"])
 @pytest.mark.parametrize("text", [b"MARKER", b"precious"])
 def test_replace_saves_the_last_good_copy(store, text, away):
@@ -187,6 +191,7 @@ def restore_after_a_write(store, witness, restored):
         (store / f"{node}.img").write_bytes(image)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "first", [("put", "-", "other"), ("get", "precious"), ("replace", "2")], ids=lambda command: command[0]
 )
@@ -198,6 +203,7 @@ def test_a_restored_image_does_not_outvote_an_acknowledged_write(store, witness,
     assert good("get", store, "precious") == b"second"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("writes", [1, 2])
 @pytest.mark.parametrize("restored", ["1", "12"])
 def test_two_histories_are_refused_until_the_operator_chooses(store, restored, writes):
@@ -254,6 +260,7 @@ def test_status_says_writable_only_if_it_is(store, how):
     assert status(store)["writable"]
 
 
+@pytest.mark.slow
 def test_names_cannot_control_the_terminal(store):
     name = "\x1b[2J\n[bold]"
     good("put", store, "-", name, stdin=b"HOSTILE" * 200)

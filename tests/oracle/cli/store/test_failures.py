@@ -170,6 +170,7 @@ def test_resync_names_a_node_that_it_cannot_update_with_the_reason(store: Path) 
     assert "write error" in result.stdout
 
 
+@pytest.mark.slow
 def test_each_absence_of_a_node_begins_an_epoch_so_that_no_tid_is_used_twice(store: Path) -> None:
     epochs = []
     for away in ("0", "1", "2", "1"):
@@ -194,6 +195,7 @@ def test_two_masters_with_different_versions_are_queued_and_the_newer_one_wins(t
     assert good("get", store, "f") == b"two"
 
 
+@pytest.mark.slow
 def test_slaves_that_went_away_in_many_epochs_are_all_brought_into_sync(tmp_path: Path) -> None:
     store = tmp_path / "many"
     good("init", store, "--masters", "1", "--slaves", "7", "--size", "1M")

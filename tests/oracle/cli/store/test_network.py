@@ -208,6 +208,7 @@ def test_the_node_command_serves_an_image_until_sigterm(store):
     assert server.returncode == 0
 
 
+@pytest.mark.slow
 def test_an_open_client_follows_new_keys(store, tmp_path):
     make_keys(keys := tmp_path / "keys")
     with ExitStack() as stack:
@@ -224,6 +225,7 @@ def test_an_open_client_follows_new_keys(store, tmp_path):
             assert cluster.get("a") == b"x"
 
 
+@pytest.mark.slow
 def test_damage_is_reported_to_every_client_until_a_repair_even_after_a_restart(store, tmp_path):
     good("put", store, "-", "a", stdin=b"marker" * 200)
     (store / "1.img").write_bytes((store / "1.img").read_bytes().replace(b"marker", b"market"))

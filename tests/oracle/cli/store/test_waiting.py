@@ -45,6 +45,7 @@ def test_every_command_is_covered():
     assert {*store_group.commands} == {*NEED_A_QUORUM, *INSPECT, *CONFIGURE}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", NEED_A_QUORUM)
 def test_command_waits_only_with_the_flag(store, in_pauses, command):
     def reconnect():
@@ -57,6 +58,7 @@ def test_command_waits_only_with_the_flag(store, in_pauses, command):
     good("--wait-for-quorum", command, store, *NEED_A_QUORUM[command])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", NEED_A_QUORUM)
 def test_wait_ends_at_the_timeout(store, in_pauses, command):
     lose_quorum(store)
@@ -66,6 +68,7 @@ def test_wait_ends_at_the_timeout(store, in_pauses, command):
     assert "timed out after 1000 s; it had waited because of" in result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", sorted({*NEED_A_QUORUM, *INSPECT} - {"replace", "status"}))
 def test_timeout_holds_without_a_wait(store, command):
     result = run("--timeout", "0", command, store, *(NEED_A_QUORUM | INSPECT)[command])

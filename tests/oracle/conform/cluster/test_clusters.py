@@ -69,6 +69,7 @@ def test_only_the_strict_profile_orders_timed_out_changes(steps):
     assert not ghost.judge(*read("a", None)).unavailable, "a value cannot disappear in either profile"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("behaviour", ["election", "late", "reordered"])
 def test_legal_timeouts_pass_by_default_and_fail_the_strict_profile(behaviour):
     report, verdicts = conform("", [*DICTIONARY, behaviour])
@@ -78,6 +79,7 @@ def test_legal_timeouts_pass_by_default_and_fail_the_strict_profile(behaviour):
         assert judge_program(story("crash 0, put a 1"), examination, Guarantees(strict=True)).unavailable
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", ["stale", "early", "lost-on-crash", "minority", "refused-but-done", "cached"])
 def test_the_default_profile_detects_unsafe_clusters(bug):
     report, (safety, _) = conform("--recovery-window 0.1", [sys.executable, str(PORTS / "small_cluster.py"), bug])
@@ -85,6 +87,7 @@ def test_the_default_profile_detects_unsafe_clusters(bug):
     assert run("replay", "divergences").exit_code == 1
 
 
+@pytest.mark.slow
 def test_a_divergence_is_replayed_with_its_profile():
     report, _ = conform("--profile strict", [*DICTIONARY, "election"])
     assert "--profile strict" in report["reproduce"]
@@ -99,6 +102,7 @@ def test_a_run_without_faults_is_undecided(options):
     assert "every fault was skipped" in report["stopped"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["--fault-rounds 0", "--concurrent-only --fault-rounds 1"])
 def test_availability_is_a_separate_verdict(options, tmp_path):
     options += " --recovery-window 0.5 --junit report.xml --html report.html"
@@ -108,6 +112,7 @@ def test_availability_is_a_separate_verdict(options, tmp_path):
     assert "safety passed, availability failed" in (tmp_path / "report.html").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("behaviour", "timeout", "reason"), [("hangs", 2, "no reply to "), ("raises", 60, "out of luck")]
 )
@@ -154,6 +159,7 @@ def test_replay_of_a_history_prints_what_to_run_in_one_line():
     assert run("replay", "divergences").stderr.endswith(" --html timeline.html`\n")
 
 
+@pytest.mark.slow
 def test_replay_runs_the_divergences_beside_a_history():
     conform("--profile strict", [*DICTIONARY, "election"])
     Path("divergences/history.jsonl").write_text('{"process": 0, "type": "invoke", "f": "read"}\n')

@@ -115,6 +115,7 @@ def test_our_cluster_passes_with_manual_or_automatic_resync(words: list[str], ru
     assert report.tally.counts[CaseResult.AGREES] > len(SCRIPTED) + plan.lives // 4  # any seed leaves some that run
 
 
+@pytest.mark.slow
 def test_our_cluster_fails_if_it_acknowledges_before_flushing() -> None:
     examination = Examination([CLUSTER[0], "-O", CLUSTER[1], "flush_before_ack"], 60)  # -O: without contracts
     judgement = judge_program(SMOKE["nothing is acknowledged before a majority has flushed it"], examination)
@@ -122,6 +123,7 @@ def test_our_cluster_fails_if_it_acknowledges_before_flushing() -> None:
     assert violated_rules([judgement]) == {"every_majority_of_intact_media_yields_what_was_acknowledged"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_faulty_cluster_violates_its_rule_with_a_minimal_scenario(bug: str) -> None:
     report = conformance_report(bug)
@@ -168,6 +170,7 @@ def test_protocol_errors_are_distinguished_from_divergences(bug: str, message: s
     assert str(judgement.reply) == message
 
 
+@pytest.mark.slow
 def test_repeated_failures_are_all_counted_but_reported_once() -> None:
     report = conformance_report("dies")
     assert report.tally.counts[CaseResult.MISBEHAVED] == len(SMOKE)
@@ -196,6 +199,7 @@ def stub_port(*capabilities: str) -> Examination:
     return cast("Examination", SimpleNamespace(introduction=handshake))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("capabilities", [[], ["clients"], ["replace"], ["clients", "replace"]])
 def test_scenarios_use_only_declared_capabilities(monkeypatch: pytest.MonkeyPatch, capabilities: list[str]) -> None:
     asked: list[Program] = []
@@ -426,6 +430,7 @@ def test_shrinking_keeps_the_violated_rule() -> None:
 # ---- records
 
 
+@pytest.mark.slow
 def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
     report = conformance_report("reused-tid")
     divergences = records(report, [*PORT, "reused-tid"], "conform ...")
@@ -448,6 +453,7 @@ def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
     assert page(report, divergences, []).count("<section>") == len(divergences)
 
 
+@pytest.mark.slow
 def test_a_step_that_is_not_answered_is_drawn_too() -> None:
     [divergence, *_] = records(conformance_report("dies"), PORT, "conform ...")
     assert isinstance(divergence, ScenarioDivergence)
@@ -520,6 +526,7 @@ def test_scripted_scenarios_are_distinct_and_end_with_an_observation() -> None:
         assert len({*contents}) == len(contents)
 
 
+@pytest.mark.slow
 def test_the_command_line_draws_nodes_as_columns_and_steps_as_rows(tmp_path: Path) -> None:
     words = ["conform", "--examples", "0", "--", *PORT, "forgets"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
@@ -558,6 +565,7 @@ def test_the_drawing_shows_which_nodes_are_up() -> None:
     assert [row.result for row in drawing] == ["", "", "", "'1'"]
 
 
+@pytest.mark.slow
 def test_every_violated_rule_cites_a_claim() -> None:
     assert all(judgement.standing in GOOD for judgement in failures(conformance_report()))
     rules = {

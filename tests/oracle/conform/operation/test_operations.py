@@ -81,6 +81,7 @@ def first_failure(report: Report) -> OperationJudgement:
     return judgement
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("semantics", ["seed", "repaired"])
 def test_a_correct_port_passes(semantics: str) -> None:
     report = conformance_report(semantics)
@@ -162,6 +163,7 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
     assert sum(result is CaseResult.DIFFERS for result in found.values()) > 0.5 * len(families)
 
 
+@pytest.mark.slow
 def test_a_wrong_call_does_not_require_a_restart() -> None:
     report = conformance_report("repaired", "repaired", "wrong-argument")
     assert list(report.tally.like) == [NOBODY]
@@ -173,6 +175,7 @@ def test_a_wrong_call_does_not_require_a_restart() -> None:
     assert report.tally.counts[CaseResult.DIFFERS] > 10
 
 
+@pytest.mark.slow
 def test_a_port_that_claims_missing_repairs_fails() -> None:
     report = conformance_report("seed", "repaired")
     assert report.status == Status.DIFFER
@@ -205,6 +208,7 @@ def test_protocol_errors_are_distinguished_from_divergences(
     assert str(first_failure(report).reply).startswith(message)
 
 
+@pytest.mark.slow
 def test_a_port_may_abort_where_the_original_asserts() -> None:
     report = conformance_report("seed", "seed", "dies", plan=QUICK._replace(programs=150))
     assert report.status == Status.AGREE
@@ -212,12 +216,14 @@ def test_a_port_may_abort_where_the_original_asserts() -> None:
     assert report.tally.not_asked > 0
 
 
+@pytest.mark.slow
 def test_skipped_operations_are_counted_with_their_reason() -> None:
     report = conformance_report("repaired", "repaired", "skip")
     assert report.status == Status.AGREE
     assert dict(report.tally.reasons) == {"lookups are not ported yet": report.tally.counts[CaseResult.SKIPPED]}
 
 
+@pytest.mark.slow
 def test_a_failure_found_by_random_runs_is_shrunk() -> None:
     plan = QUICK._replace(programs=1, lives=60, seed=1)
     report = conformance_report("repaired", "repaired", "wrong-state", plan=plan)
@@ -243,6 +249,7 @@ def test_each_operation_starts_from_the_state_before_its_step() -> None:
         assert next(asked, None) is None
 
 
+@pytest.mark.slow
 def test_fault_free_cases_are_unique_and_cover_the_operations() -> None:
     asked = list(fault_free_cases(REPAIRED, 60))
     assert len({msgspec.json.encode([case.question, case.calls]) for case in asked}) == len(asked)
@@ -332,6 +339,7 @@ conform.serve("port", "1", "seed", lambda question: conform.Answer(None, 99, 0),
 """
 
 
+@pytest.mark.slow
 def test_unexplained_decisions_are_reported_for_a_port_that_offers_operations(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -340,6 +348,7 @@ def test_unexplained_decisions_are_reported_for_a_port_that_offers_operations(
     assert (run_conformance([sys.executable, "-c", PORT_WITHOUT_OPERATIONS], plan).unexplained or 0) > 0
 
 
+@pytest.mark.slow
 def test_an_unobservable_repair_is_taken_as_claimed_and_listed() -> None:
     claimed = SEED._replace(emptied_slot=True, valid_data=True)
     found = infer([Observation(question, predicted_reply(SEED, question)) for question in questions()], claimed)
@@ -367,6 +376,7 @@ def test_inference_for_a_partial_port_fits_the_ported_operations() -> None:
     assert all(predicted_reply(SEED, case).done == case.expected for case in asked if not case.asserts)
 
 
+@pytest.mark.slow
 def test_a_contract_violation_is_never_the_expected_outcome() -> None:
     outcomes = {said.done.outcome for question in questions() if (said := predicted_reply(REPAIRED, question)).done}
     assert "ok" in outcomes
@@ -384,6 +394,7 @@ def test_the_resolve_operation_agrees_with_the_resolve_function() -> None:
             assert after is None or (after.error, after.flags) == (verdict.error, verdict.flags)
 
 
+@pytest.mark.slow
 def test_the_command_line_draws_the_call(tmp_path: Path) -> None:
     words = ["conform", "--programs", "3", "--examples", "0", "--", *PORT, "repaired", "repaired", "wrong-argument"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)

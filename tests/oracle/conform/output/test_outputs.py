@@ -67,6 +67,7 @@ def test_a_correct_port_passes_all_junit_cases(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.slow
 def test_every_divergence_is_a_failed_junit_case(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "repaired", "seed")
     failed = [case for case in suite.findall("testcase") if case.get("classname") == "conform.divergences"]
@@ -90,6 +91,7 @@ def test_an_abandoned_run_is_a_junit_error(tmp_path: Path) -> None:
     assert {element.get("message") for element in suite.iter("failure")} >= {"exited: exit status 7"}
 
 
+@pytest.mark.slow
 def test_text_from_a_port_is_escaped_in_xml_and_html(tmp_path: Path) -> None:
     report, divergences = conformance_result("repaired", "seed")
     strange = Report(
@@ -136,6 +138,7 @@ def test_a_picture_has_a_column_for_each_node_and_shows_what_differs() -> None:
             assert (value.expected != value.got) == value.differs
 
 
+@pytest.mark.slow
 def test_one_run_writes_junit_and_html(tmp_path: Path) -> None:
     words = ["conform", "--slots", "1", "--examples", "0", "--junit", "j.xml", "--html", "p.html"]
     words += ["--timeout", "60", "--", *FAKE, "seed"]
@@ -144,6 +147,7 @@ def test_one_run_writes_junit_and_html(tmp_path: Path) -> None:
     assert {path.name for path in tmp_path.iterdir()} == {"j.xml", "p.html"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [["--semantics", "repaired"], ["--baseline", "known.json"]])
 def test_a_port_of_the_vote_gets_the_same_files(tmp_path: Path, options: list[str]) -> None:
     (tmp_path / "known.json").write_text("{}")
@@ -158,6 +162,7 @@ def test_a_port_of_the_vote_gets_the_same_files(tmp_path: Path, options: list[st
         assert f"replay divergences/{file.name}" in text
 
 
+@pytest.mark.slow
 def test_an_unwritable_page_gets_a_one_line_error_after_the_report(tmp_path: Path) -> None:
     words = [
         "conform",

@@ -99,6 +99,7 @@ def test_a_claim_about_an_operation_is_checked_by_its_contract(claim: str) -> No
     assert any(check.name.partition(".")[0] in ledger.OPERATIONS for check in all_checks()[claim])
 
 
+@pytest.mark.slow
 def test_a_mark_with_an_unknown_claim_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for part in ("impl", "proofs", "oracle"):
         (tmp_path / part).symlink_to(ledger.ROOT / part)
@@ -194,6 +195,7 @@ def test_step_inputs_include_every_loaded_module_but_not_all_sources(command: tu
     assert not {"tests", "service.py"} & {part for file in all_checks for part in file.relative_to(ledger.ROOT).parts}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [("python", "-m", "pytest"), ("python", "tools/mutate_contracts.py"), ("python", "tools/mutate_claims.py")],
@@ -202,6 +204,7 @@ def test_a_step_with_unknown_inputs_depends_on_all_sources(command: tuple[str, .
     assert evidence.files_of(command) == evidence.every_source()
 
 
+@pytest.mark.slow
 def test_step_inputs_include_the_data_files_that_it_names() -> None:
     stored = ledger.ROOT / "proofs" / "hammer2_proofs" / "results" / "exploration.json"
     assert stored in evidence.files_of(("python", "-m", "hammer2_proofs.protocol.verification"))
@@ -301,12 +304,14 @@ def test_json_output_lists_claims_results_and_checks() -> None:
     assert {check["by"] for check in one["checks"]} == {"protocol", "tests/cluster/replication/test_resync.py"}
 
 
+@pytest.mark.slow
 def test_an_unknown_claim_is_a_usage_error() -> None:
     refused = run("C99")
     assert refused.exit_code == Status.BAD_INPUT
     assert "unknown claim 'C99', expected C01 to C97" in refused.stderr
 
 
+@pytest.mark.slow
 def test_pytest_stores_the_results_of_tests_marked_with_claims(tmp_path: Path) -> None:
     test = "tests/cluster/test_single_node.py::test_single_node_needs_no_task_and_no_queue"
     kept = tmp_path / "tests.json"
@@ -316,6 +321,7 @@ def test_pytest_stores_the_results_of_tests_marked_with_claims(tmp_path: Path) -
     assert json.loads(kept.read_text()) == {"sources": "these", "outcomes": {test: "passed"}}
 
 
+@pytest.mark.slow
 def test_an_invariant_that_no_exploration_evaluates_is_not_a_check(monkeypatch: pytest.MonkeyPatch) -> None:
     every = {check.name for its in all_checks().values() for check in its}
     assert "a_pass_skips_a_subtree" in every
@@ -328,6 +334,7 @@ def test_an_invariant_that_no_exploration_evaluates_is_not_a_check(monkeypatch: 
     assert "a_pass_skips_a_subtree" not in fewer
 
 
+@pytest.mark.slow
 def test_an_unused_invariant_is_not_a_check(monkeypatch: pytest.MonkeyPatch) -> None:
     for home, module in ((cluster_rules, cluster_rules.__name__), (Judge, Judge.__module__)):
         invariant = FunctionType((lambda _: True).__code__, {"__name__": module}, "never_called")
@@ -348,6 +355,7 @@ def test_the_digest_depends_on_file_contents_and_names(tmp_path: Path, monkeypat
     assert evidence.digest([one]) != before
 
 
+@pytest.mark.slow
 def test_a_gap_is_reported_once() -> None:
     entry = claims.page().partition("**C03**")[2].partition("**C04**")[0]
     for text in (run("C03").stdout, entry):
@@ -355,6 +363,7 @@ def test_a_gap_is_reported_once() -> None:
         assert "not modelled" not in text
 
 
+@pytest.mark.slow
 def test_a_check_that_has_not_run_is_not_called_proved() -> None:
     shown = run("C36").stdout
     assert "not run: properties" in shown.splitlines()

@@ -26,6 +26,7 @@ def edit(file, old, new):
     file.write_text(file.read_text().replace(old, new, 1))
 
 
+@pytest.mark.slow
 def test_the_text_of_a_step_covers_its_comments_and_all_data_but_not_other_modules(copy):
     schedules = evidence.text_of(SCHEDULES)
     matrix = evidence.text_of(MATRIX)
@@ -36,6 +37,7 @@ def test_the_text_of_a_step_covers_its_comments_and_all_data_but_not_other_modul
     assert evidence.text_of(MATRIX) != matrix
 
 
+@pytest.mark.slow
 def test_comments_and_docstrings_invalidate_nothing(copy):
     before = evidence.sources_of(SCHEDULES), evidence.digest(evidence.every_source())
     edit(copy / CONTROL, '"""', '# A comment.\n\n"""More words. ')
@@ -43,6 +45,7 @@ def test_comments_and_docstrings_invalidate_nothing(copy):
     assert (evidence.sources_of(SCHEDULES), evidence.digest(evidence.every_source())) == before
 
 
+@pytest.mark.slow
 def test_a_logic_edit_invalidates_only_the_results_that_depend_on_it(copy):
     schedules = evidence.sources_of(SCHEDULES)
     matrix = evidence.sources_of(MATRIX)
@@ -69,6 +72,7 @@ def test_a_released_module_path_has_the_inputs_of_the_new_one():
     assert evidence.files_of(("python", "-m", "hammer2_proofs.matrix")) == evidence.files_of(MATRIX)
 
 
+@pytest.mark.slow
 def test_modules_that_are_loaded_by_name_are_inputs():
     inputs = evidence.files_of(("hammer2-cluster", "check", "data/golden/traces-public.jsonl.xz"))
     assert ROOT / "impl/hammer2_cluster/operations/topology.py" in inputs
@@ -77,6 +81,7 @@ def test_modules_that_are_loaded_by_name_are_inputs():
     assert ROOT / "tests/conftest.py" not in inputs
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("statement", ["import hammer2_cluster", "from hammer2_cluster import create"])
 def test_the_lazy_api_is_an_input_only_of_its_users(copy, statement):
     api = copy / "impl/hammer2_cluster/api/opening.py"

@@ -57,7 +57,7 @@ def fuzz(minutes=0.001):
     return CliRunner().invoke(main, ["fuzz", "--machine=resolve", "--jobs=1", "--seed=1", f"--minutes={minutes}"])
 
 
-@pytest.mark.parametrize("fault", ["step", "teardown"])
+@pytest.mark.parametrize("fault", ["step", pytest.param("teardown", marks=pytest.mark.slow)])
 def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fault):
     monkeypatch.setattr(Counter, "fault", fault)
     monkeypatch.setattr("time.perf_counter", itertools.count(step=60.0).__next__)  # a very busy machine

@@ -262,6 +262,7 @@ def test_a_signal_stops_the_tests_and_records_the_campaign(suite: Path, tmp_path
     assert (record.seed, record.outcome, record.rounds, record.failing) == (5, "stopped", 0, [])
 
 
+@pytest.mark.slow
 def test_selecting_no_property_test_is_a_usage_error(suite: Path, tmp_path: Path) -> None:
     suite.write_text("def test_nothing_random():\n    pass\n")
     finished = run_script(tmp_path / "kept", "-n0", str(suite))
@@ -269,6 +270,7 @@ def test_selecting_no_property_test_is_a_usage_error(suite: Path, tmp_path: Path
     assert finished.stderr == "hammer2-cluster: no property-based test was selected\n"
 
 
+@pytest.mark.slow
 def test_a_mistyped_option_is_not_recorded_as_a_failure(suite: Path, tmp_path: Path) -> None:
     finished = run_script(tmp_path / "kept", "-n0", str(suite), "--sed=3")
     assert (finished.returncode, "--sed" in finished.stderr) == (2, True)

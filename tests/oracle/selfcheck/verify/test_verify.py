@@ -208,6 +208,7 @@ def test_the_limit_counts_cpu_time_and_a_deadlock_ends_too(monkeypatch, code, fa
     assert (result.status, result.summary) == (status, expected_summary)
 
 
+@pytest.mark.slow
 def test_cpu_time_includes_children_and_is_compared_with_the_budget() -> None:
     spinning_child = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {SPINS.command[2]!r}])"
     step = Step("child", ("python", "-c", spinning_child), 0)
@@ -216,6 +217,7 @@ def test_cpu_time_includes_children_and_is_compared_with_the_budget() -> None:
     assert result.cpu_seconds >= 0.3
 
 
+@pytest.mark.slow
 def test_a_budget_overrun_is_reported_without_failing() -> None:
     status, screen = run(SPINS, verbose=True)
     assert status == PASSED
