@@ -47,6 +47,7 @@ def test_files_and_snapshots_survive_reopening(tmp_path):
         cluster.names()
 
 
+@pytest.mark.slow
 def test_an_overwrite_leaves_nothing_of_the_old_content_and_spares_snapshots(tmp_path):
     contents = [b"a" * 512, b"b", b"", b"c" * 513, b"d" * 100, b"e" * 70_000, b"f" * 513, b"g" * 512, b"h" * 512]
     with h2.create(tmp_path / "store") as cluster:
@@ -75,7 +76,7 @@ def test_resync_counts_the_damaged_blocks_that_it_rewrites(tmp_path):
     image = tmp_path / "1.img"
     image.write_bytes(image.read_bytes().replace(b"marker", b"broken"))
     with h2.open(tmp_path, auto_resync=False) as cluster:
-        assert [(it.in_step, it.copied) for it in cluster.resync()] == [(True, 0), (True, 1), (True, 0)]
+        assert [(report.in_step, report.copied) for report in cluster.resync()] == [(True, 0), (True, 1), (True, 0)]
 
 
 def test_a_view_with_strides_is_content():
@@ -124,6 +125,7 @@ def test_a_hung_disk_is_a_timeout_and_the_cluster_stays_usable(tmp_path, monkeyp
         assert cluster.names() == ["next"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reopens", [False, True])
 def test_a_read_beside_two_full_disks_warns_of_their_errors_and_of_the_node_that_is_ahead(
     tmp_path, monkeypatch, reopens
@@ -157,11 +159,13 @@ def test_a_read_beside_two_full_disks_warns_of_their_errors_and_of_the_node_that
         assert not cluster.warnings
 
 
-@pytest.mark.parametrize("bad", ["1", b"1", [1], -1, math.nan, 1j, Decimal(1), 10**400], ids=lambda it: f"{it!r:.12}")
+@pytest.mark.parametrize(
+    "bad", ["1", b"1", [1], -1, math.nan, 1j, Decimal(1), 10**400], ids=lambda value: f"{value!r:.12}"
+)
 def test_a_bad_timeout_gets_one_error_everywhere(tmp_path, bad):
     with h2.create(tmp_path, size=SIZE) as cluster:
         calls = [cluster.names, cluster.snapshots, cluster.resync, partial(cluster.replace, 0)]
-        calls += [partial(it, "a") for it in (cluster.get, cluster.size, cluster.remove, cluster.snapshot)]
+        calls += [partial(method, "a") for method in (cluster.get, cluster.size, cluster.remove, cluster.snapshot)]
         calls += [partial(cluster.put, "a", b""), h2.create, partial(h2.open, tmp_path)]
         for call in calls:
             with pytest.raises(ValueError, match=r"^a timeout is a number of seconds"):
