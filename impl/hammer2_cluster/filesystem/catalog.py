@@ -103,7 +103,8 @@ async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Cop
                     deciding = InodeData()
                 elif (
                     not any(damaged_roots) and current_nodes - held_roots.keys()
-                ):  # its holders fail, and so count as absent
+                ):
+                    # Its holders fail, and so count as absent.
                     catalog.uncataloged.add(key)
                     continue
         else:

@@ -299,9 +299,10 @@ class Filesystem:
         votes = Counter(digest for slot, digest in digests.items() if self.pmp.pfs_types[slot] == PfsType.MASTER)
         decided = max(votes, key=votes.__getitem__, default=NOTHING)
         for slot, digest in digests.items():
+            # Such a member will be resynchronized.
             awaits_resync = (
                 digest == NOTHING and self.pmp.pfs_types[slot] not in WRITABLE_TYPES
-            )  # it will be resynchronized
+            )
             if digest != decided and not awaits_resync:
                 volume = own(deref(self._root.array[slot].chain)).volume
                 cause = volume.unreadable or "it has not done the same as the other nodes"

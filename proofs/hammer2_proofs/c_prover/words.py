@@ -237,9 +237,10 @@ def _wrapped(x: Scalar, type: Integer) -> Scalar:
     number = _number(x)
     size = 1 << type.width
     if isinstance(x, Term) and type.low - size <= x.low and x.high <= type.high + size:
+        # This is easier for the solver than a remainder.
         number = z3.If(
             number > type.high, number - size, z3.If(number < type.low, number + size, number)
-        )  # easier for the solver than a remainder
+        )
     else:
         number = (number - type.low) % size + type.low
     return bounded(number, type.low, type.high)

@@ -232,9 +232,8 @@ def _allow_for_writer(findings: Findings, before: Members, after: Members) -> Fi
         faults.pop(Problem.FULL, None)  # the masters have differed because of a commit, which shows a quorum
         if outrun or disk.tid != newest:
             faults.pop(Problem.LACKS_SNAPSHOT, None)
-        if number in outrun or (
-            number in last_tids and node.root is not None
-        ):  # a new image has no root until it is filled
+        if number in outrun or (number in last_tids and node.root is not None):
+            # A new image has no root until it is filled.
             nodes.append(_at_tid(node, number, min(last_tids[number], newest), findings.masters))
         else:
             nodes.append(node)

@@ -303,7 +303,7 @@ class Faults(Operations):
         """End all faults of disks, links, clocks and processes, while the clients keep running."""
         site = self.site
         site.drives.fuse = None
-        site.network.routes.clear()
+        site.network.end_faults()
         site.network.on_send = lambda _: None
         self._interrupts.clear()
         self.aims.waiting.clear()

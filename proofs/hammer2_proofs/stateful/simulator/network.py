@@ -1,9 +1,9 @@
 """A network that keeps the order of a connection, as TCP does, unless its faults lose, delay or repeat messages."""
 
 import math
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from queue import Empty
 from typing import Final
@@ -29,6 +29,13 @@ class Route:
     free_at: float = 0
     sent: int = 0
     """Bytes, in both directions."""
+    in_flight: deque[Callable[[], None]] = field(default_factory=deque)
+    """The arrivals of the messages that keep their order."""
+
+    def deliver_next(self) -> None:
+        """Let the oldest message arrive, unless the end of the faults has delivered it early."""
+        if self.in_flight:
+            self.in_flight.popleft()()
 
 
 @dataclass(slots=True, eq=False)
@@ -75,8 +82,18 @@ class Network:
             if rng.random() < route.fault_rate:  # loss
                 copies -= 1
         for _ in range(copies):
-            delay = rng.choice((0.01, 0.3, 3)) if route.fault_rate and rng.random() < route.fault_rate else 0
-            self.scheduler.call_at(route.free_at + delay, arrive)
+            if route.fault_rate and rng.random() < route.fault_rate:  # delay
+                self.scheduler.call_at(route.free_at + rng.choice((0.01, 0.3, 3)), arrive)
+            else:
+                route.in_flight.append(arrive)
+                self.scheduler.call_at(route.free_at, route.deliver_next)
+
+    def end_faults(self) -> None:
+        """Replace all routes by sound ones. Messages in flight arrive first, or later ones could overtake them."""
+        for route in self.routes.values():
+            while route.in_flight:
+                route.deliver_next()
+        self.routes.clear()
 
 
 class Link:
@@ -115,7 +132,7 @@ class Link:
         elif not server.is_open and self.name in self._network.servers:  # the restarted machine resets the connection
             self.lost(server)
         elif not (route := self._route(server)).drops_requests:
-            reply = partial(self._reply, route, self._inbox)
+            reply = partial(self._reply, server, self._inbox)
             arrive = partial(server.inbox.put, (frame, reply))
             self._network.carry(route, len(frame), arrive)
             if route.echoes:
@@ -123,7 +140,8 @@ class Link:
                 scheduler.call_at(route.free_at + 10 ** scheduler.rng.uniform(-3.5, -0.5), arrive)
         self._network.on_send(self._owner)
 
-    def _reply(self, route: Route, inbox: Queue, frame: bytes) -> None:
+    def _reply(self, server: Server, inbox: Queue, frame: bytes) -> None:
+        route = self._route(server)
         if not route.drops_replies:
             self._network.carry(route, len(frame), partial(inbox.put, frame))
 
