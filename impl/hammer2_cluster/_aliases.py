@@ -76,8 +76,26 @@ MOVED = {
 """The present name of each released module or package."""
 
 RENAMED = {
+    "api.cluster": {
+        "MOST_FILES": "MAX_FILES",
+    },
     "api.storage.notes": {
         "kept": "injected_failures",
+    },
+    "filesystem.filesystem": {
+        "MOST_SNAPSHOTS": "MAX_SNAPSHOTS",
+    },
+    "network.views": {
+        "MOST_VIEWS": "MAX_VIEWS",
+    },
+    "replication.tree_diff": {
+        "MOST_AT_ONCE": "MAX_AT_ONCE",
+    },
+    "runners.simulated": {
+        "MOST_IDLE_TICKS": "MAX_IDLE_TICKS",
+    },
+    "store.freemap": {
+        "MOST_REFERENCES": "MAX_REFERENCES",
     },
 }
 """For each module, the present name of each released function, class or constant."""

@@ -228,6 +228,21 @@ RENAMED = {
     "smt.values": {
         "MOST_SHIFT_BIT": "MAX_SHIFT_BIT",
     },
+    "operations.__main__": {
+        "MOST_QUESTIONS": "MAX_QUESTIONS",
+    },
+    "stateful.programs": {
+        "SITUATIONS_PER_PROGRAM": "SCENARIOS_PER_PROGRAM",
+    },
+    "stateful.scenarios": {
+        "Situation": "Scenario",
+    },
+    "stateful.simulator.history": {
+        "Trouble": "FaultKind",
+    },
+    "stateful.simulator.scheduler": {
+        "MOST_TURNS": "MAX_TURNS",
+    },
     "support.isolation": {
         "apart": "in_subprocess",
     },

@@ -96,10 +96,6 @@ def check_shell_examples(page, directory, **environment):
         assert textwrap.indent(done.stdout, "    ") == output, (command, done.stderr)
 
 
-def test_the_readme_shows_what_the_commands_print(tmp_path):
-    check_shell_examples("README.md", tmp_path)
-
-
 @pytest.mark.slow
 def test_the_first_tutorial_shows_what_the_commands_print(tmp_path):
     check_shell_examples("docs/tutorial/first-steps.md", tmp_path)

@@ -40,7 +40,7 @@ Result = TypeVar("Result")
 AnyName = TypeVar("AnyName", bound=Name)
 Progress = Callable[[list[NodeReport]], None]
 
-MOST_FILES: Final = 1000
+MAX_FILES: Final = 1000
 """The limit of ``put_many``. Other writers wait for the whole commit."""
 
 
@@ -206,8 +206,8 @@ class Cluster(Reader):
         """
         if not isinstance(files, Mapping):
             raise TypeError(f"the files are a mapping from names to contents, not {type(files).__name__}")
-        if len(files) > MOST_FILES:
-            raise ValueError(f"put_many stores at most {MOST_FILES} files, not {len(files)}")
+        if len(files) > MAX_FILES:
+            raise ValueError(f"put_many stores at most {MAX_FILES} files, not {len(files)}")
         contents: dict[bytes, Content] = {}
         for name, data in files.items():
             if encoded(name) in contents:

@@ -101,9 +101,7 @@ async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Cop
                 damaged_roots = await _raw(replicas, held_roots)
                 if _needs_record(damaged_roots):
                     deciding = InodeData()
-                elif (
-                    not any(damaged_roots) and current_nodes - held_roots.keys()
-                ):
+                elif not any(damaged_roots) and current_nodes - held_roots.keys():
                     # Its holders fail, and so count as absent.
                     catalog.uncataloged.add(key)
                     continue

@@ -45,13 +45,13 @@ from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains, dirhash, own
 from hammer2_cluster.store.deletion import delete_table
-from hammer2_cluster.store.freemap import MOST_REFERENCES
+from hammer2_cluster.store.freemap import MAX_REFERENCES
 from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.write_digest import NOTHING, Journal
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, EMBEDDED_BYTES, KEY_MAX, Lookup, OpFlag, PfsType
 
-MOST_SNAPSHOTS: Final = MOST_REFERENCES - 2
+MAX_SNAPSHOTS: Final = MAX_REFERENCES - 2
 """A block may also belong to the live tree, and to the checkpoint of a resync."""
 
 
@@ -300,9 +300,7 @@ class Filesystem:
         decided = max(votes, key=votes.__getitem__, default=NOTHING)
         for slot, digest in digests.items():
             # Such a member will be resynchronized.
-            awaits_resync = (
-                digest == NOTHING and self.pmp.pfs_types[slot] not in WRITABLE_TYPES
-            )
+            awaits_resync = digest == NOTHING and self.pmp.pfs_types[slot] not in WRITABLE_TYPES
             if digest != decided and not awaits_resync:
                 volume = own(deref(self._root.array[slot].chain)).volume
                 cause = volume.unreadable or "it has not done the same as the other nodes"
@@ -363,8 +361,8 @@ class Filesystem:
             key = dirhash(label)
             if key == dirhash(self.label) or key in known.snapshots or key in known.foreign:
                 raise ExistsError(f"the label {shown(label)} is taken; delete that snapshot or choose another label")
-            if len(known.snapshots) + len(known.deleted) >= MOST_SNAPSHOTS:
-                raise NoSpaceError(f"there are {MOST_SNAPSHOTS} snapshots, the most there can be; delete one")
+            if len(known.snapshots) + len(known.deleted) >= MAX_SNAPSHOTS:
+                raise NoSpaceError(f"there are {MAX_SNAPSHOTS} snapshots, the most there can be; delete one")
             await self._must_have_room(self._root, file_data.BLOCK_BYTES)
 
             async def make_copy(root: StoredChain) -> bytes:

@@ -7,7 +7,7 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.frozen import FrozenView
 
-MOST_VIEWS: Final = 16
+MAX_VIEWS: Final = 16
 """A further view replaces the one that was read least recently."""
 
 
@@ -23,7 +23,7 @@ class Views:
     def add(self, token: bytes, device: Device) -> None:
         """Freeze a device."""
         self._views[token] = FrozenView(device), self._clock()
-        if len(self._views) > MOST_VIEWS:
+        if len(self._views) > MAX_VIEWS:
             self.drop(next(iter(self._views)))
 
     def get(self, token: bytes) -> FrozenView | None:

@@ -95,7 +95,7 @@ class TreeCopy:
             if batch is None:
                 return None
             found |= batch
-            if len(batch) < tree_diff.MOST_AT_ONCE:
+            if len(batch) < tree_diff.MAX_AT_ONCE:
                 return found
             first = max(batch) + 1  # an element that spans this key is found twice, which is harmless
 

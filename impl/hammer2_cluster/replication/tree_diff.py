@@ -28,7 +28,7 @@ Path = tuple[int, ...]
 
 Read = Callable[[Entry], Awaitable[bytes]]
 """Reads a block."""
-MOST_AT_ONCE: Final = 1000
+MAX_AT_ONCE: Final = 1000
 """The most elements listed in one step, during which the node does nothing else."""
 UNDER_WAY: Final = 2**64 - 1
 """The mirror_tid of a partly copied element. No source has it."""
@@ -108,14 +108,14 @@ async def below(item: ClusterItem, key: int, flags: int = Lookup.NODATA) -> Stor
 
 
 async def elements_at(root: StoredChain, path: Path, first: int = 0) -> dict[int, Found] | None:
-    """Return up to MOST_AT_ONCE elements below an inode, from key ``first`` on. Raises ReadError.
+    """Return up to MAX_AT_ONCE elements below an inode, from key ``first`` on. Raises ReadError.
 
     Return None if some are unreadable.
     """
     found: dict[int, Found] = {}
     async with inode_at(root, path) as item:
         chain, _ = await lookup.lookup(item, 0, first, KEY_MAX, Lookup.NODATA)
-        while chain is not None and chain is not item.chain and len(found) < MOST_AT_ONCE:
+        while chain is not None and chain is not item.chain and len(found) < MAX_AT_ONCE:
             tid = chain.bref.mirror_tid if chain.stamp is None else chain.stamp
             found[chain.bref.key] = Found(element(chain), tid, chain.check)
             chain, _ = await lookup.next_entry(item, chain, 0, KEY_MAX, Lookup.NODATA)

@@ -19,7 +19,7 @@ from hammer2_cluster.runners.node import QUEUE_LIMIT, Errand, Node, Suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 
-MOST_IDLE_TICKS: Final = 100
+MAX_IDLE_TICKS: Final = 100
 """The most ticks in a row without a step. A client that waits for a lock wakes periodically to check its node."""
 
 
@@ -134,9 +134,9 @@ class Simulation:
         return self.result(me)
 
     def exhaust(self, pick: Pick = first) -> None:
-        """Run until no event is possible, or only ticks have happened MOST_IDLE_TICKS times."""
+        """Run until no event is possible, or only ticks have happened MAX_IDLE_TICKS times."""
         idle_ticks = 0
-        while idle_ticks <= MOST_IDLE_TICKS and (events := self.events()):
+        while idle_ticks <= MAX_IDLE_TICKS and (events := self.events()):
             event = pick(events)
             self.take(event)
             if event.what == "step":

@@ -32,7 +32,7 @@ from hammer2_spec.vocabulary import BLOCKREF_BYTES, OFF_MASK_RADIX, SET_COUNT, B
 
 RESERVED: Final = 255
 """The count of a unit that is reserved or beyond the end of the volume."""
-MOST_REFERENCES: Final = 254
+MAX_REFERENCES: Final = 254
 FIRST_UNIT: Final = 0
 """The search for free space begins at this unit. Any value is correct."""
 _ZONE_KEYBITS: Final = 24
@@ -114,7 +114,7 @@ class Freemap:
         self._kept: list[int] = []
         """Freed extents that a reader's virtual snapshot still contains."""
         self._excess: Final[dict[int, int]] = {}
-        """References beyond MOST_REFERENCES, by extent. A flush counts new tables before it releases the old ones."""
+        """References beyond MAX_REFERENCES, by extent. A flush counts new tables before it releases the old ones."""
         self._on_medium: Final = bytearray(self.counts)
         self._touched: set[int] = set()
         """Zones in which a count was set, possibly back to its old value."""
@@ -154,9 +154,9 @@ class Freemap:
         self._touched.add(data_off // ZONE_BYTES)
 
     def hold(self, data_off: int) -> None:
-        """Add a reference to an extent. At most MOST_REFERENCES may remain when the freemap is written."""
+        """Add a reference to an extent. At most MAX_REFERENCES may remain when the freemap is written."""
         count = self.counts[data_off // UNIT_BYTES]
-        if count >= MOST_REFERENCES:
+        if count >= MAX_REFERENCES:
             self._excess[data_off] = self._excess.get(data_off, 0) + 1
         else:
             self._set(data_off, count + 1)
@@ -169,7 +169,7 @@ class Freemap:
                 del self._excess[data_off]
             return False
         count = self.counts[data_off // UNIT_BYTES]
-        if not 0 < count <= MOST_REFERENCES:
+        if not 0 < count <= MAX_REFERENCES:
             raise ValueError(f"block {offset_of(data_off):#x} has {count} references, one cannot be released")
         self._set(data_off, count - 1)
         if count == 1:
@@ -257,7 +257,7 @@ class Freemap:
         """
         if self._excess:
             block = offset_of(min(self._excess))
-            raise FullError(f"block {block:#x} has over {MOST_REFERENCES} references, the most there can be")
+            raise FullError(f"block {block:#x} has over {MAX_REFERENCES} references, the most there can be")
         dirty = self.dirty()
         for number in sorted({zone // ZONES_PER_NODE for zone in dirty}):
             top = BlockTable(header.freemap, 0, SET_COUNT)

@@ -249,9 +249,7 @@ def _check_protective(table: Table, mbr: list[MbrEntry], gpt: _Gpt) -> None:
     expected = min(max(gpt.this_copy, gpt.other_copy), MAX_MBR_SECTORS)
     lengths = {expected, table.device.length // gpt.sector - 1, MAX_MBR_SECTORS}
     # A hybrid table leaves a part of the disk to the other entries.
-    is_hybrid = any(
-        entry.kind not in {0, PROTECTIVE} for entry in mbr
-    )
+    is_hybrid = any(entry.kind not in {0, PROTECTIVE} for entry in mbr)
     if entry.first_sector != 1:
         table.report(f"the protective MBR starts at sector {entry.first_sector}, not at sector 1")
     elif not entry.sectors or not (is_hybrid or entry.sectors in lengths):

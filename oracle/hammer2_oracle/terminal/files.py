@@ -15,7 +15,7 @@ from hammer2_cluster.core.streams import write_all
 from hammer2_cluster.device.file import copy_access, sync_directory, sync_file
 
 _DESCRIPTOR: Final = re.compile(r"(?:/dev|/proc/(?P<process>[0-9]+)(?:/task/[0-9]+)?)/fd/(?P<number>[0-9]{1,9})")
-_MOST_LINKS: Final = 40
+_MAX_LINKS: Final = 40
 _CANNOT_SYNC: Final = {errno.EINVAL, errno.ENOTSUP, errno.EACCES}
 """The filesystem has no sync, or the directory cannot be read."""
 
@@ -64,7 +64,7 @@ def require_writable(path: Path) -> None:
 
 def _follow_links(path: Path) -> Path:
     """Resolve a path, but stop at a descriptor's name: the file behind that must not be replaced or truncated."""
-    for _ in range(_MOST_LINKS):
+    for _ in range(_MAX_LINKS):
         path = Path(os.path.realpath(path.parent), path.name)
         if _DESCRIPTOR.fullmatch(str(path)) or not path.is_symlink():
             return path

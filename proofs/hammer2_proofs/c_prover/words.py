@@ -238,9 +238,7 @@ def _wrapped(x: Scalar, type: Integer) -> Scalar:
     size = 1 << type.width
     if isinstance(x, Term) and type.low - size <= x.low and x.high <= type.high + size:
         # This is easier for the solver than a remainder.
-        number = z3.If(
-            number > type.high, number - size, z3.If(number < type.low, number + size, number)
-        )
+        number = z3.If(number > type.high, number - size, z3.If(number < type.low, number + size, number))
     else:
         number = (number - type.low) % size + type.low
     return bounded(number, type.low, type.high)

@@ -19,9 +19,9 @@ from hammer2_spec.semantics import REPAIRED_2
 MAX_BAD = 2
 SHARE = 4
 
-MOST_QUESTIONS = frozenset({"climb", "use the parent"})
+MAX_QUESTIONS = frozenset({"climb", "use the parent"})
 """Programs with too many choices to explore completely, even on one node."""
-MANY_QUESTIONS = MOST_QUESTIONS | {
+MANY_QUESTIONS = MAX_QUESTIONS | {
     "create during a scan",
     "snapshot",
     "snapshot of what was not read",
@@ -89,7 +89,7 @@ def is_small(case: Case) -> bool:
     if (case.program_name, case.world_name) in UP_AGAIN_AND_AGAIN:
         return False
     if len(case.world.specs) == 1:
-        return case.program_name not in (MANY_QUESTIONS if case.world_name == AGAIN else MOST_QUESTIONS)
+        return case.program_name not in (MANY_QUESTIONS if case.world_name == AGAIN else MAX_QUESTIONS)
     return case.world_name in PAIRS and case.program_name not in MANY_QUESTIONS
 
 

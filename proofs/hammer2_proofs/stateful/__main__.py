@@ -14,7 +14,7 @@ from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
-MOST_LOST_SHARE: Final = 0.2
+MAX_LOST_SHARE: Final = 0.2
 """Changes of schedules may cost this share of the stored programs their bug. More points to a broken checker."""
 
 
@@ -77,7 +77,7 @@ def main(depth: int, runs: int, bugs: bool, seed: int, seconds: int = 0) -> None
         f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 local "
         f"masters, and {runs} random programs on up to 5 local or served nodes and 3 clients (seed {seed}){replayed}"
     )
-    if exposed is not None and exposed < (1 - MOST_LOST_SHARE) * len(BUGS):
+    if exposed is not None and exposed < (1 - MAX_LOST_SHARE) * len(BUGS):
         sys.exit(ExitStatus.DIFFER)
 
 

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from hammer2_proofs.stateful import scenarios
-from hammer2_proofs.stateful.programs import SITUATIONS_PER_PROGRAM, Program
-from hammer2_proofs.stateful.scenarios import Choose, Setup, Situation, Step, choose_setup, opening_steps, steps_of
+from hammer2_proofs.stateful.programs import SCENARIOS_PER_PROGRAM, Program
+from hammer2_proofs.stateful.scenarios import Choose, Scenario, Setup, Step, choose_setup, opening_steps, steps_of
 from hammer2_proofs.stateful.system import System
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, restart_cpu_limit
 
@@ -29,12 +29,12 @@ def _openings(draw: st.DrawFn) -> Program:
 
 
 @st.composite
-def _steps(draw: st.DrawFn, scenario: Situation) -> tuple[Step, ...]:
+def _steps(draw: st.DrawFn, scenario: Scenario) -> tuple[Step, ...]:
     machine: ClusterMachine = draw(st.runner())
     return steps_of(scenario, machine.setup, _chooser(draw))
 
 
-def _rule(scenario: Situation) -> Callable[..., Any]:
+def _rule(scenario: Scenario) -> Callable[..., Any]:
     """Return the rule that draws the steps of a scenario, and takes them."""
 
     def take_steps(machine: "ClusterMachine", steps: Sequence[Step]) -> None:
@@ -51,7 +51,7 @@ def _rule(scenario: Situation) -> Callable[..., Any]:
 class ClusterMachine(RuleBasedStateMachine):
     """Interleaves lock, modify, failure and resync on the shipped stack. A failure carries a runnable program."""
 
-    rules_per_run: Final = 1 + SITUATIONS_PER_PROGRAM
+    rules_per_run: Final = 1 + SCENARIOS_PER_PROGRAM
     """For ``stateful_step_count``. Many short programs find more than a few long ones."""
     setup = Setup()
     program = Program(setup, ())

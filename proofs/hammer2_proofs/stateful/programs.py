@@ -19,7 +19,7 @@ from hammer2_proofs.stateful.scenarios import (
 )
 from hammer2_proofs.stateful.system import System
 
-SITUATIONS_PER_PROGRAM: Final = 2
+SCENARIOS_PER_PROGRAM: Final = 2
 
 SMALL: Final[tuple[Step, ...]] = (
     *(("change", (kind, "aa")) for kind in ("put", "snapshot", "remove", "delete_snapshot")),
@@ -138,6 +138,6 @@ def drawn(seed: int, length: int | None = None) -> Program:
     setup = choose_setup(choose)
     steps = opening_steps(setup, choose)
     scenarios = ANYWHERE + ON_A_NETWORK if setup.layout == "network" else ANYWHERE
-    for _ in range(SITUATIONS_PER_PROGRAM):
+    for _ in range(SCENARIOS_PER_PROGRAM):
         steps += steps_of(choose(scenarios), setup, choose)
     return Program(setup, steps[:length])

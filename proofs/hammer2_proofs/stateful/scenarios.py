@@ -639,7 +639,7 @@ def waiting_for_a_quorum(scene: Scene) -> None:
     scene.add("read", client=scene.other_client)
 
 
-Situation = Callable[[Scene], None]
+Scenario = Callable[[Scene], None]
 ANYWHERE: Final = (
     fault_free_use,
     random_faults,
@@ -675,7 +675,7 @@ _OPENINGS: Final = {
 """The scenarios that need such disks."""
 
 
-def steps_of(scenario: Situation, setup: Setup, choose: Choose) -> tuple[Step, ...]:
+def steps_of(scenario: Scenario, setup: Setup, choose: Choose) -> tuple[Step, ...]:
     """Return the steps of a scenario. Now and then one is moved, to reach orders that no scenario foresees."""
     scene = Scene(setup, choose)
     scenario(scene)

@@ -16,7 +16,7 @@ from hammer2_proofs.stateful.rules.outages import Outages
 from hammer2_proofs.stateful.rules.traffic import Traffic
 from hammer2_proofs.stateful.simulator.contents import SIZE, markers_of
 from hammer2_proofs.stateful.simulator.events import Rare
-from hammer2_proofs.stateful.simulator.history import Trouble
+from hammer2_proofs.stateful.simulator.history import FaultKind
 from hammer2_proofs.stateful.simulator.world import Call
 
 
@@ -65,13 +65,13 @@ class System(Inspection, Traffic, Outages):
         is_running = n not in site.gone and (site.is_up(n) or n not in site.served)
         if not is_running or site.old_nodes or site.clients[0].opened is None:
             return
-        self.history.begin(Trouble.DELETION, node=n)
+        self.history.begin(FaultKind.DELETION, node=n)
         self.history.suspects.add(n)
         with site.without_image(n):
             if writes:
                 self.change("put", "cc", 8, client)
             self.replace(n, client)
-        self.history.end(Trouble.DELETION, node=n)
+        self.history.end(FaultKind.DELETION, node=n)
         site.start_nodes()
 
     def _repair(

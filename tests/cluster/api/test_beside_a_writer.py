@@ -167,7 +167,7 @@ def test_a_long_read_sees_one_sound_version(writer, tmp_path, command):
 
 
 def test_fsck_finds_no_differences_in_a_view_that_another_client_has_displaced(writer, tmp_path, monkeypatch):
-    monkeypatch.setattr(views, "MOST_VIEWS", 1)
+    monkeypatch.setattr(views, "MAX_VIEWS", 1)
     files_on = fsck.files_on
     nodes = itertools.count()
     reads = itertools.count()

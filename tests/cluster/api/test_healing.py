@@ -372,7 +372,7 @@ def test_a_download_whose_version_is_gone_says_so(store):
 @pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
 @pytest.mark.parametrize("clients", [[0, 0, 0], [0, 1]], ids=["threads wait", "clients resume"])
 def test_more_downloads_than_views_all_succeed(store, monkeypatch, clients):
-    monkeypatch.setattr("hammer2_cluster.network.views.MOST_VIEWS", 1)
+    monkeypatch.setattr("hammer2_cluster.network.views.MAX_VIEWS", 1)
     store.put(0, "large", LARGE[:200_000])
     downloads = [slowly(store, client, "large", 2) for client in clients]
     assert [download() == LARGE[:200_000] for download in downloads] == [True] * len(clients)

@@ -12,7 +12,7 @@ from hammer2_cluster.api.storage.media import Devices
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.file_data import is_fragmented
-from hammer2_cluster.filesystem.filesystem import MOST_SNAPSHOTS
+from hammer2_cluster.filesystem.filesystem import MAX_SNAPSHOTS
 from hammer2_cluster.replication.compaction import compact
 from hammer2_cluster.service import Service
 from hammer2_cluster.store.free_extents import FreeExtents
@@ -134,7 +134,7 @@ def test_snapshot_limit_is_a_plain_refusal():
     devices = empty(size=4 * MIB)
     with opened(devices) as cluster:
         cluster.put("f0", b"1")
-        for day in range(MOST_SNAPSHOTS):
+        for day in range(MAX_SNAPSHOTS):
             cluster.snapshot(f"daily-{day}")
         with pytest.raises(h2.NoSpaceError, match="delete one"):
             cluster.snapshot("next")

@@ -152,8 +152,8 @@ def test_a_view_keeps_its_content_until_it_is_dropped_or_forgotten(bench):
 
 def test_only_the_most_recent_views_are_kept(bench):
     token = bench.ask(m.Lock(1)).token
-    tokens = [ask_in_version_2(bench, m.Freeze(token)).token for _ in range(views.MOST_VIEWS + 1)]
-    assert [type(bench.ask(m.Read(token, 0, 1024))) for token in tokens] == [m.Refusal] + [m.Data] * views.MOST_VIEWS
+    tokens = [ask_in_version_2(bench, m.Freeze(token)).token for _ in range(views.MAX_VIEWS + 1)]
+    assert [type(bench.ask(m.Read(token, 0, 1024))) for token in tokens] == [m.Refusal] + [m.Data] * views.MAX_VIEWS
     bench.node.close()
 
 

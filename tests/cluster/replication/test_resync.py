@@ -73,7 +73,7 @@ def test_resync_brings_a_lagging_node_back_in_sync(seed: int) -> None:
 
 
 def test_resync_lists_elements_in_bounded_batches(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tree_diff, "MOST_AT_ONCE", 2)
+    monkeypatch.setattr(tree_diff, "MAX_AT_ONCE", 2)
     seen, look = [], tree_diff.elements_at
 
     async def noted(root: StoredChain, path: tree_diff.Path, first: int) -> dict[int, tree_diff.Found] | None:

@@ -24,7 +24,7 @@ from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_proofs.operations import __main__ as run_all
 from hammer2_proofs.operations import search as search_module
-from hammer2_proofs.operations.__main__ import MOST_QUESTIONS, is_small
+from hammer2_proofs.operations.__main__ import MAX_QUESTIONS, is_small
 from hammer2_proofs.operations.chain_model import QUESTIONS
 from hammer2_proofs.operations.client import Client, Violation
 from hammer2_proofs.operations.machine import OperationsMachine
@@ -48,7 +48,7 @@ def test_repaired_operations_obey_all_rules_under_faults() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("program", sorted(PROGRAMS.keys() - MOST_QUESTIONS))
+@pytest.mark.parametrize("program", sorted(PROGRAMS.keys() - MAX_QUESTIONS))
 def test_all_runs_on_one_or_two_masters_obey_the_rules(program: str) -> None:
     worlds = {name: WORLDS[name] for name in ("a master", "two masters")}
     coverage = Coverage()

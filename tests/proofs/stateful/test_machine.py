@@ -79,7 +79,7 @@ def test_a_few_stored_programs_may_lose_their_bug_without_a_search(monkeypatch, 
 
 def test_a_livelock_is_a_failure_that_the_store_cannot_catch(monkeypatch):
     with closing(System()) as system:
-        monkeypatch.setattr(scheduler, "MOST_TURNS", 5)
+        monkeypatch.setattr(scheduler, "MAX_TURNS", 5)
         with pytest.raises(Violation, match="livelock"):
             system.change("put", "aa")
 

@@ -208,7 +208,7 @@ class Operation(Turn):
         downloads.append(self)
 
         def is_due() -> bool:
-            return self in downloads[: max(1, views.MOST_VIEWS - 1)]  # one view is left for a repair
+            return self in downloads[: max(1, views.MAX_VIEWS - 1)]  # one view is left for a repair
 
         if is_due():
             return True

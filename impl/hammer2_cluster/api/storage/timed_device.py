@@ -20,7 +20,7 @@ Result = TypeVar("Result")
 
 _HUNG: Final[dict[tuple[host.Host, str], list[QueuedDevice]]] = {}
 """The workers that were left hanging in each device."""
-_MOST_HUNG: Final = 8
+_MAX_HUNG: Final = 8
 """A device is not opened again beyond this, or a monitor would lose a thread with every look."""
 
 
@@ -87,7 +87,7 @@ class TimedDevice:
         """The error message once it has hung."""
         self._slot: Final = _Slot()
         self._key: Final = host.current(), name
-        if sum(worker.backlog > 0 for worker in _HUNG.get(self._key, ())) >= _MOST_HUNG:
+        if sum(worker.backlog > 0 for worker in _HUNG.get(self._key, ())) >= _MAX_HUNG:
             raise DeviceError(f"{name}: did not answer within {answer_seconds:g} s")
         self._worker: Final = QueuedDevice(cast("Device", self._slot), name)  # only its ``call`` is used
         try:

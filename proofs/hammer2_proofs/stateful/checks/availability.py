@@ -22,7 +22,7 @@ from hammer2_cluster.core import timing
 from hammer2_proofs.stateful.model import READ, Change
 from hammer2_proofs.stateful.simulator.audit import newest_on
 from hammer2_proofs.stateful.simulator.contents import TWINS
-from hammer2_proofs.stateful.simulator.history import FaultHistory, Trouble
+from hammer2_proofs.stateful.simulator.history import FaultHistory, FaultKind
 from hammer2_proofs.stateful.simulator.images import CHUNK_BYTES
 from hammer2_proofs.stateful.simulator.world import Call, Interrupted, SourceFailed, World
 from hammer2_spec.vocabulary import INODE_BYTES
@@ -139,7 +139,7 @@ class Availability:
         history = self._history
         versions = [disk.version for disk in call.disks]
         is_dropped = any(key[0] in version.missing_snapshots for version in versions)
-        if not (history.may_be_damaged(data) or is_dropped or history.has_had(call.began, Trouble.READS)):
+        if not (history.may_be_damaged(data) or is_dropped or history.has_had(call.began, FaultKind.READS)):
             return False
         if history.is_client_impaired(call.client, call.began) or len(self.sound_masters(call)) < world.majority:
             return True

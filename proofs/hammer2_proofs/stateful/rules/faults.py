@@ -15,7 +15,7 @@ from hammer2_proofs.stateful.rules.aiming import Aim
 from hammer2_proofs.stateful.rules.operations import Operations
 from hammer2_proofs.stateful.rules.run import Run
 from hammer2_proofs.stateful.simulator.events import Rare
-from hammer2_proofs.stateful.simulator.history import Trouble
+from hammer2_proofs.stateful.simulator.history import FaultKind
 from hammer2_proofs.stateful.simulator.points import READS, Point
 from hammer2_proofs.stateful.simulator.process import Resource
 from hammer2_proofs.stateful.simulator.world import Call
@@ -104,7 +104,7 @@ class Faults(Operations):
         elif n in site.served or len(site.gone) + 1 < len(self.world.nodes):  # an empty directory is no store
             site.cut_power()
             site.set_gone(n, True)
-            self.history.begin(Trouble.ABSENCE, node=n)
+            self.history.begin(FaultKind.ABSENCE, node=n)
             self.restart()
 
     @fault
@@ -123,7 +123,7 @@ class Faults(Operations):
             drive.slow_until = self.world.now + _SLOW_SPELL_SECONDS
         if seconds > _HARMLESS_SECONDS:
             limit = timing.ANSWER_SECONDS if hangs else timing.SYNC_SECONDS
-            trouble = Trouble.SLOW_DISK if seconds < limit else Trouble.DISK_DELAY
+            trouble = FaultKind.SLOW_DISK if seconds < limit else FaultKind.DISK_DELAY
             self.history.begin(trouble, node=n, seconds=seconds if hangs else _SLOW_SPELL_SECONDS)
 
     @fault
@@ -167,7 +167,7 @@ class Faults(Operations):
     def _bring_back(self, n: int) -> None:
         self.site.set_gone(n, False)
         if n not in self.site.served:
-            self.history.end(Trouble.ABSENCE, node=n)
+            self.history.end(FaultKind.ABSENCE, node=n)
 
     @fault
     def reopen(self, client: int, kill: bool) -> None:
@@ -202,11 +202,11 @@ class Faults(Operations):
             self._pause_client(self._client(which), seconds)
         elif (n := self._node(which)) in self.site.nodes:
             self.site.nodes[n].pause(seconds)
-            self.history.begin(Trouble.PAUSE, node=n, seconds=seconds)
+            self.history.begin(FaultKind.PAUSE, node=n, seconds=seconds)
 
     def _pause_client(self, c: int, seconds: float) -> None:
         self.site.clients[c].process.pause(seconds)
-        self.history.begin(Trouble.PAUSE, client=c, seconds=seconds)
+        self.history.begin(FaultKind.PAUSE, client=c, seconds=seconds)
 
     @fault
     def stall(self, client: int, after: int, seconds: float) -> None:
@@ -226,10 +226,10 @@ class Faults(Operations):
         """Let the clock of a process run at another rate. The wall clocks disagree anyway."""
         if not is_node:
             self.site.clients[c := self._client(which)].process.set_rate(rate)
-            self.history.begin(Trouble.PAUSE, client=c)
+            self.history.begin(FaultKind.PAUSE, client=c)
         elif (n := self._node(which)) in self.site.nodes:
             self.site.nodes[n].set_rate(rate)
-            self.history.begin(Trouble.PAUSE, node=n)
+            self.history.begin(FaultKind.PAUSE, node=n)
 
     @fault
     def starve(self, client: int, resource: str, seconds: float) -> None:
@@ -255,10 +255,10 @@ class Faults(Operations):
             route.drops_replies = how == "replies"
             route.fault_rate = 0.1 if how == "lossy" else 0
             route.bytes_per_second = 1e5 if how == "slow" else math.inf
-            for trouble in (Trouble.LINK, Trouble.SLOW_LINK):
+            for trouble in (FaultKind.LINK, FaultKind.SLOW_LINK):
                 self.history.end(trouble, node=n, client=c)
             if how != "fine":
-                self.history.begin(Trouble.SLOW_LINK if how == "slow" else Trouble.LINK, node=n, client=c)
+                self.history.begin(FaultKind.SLOW_LINK if how == "slow" else FaultKind.LINK, node=n, client=c)
 
     @fault
     def partition(self, nodes: int) -> None:
@@ -295,7 +295,7 @@ class Faults(Operations):
         for c in range(self.site.client_count):
             for n in self.site.served:
                 note = self.history.end if self.site.is_attached(c, n) else self.history.begin
-                note(Trouble.ADDRESS, node=n, client=c)
+                note(FaultKind.ADDRESS, node=n, client=c)
 
     # ---- the end of faults
 
@@ -314,15 +314,15 @@ class Faults(Operations):
             process.pause(0)
             process.set_rate(1)
             process.lacks_until.clear()
-        self.history.end_all(Trouble.WRITES, Trouble.READS, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK)
-        self.history.end_all(Trouble.SLOW_DISK, Trouble.SLOW_LINK)
+        self.history.end_all(FaultKind.WRITES, FaultKind.READS, FaultKind.DISK_DELAY, FaultKind.PAUSE, FaultKind.LINK)
+        self.history.end_all(FaultKind.SLOW_DISK, FaultKind.SLOW_LINK)
         for n in sorted(site.gone):
             self._bring_back(n)
         site.await_nodes()  # a node may be about to give up its start
         site.start_nodes()
-        if self.history.is_lasting(Trouble.ADDRESS):
+        if self.history.is_lasting(FaultKind.ADDRESS):
             self.attach()
-        if self.history.is_lasting(Trouble.INTERFERENCE):
+        if self.history.is_lasting(FaultKind.INTERFERENCE):
             self.unlock()
             site.kill_client(0)
             site.start_clients()

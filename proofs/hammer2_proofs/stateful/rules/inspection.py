@@ -17,8 +17,8 @@ from hammer2_proofs.stateful.checks.answers import is_refused
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.rules.reads import Read
 from hammer2_proofs.stateful.rules.tampering import Tampering
-from hammer2_proofs.stateful.simulator.history import Trouble
-from hammer2_proofs.stateful.simulator.thresholds import MOST_VIEWS
+from hammer2_proofs.stateful.simulator.history import FaultKind
+from hammer2_proofs.stateful.simulator.thresholds import MAX_VIEWS
 from hammer2_proofs.stateful.simulator.world import Call
 
 _COMMAND_TIMEOUT: Final = 3.0
@@ -59,7 +59,7 @@ class Inspection(Tampering):
         world.wait(0.1)
         status = self._status(client + 1)
         second = self._request(client, self._new_change("put", "cc", 8))
-        is_plain = all(episode.trouble in (Trouble.WRITES, Trouble.ABSENCE) for episode in history.since(began))
+        is_plain = all(episode.trouble in (FaultKind.WRITES, FaultKind.ABSENCE) for episode in history.since(began))
         has_room = all(disk.version.has_room_for(world.newest_version(), 0) for disk in world.disks())
         can_be_known = has_met_all_faults and is_plain and has_room and not (self.site.old_nodes or history.worn)
         if can_be_known and status and first and second:
@@ -103,7 +103,7 @@ class Inspection(Tampering):
                         if device and is_read
                         else members.trouble[n:][:1]
                     )
-                if MOST_VIEWS in self.world.thresholds:  # other clients may have taken them
+                if MAX_VIEWS in self.world.thresholds:  # other clients may have taken them
                     for n, view in lost_views(members.devices).items():
                         if view.is_renewable:
                             del problems[n]

@@ -29,7 +29,7 @@ from hammer2_proofs.stateful.rules.streams import source_of
 from hammer2_proofs.stateful.simulator.contents import data_of, data_to_write
 from hammer2_proofs.stateful.simulator.deployment import in_turn
 from hammer2_proofs.stateful.simulator.events import Rare
-from hammer2_proofs.stateful.simulator.history import Trouble
+from hammer2_proofs.stateful.simulator.history import FaultKind
 from hammer2_proofs.stateful.simulator.world import Call, Interrupted
 from hammer2_spec.protocol.state import SEQUENCES
 
@@ -272,10 +272,10 @@ class Operations(Run):
     def _concurrently(self, act: Callable[[Clients], None], events: int) -> None:
         if self.history.restored:
             return
-        if not self.history.is_lasting(Trouble.INTERFERENCE):
+        if not self.history.is_lasting(FaultKind.INTERFERENCE):
             self.site.kill_client(0)
             self.site.start_client(0, self._open_for_several_users)
-            self.history.begin(Trouble.INTERFERENCE, client=0)
+            self.history.begin(FaultKind.INTERFERENCE, client=0)
         rng = self.world.scheduler.rng
 
         def work(connection: Connection) -> None:

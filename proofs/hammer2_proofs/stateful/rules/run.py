@@ -9,7 +9,7 @@ from hammer2_cluster.api.errors import ClusterError, ExistsError, NotFoundError
 from hammer2_proofs.stateful.checks import Checks
 from hammer2_proofs.stateful.rules.aiming import Aims
 from hammer2_proofs.stateful.rules.streams import StreamError
-from hammer2_proofs.stateful.simulator.history import FaultHistory, Trouble
+from hammer2_proofs.stateful.simulator.history import FaultHistory, FaultKind
 from hammer2_proofs.stateful.simulator.world import Call, Interrupted, SourceFailed, World
 
 Result = TypeVar("Result")
@@ -54,7 +54,7 @@ class Run:
         interrupts = call.process.interrupts
         if will_be_interrupted := call.client in self._interrupts:
             interrupts[thread] = self._interrupts.pop(call.client)
-            self.history.begin(Trouble.INTERRUPT, client=call.client)
+            self.history.begin(FaultKind.INTERRUPT, client=call.client)
         call.left_out = frozenset(cluster.warnings)
         called_at = self.world.now  # the client may have been opening the store since the call began
         outcome: Result | ClusterError
@@ -70,7 +70,7 @@ class Run:
             outcome = Interrupted()
         if will_be_interrupted:
             interrupts.pop(thread, None)
-            self.history.end(Trouble.INTERRUPT, client=call.client)
+            self.history.end(FaultKind.INTERRUPT, client=call.client)
         is_answer = isinstance(outcome, NotFoundError | ExistsError)
         failure = outcome if isinstance(outcome, ClusterError) and not is_answer else None
         self.checks.answers.judge(call, failure, self.world.now - called_at)

@@ -16,7 +16,7 @@ from hammer2_proofs.stateful.simulator.events import Exchange
 from hammer2_proofs.stateful.simulator.world import Call, World
 
 
-class Trouble(Enum):
+class FaultKind(Enum):
     """The kind of a fault."""
 
     ABSENCE = auto()
@@ -48,14 +48,14 @@ class Trouble(Enum):
     """A client was killed. Nodes keep its locks until their leases end, and its last commit may be half done."""
 
 
-AFTERMATH_SECONDS: Final = dict.fromkeys(Trouble, 0.2) | {
-    Trouble.ABSENCE: 0,
-    Trouble.DISK_DELAY: 1,
-    Trouble.SLOW_DISK: 1,
-    Trouble.SLOW_LINK: 5,
-    Trouble.PAUSE: 1,
-    Trouble.LINK: 5,
-    Trouble.DEATH: 3,
+AFTERMATH_SECONDS: Final = dict.fromkeys(FaultKind, 0.2) | {
+    FaultKind.ABSENCE: 0,
+    FaultKind.DISK_DELAY: 1,
+    FaultKind.SLOW_DISK: 1,
+    FaultKind.SLOW_LINK: 5,
+    FaultKind.PAUSE: 1,
+    FaultKind.LINK: 5,
+    FaultKind.DEATH: 3,
 }
 """A fault lasts this much longer than its cause: a request that it has struck may not have failed yet."""
 
@@ -64,7 +64,7 @@ AFTERMATH_SECONDS: Final = dict.fromkeys(Trouble, 0.2) | {
 class Episode:
     """A fault of a node, of a client, or with both of the link between them."""
 
-    trouble: Trouble
+    trouble: FaultKind
     node: int | None
     client: int | None
     began: float
@@ -107,10 +107,10 @@ class FaultHistory:
         """Whether damage, a read error, a rename or a rollback may have made a node store a file twice."""
         world.events.exchanged.listeners.append(self._exchanged)
         world.events.struck.listeners.append(self._struck)
-        world.events.node_stopped.listeners.append(lambda n: self.begin(Trouble.ABSENCE, node=n))
-        world.events.node_started.listeners.append(lambda n: self.end(Trouble.ABSENCE, node=n))
+        world.events.node_stopped.listeners.append(lambda n: self.begin(FaultKind.ABSENCE, node=n))
+        world.events.node_started.listeners.append(lambda n: self.end(FaultKind.ABSENCE, node=n))
         world.events.prepared.listeners.append(self._prepared)
-        world.events.starved.listeners.append(lambda c: self.begin(Trouble.SHORTAGE, client=c, seconds=0))
+        world.events.starved.listeners.append(lambda c: self.begin(FaultKind.SHORTAGE, client=c, seconds=0))
         world.events.replaced.listeners.append(self._replaced)
         world.events.client_killed.listeners.append(self._killed)
         world.events.restarted.listeners.append(self._restarted)
@@ -118,7 +118,7 @@ class FaultHistory:
     # ---- recording
 
     def begin(
-        self, trouble: Trouble, *, node: int | None = None, client: int | None = None, seconds: float = math.inf
+        self, trouble: FaultKind, *, node: int | None = None, client: int | None = None, seconds: float = math.inf
     ) -> None:
         """Record a fault that lasts for so long, or until it is ended."""
         now = self._world.now
@@ -126,13 +126,13 @@ class FaultHistory:
         if not any(episode.trouble is trouble and episode.ended >= now + seconds for episode in same):
             self._episodes.append(Episode(trouble, node, client, now, now + seconds))
 
-    def end(self, trouble: Trouble, *, node: int | None = None, client: int | None = None) -> None:
+    def end(self, trouble: FaultKind, *, node: int | None = None, client: int | None = None) -> None:
         """Record the end of a fault, if there is one."""
         for episode in self._episodes:
             if (episode.trouble, episode.node, episode.client) == (trouble, node, client):
                 episode.ended = min(episode.ended, self._world.now)
 
-    def end_all(self, *troubles: Trouble) -> None:
+    def end_all(self, *troubles: FaultKind) -> None:
         """Record the end of all faults of these kinds."""
         for episode in self._episodes:
             if episode.trouble in troubles:
@@ -140,10 +140,10 @@ class FaultHistory:
 
     def _struck(self, drive: Drive, fault: Fault) -> None:
         if (n := self._world.site.node_of(drive)) is not None:
-            trouble = Trouble.READS if fault.kind in (Kind.READ_ERROR, Kind.CORRUPTION) else Trouble.WRITES
+            trouble = FaultKind.READS if fault.kind in (Kind.READ_ERROR, Kind.CORRUPTION) else FaultKind.WRITES
             self.begin(trouble, node=n, seconds=math.inf if fault.times else 0)
             self.suspects.add(n)
-            if trouble is Trouble.READS:
+            if trouble is FaultKind.READS:
                 self.leaky.add(n)
                 self.has_copied_files = True
 
@@ -162,25 +162,31 @@ class FaultHistory:
             self.has_copied_files = True  # the node takes back a change that no majority has accepted
 
     def _replaced(self, n: int) -> None:
-        for trouble in (Trouble.WRITES, Trouble.READS, Trouble.DELETION, Trouble.DISK_DELAY, Trouble.SLOW_DISK):
+        for trouble in (
+            FaultKind.WRITES,
+            FaultKind.READS,
+            FaultKind.DELETION,
+            FaultKind.DISK_DELAY,
+            FaultKind.SLOW_DISK,
+        ):
             self.end(trouble, node=n)
         if n not in self._world.site.served:
-            self.end(Trouble.ABSENCE, node=n)
+            self.end(FaultKind.ABSENCE, node=n)
         self.note_losses()
 
     def _killed(self, client: int, had_links: bool) -> None:
         own = [episode for episode in self._episodes if (episode.node, episode.client) == (None, client)]
         self._episodes = [
-            episode for episode in self._episodes if episode not in own or episode.trouble is Trouble.DEATH
+            episode for episode in self._episodes if episode not in own or episode.trouble is FaultKind.DEATH
         ]
         if had_links or any(drive.has_unsynced_header for drive in self._world.site.drives.all()):
-            self.begin(Trouble.DEATH, client=client, seconds=0)
+            self.begin(FaultKind.DEATH, client=client, seconds=0)
 
     def _restarted(self) -> None:
         """No process remembers the faults that have ended."""
         self._restarted_at = self._world.now
         self._has_restarted_without_a_node = bool(self._world.site.gone)
-        self.end_all(Trouble.PAUSE)
+        self.end_all(FaultKind.PAUSE)
         self._episodes = [episode for episode in self._episodes if episode.ended > self._world.now]
 
     def note_rot(self, markers: Iterable[bytes], nodes: Collection[int]) -> None:
@@ -213,7 +219,7 @@ class FaultHistory:
             self.rotted.clear()
             self.lost.clear()
             self.decayed.intersection_update(self.worn)
-        if not (self.has_damage or self.has_had(self._world.now, Trouble.READS)):
+        if not (self.has_damage or self.has_had(self._world.now, FaultKind.READS)):
             self.leaky.intersection_update(n for n, disk in enumerate(disks) if disk.version.leak)
 
     # ---- questions about the time since a call began
@@ -225,12 +231,12 @@ class FaultHistory:
     def faulty_nodes(self, client: int, began: float) -> set[int]:
         """Return the nodes that may have failed a client."""
         episodes = (episode for episode in self.since(began) if episode.client in (None, client))
-        faults = (episode for episode in episodes if episode.trouble not in (Trouble.SLOW_DISK, Trouble.SLOW_LINK))
+        faults = (episode for episode in episodes if episode.trouble not in (FaultKind.SLOW_DISK, FaultKind.SLOW_LINK))
         return {episode.node for episode in faults if episode.node is not None} | self.worn
 
     def was_interrupted(self, call: Call) -> bool:
         """Return whether a call got Ctrl-C, or one with which it may have shared a commit."""
-        interrupts = (episode for episode in self._episodes if episode.trouble is Trouble.INTERRUPT)
+        interrupts = (episode for episode in self._episodes if episode.trouble is FaultKind.INTERRUPT)
         return any(episode.client == call.client and episode.ended >= call.began for episode in interrupts)
 
     def has_dropped_views(self, began: float) -> bool:
@@ -248,12 +254,12 @@ class FaultHistory:
         began = call.began - timing.ANSWER_SECONDS if self.has_had_faults else call.began
         impaired |= self.impaired_nodes(call.client, began).intersection(self._world.site.served)
         own = {episode.trouble for episode in self.since(began) if episode.node == call.replaces}
-        is_cured = own == {Trouble.DELETION} and call.replaces not in self.worn
+        is_cured = own == {FaultKind.DELETION} and call.replaces not in self.worn
         return {n for n in impaired if not (is_cured and n == call.replaces)}
 
     def absent_nodes(self, began: float) -> set[int]:
         """Return the nodes that were unreachable all the time, and so cannot have failed in the middle of a call."""
-        absences = (episode for episode in self._episodes if episode.trouble is Trouble.ABSENCE)
+        absences = (episode for episode in self._episodes if episode.trouble is FaultKind.ABSENCE)
         lasting = (episode for episode in absences if episode.began <= began and episode.ended == math.inf)
         return {episode.node for episode in lasting if episode.node is not None}
 
@@ -264,20 +270,20 @@ class FaultHistory:
     def is_client_impaired(self, client: int, began: float) -> bool:
         """Return whether the client itself was paused, short of resources or interfered with."""
         own = (episode for episode in self.since(began) if episode.node is None and episode.client == client)
-        return any(episode.trouble not in (Trouble.DEATH, Trouble.INTERRUPT) for episode in own)
+        return any(episode.trouble not in (FaultKind.DEATH, FaultKind.INTERRUPT) for episode in own)
 
     @property
     def has_had_faults(self) -> bool:
         """Whether there was any fault since all machines last started."""
         return self._has_restarted_without_a_node or any(
-            episode.trouble is not Trouble.ABSENCE or episode.began > self._restarted_at for episode in self._episodes
+            episode.trouble is not FaultKind.ABSENCE or episode.began > self._restarted_at for episode in self._episodes
         )
 
-    def is_lasting(self, trouble: Trouble) -> bool:
+    def is_lasting(self, trouble: FaultKind) -> bool:
         """Return whether a fault of this kind has begun and not ended."""
         return any(episode.trouble is trouble and episode.ended == math.inf for episode in self._episodes)
 
-    def has_had(self, began: float, *troubles: Trouble) -> bool:
+    def has_had(self, began: float, *troubles: FaultKind) -> bool:
         """Return whether any node or client had a fault of these kinds."""
         return any(episode.trouble in troubles for episode in self.since(began))
 

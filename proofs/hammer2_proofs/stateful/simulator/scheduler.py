@@ -17,7 +17,7 @@ from hammer2_proofs.stateful.model import Violation
 
 Arguments = ParamSpec("Arguments")
 
-MOST_TURNS: Final = 300_000
+MAX_TURNS: Final = 300_000
 """Threads that take more turns within one wait of the simulation are in a livelock."""
 _SHORTEST_SECONDS: Final = 1e-7
 """A wait for less could round to no time at all."""
@@ -143,10 +143,8 @@ class Scheduler:
                 self._fire(*heapq.heappop(timers))
             elif ready:
                 turns += 1
-                if turns > MOST_TURNS:
-                    raise Violation(
-                        f"livelock: the threads have taken {MOST_TURNS:,} turns, and the step has not ended"
-                    )
+                if turns > MAX_TURNS:
+                    raise Violation(f"livelock: the threads have taken {MAX_TURNS:,} turns, and the step has not ended")
                 self._give_turn(ready[0] if len(ready) == 1 else ready[int(self.rng.random() * len(ready))])
             else:
                 self.now = end

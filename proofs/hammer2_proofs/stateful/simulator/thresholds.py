@@ -10,18 +10,18 @@ from types import ModuleType
 from typing import Final
 
 QUEUE_BYTES: Final = "device.queued.QUEUE_BYTES"
-MOST_VIEWS: Final = "network.views.MOST_VIEWS"
+MAX_VIEWS: Final = "network.views.MAX_VIEWS"
 SMALL_VALUES: Final[Mapping[str, tuple[float, ...]]] = {
     "filesystem.file_data.RUN_BLOCKS": (1, 2),
     "store.volume.WRITE_BEHIND_BYTES": (0, 1 << 16),
     "replication.resync.CHECKPOINT_EVERY": (1, 2, 3),
-    "replication.tree_diff.MOST_AT_ONCE": (2, 3),
+    "replication.tree_diff.MAX_AT_ONCE": (2, 3),
     QUEUE_BYTES: (1 << 12, 1 << 15, 1 << 17),
     "device.queued.CACHE_BYTES": (1 << 12, 1 << 17),
     "device.queued.BATCH_BYTES": (1 << 12, 1 << 15),
     "device.cache._MISSES_BEFORE_READ_AHEAD": (2,),
     "device.frozen._MEMORY_BYTES": (1,),
-    MOST_VIEWS: (3,),
+    MAX_VIEWS: (3,),
     "core.timing.VIEW_SECONDS": (8.0,),
     "core.timing.LEASE_SECONDS": (1.0,),
     "api.client.fair_lock.GROUP_FILES": (2, 3),
