@@ -174,7 +174,6 @@ BUGS = {
         "or not self.is_exclusive",
         narrowed(
             "hammer2_proofs.interleavings.__main__",
-            "m.finds_the_originals_assertion = lambda: True",
             "m.STANDARD = [m.Plan(m.Bounds(faults=0), 2)]",
         ),
         "an_exclusive_lock_excludes is violated",

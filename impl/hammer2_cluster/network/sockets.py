@@ -7,7 +7,7 @@ import weakref
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from functools import cache
-from typing import Final, cast
+from typing import Final
 
 import zmq
 from zmq.utils import z85
@@ -147,7 +147,8 @@ class SocketLink:
         """See ``Link``."""
         self._forget_if_inherited()
         with suppress(DisconnectedError):  # a failure since the last request only calls for a new connection
-            while self._sockets is not None and zmq.POLLIN & cast("int", self._sockets[1].get(zmq.EVENTS)):
+            # Unlike Socket.get, a poll does not swallow the ValueError of a signal handler.
+            while self._sockets is not None and self._sockets[1] in dict(self._poller.poll(0)):
                 self._note_event(self._sockets[1])
         try:
             with suppress(zmq.Again):  # like a lost message

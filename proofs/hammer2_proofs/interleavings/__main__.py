@@ -26,10 +26,7 @@ class Plan(NamedTuple):
         )
 
 
-STANDARD: Final = (
-    Plan(Bounds(phases=()), depth=3, lookahead=3),
-    Plan(Bounds(phases=("reply",)), depth=6),
-)
+STANDARD: Final = (Plan(Bounds(phases=("reply",)), depth=6),)
 DEEP: Final = (
     Plan(Bounds(phases=()), depth=4, lookahead=4),
     Plan(Bounds(phases=()), depth=5, lookahead=1),
@@ -54,11 +51,13 @@ def holds(plan: Plan) -> bool:
 
 
 @click.command(help=__doc__)
-@click.option("--deep", is_flag=True, help="Run the larger searches instead.")
+@click.option("--deep", is_flag=True, help="Run the larger searches, and the checks of the search itself, instead.")
 def main(deep: bool) -> None:
     """Exit with status 1 at the first search that does not end as expected."""
     try:
-        if not (finds_the_originals_assertion() and all(map(holds, DEEP if deep else STANDARD))):
+        if deep and not finds_the_originals_assertion():
+            sys.exit(ExitStatus.DIFFER)
+        if not all(map(holds, DEEP if deep else STANDARD)):
             sys.exit(ExitStatus.DIFFER)
     except KeyboardInterrupt:
         print("interleavings: interrupted")
