@@ -1,4 +1,9 @@
-"""Rerun saved divergences to see whether they are fixed."""
+"""Rerun saved divergences to see whether they are fixed.
+
+This is the work of the command ``replay``. A divergence is *stable* if it recurred when ``conform`` repeated it, and
+one passing run then shows that it is fixed. Any other is tried several times, and is at best undecided, because it may
+pass by chance.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing

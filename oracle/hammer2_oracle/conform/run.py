@@ -1,4 +1,10 @@
-"""Run a conformance test of resolve, the operations or a whole cluster."""
+"""Run a conformance test of resolve, the operations or a whole cluster.
+
+The port's handshake names the *parts* that it implements. Each part gets fixed cases first, and random ones only if
+those pass. Failures are then repeated in a new process, to see whether they are stable. ``Examination`` sends the cases
+and restarts a port that dies. A port that exits where the original asserts gets no further such cases, since each would
+cost a restart.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,4 +1,9 @@
-"""Random search and shrinking with Hypothesis, for any kind of test case."""
+"""Random search and shrinking with Hypothesis, for any kind of test case.
+
+Hypothesis shrinks a test that raises, so a failing result is wrapped in ``Found``. The latest failure is also kept
+outside Hypothesis. It can then be reported even if the port behaves differently on a repeat, or is abandoned during
+shrinking.
+"""
 
 from collections.abc import Callable
 from typing import Any, Final, Generic, TypeVar

@@ -1,4 +1,9 @@
-"""Check resolve vectors in compiled batches, and confirm each difference with CPython."""
+"""Check resolve vectors in compiled batches, and confirm each difference with CPython.
+
+A *vector* is a recorded input of ``resolve`` with its answer, and ``KIND`` tells the command ``check`` how to handle
+one. In a large batch, the reference compiled by numba picks the *suspects*: the vectors that seem to differ. If CPython
+then disagrees with the compiled code, the fault is ours, and ``Contradiction`` is raised instead of blaming the port.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

@@ -1,4 +1,9 @@
-"""The interface between the kinds of findings and their users: the command, the manual and ``verify``."""
+"""The interface between the kinds of findings and their users: the command, the manual and ``verify``.
+
+Each of the modules ``original``, ``protocol``, ``vote``, ``sync`` and ``observed`` subclasses ``Entry`` and exports a
+``Kind``. An entry describes itself in ``Section`` records, so that the terminal and the manual share one text.
+``problems`` checks that the finding still holds, and ``search`` finds its counterexample from scratch.
+"""
 
 import json
 from abc import ABC, abstractmethod

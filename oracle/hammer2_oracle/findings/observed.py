@@ -1,4 +1,9 @@
-"""The findings R02 to R10. They have recorded outcomes of the real code in place of a counterexample."""
+"""The findings R02 to R10. They have recorded outcomes of the real code in place of a counterexample.
+
+The model does not have these defects, so nothing can be searched or replayed. This module presents them as an ``Entry``
+for the command ``findings`` and the manual. The texts are in ``real.defects``, the fixes in ``real.changes``, and the
+counts of runs in ``real.figures``.
+"""
 
 from collections import Counter
 from collections.abc import Iterator

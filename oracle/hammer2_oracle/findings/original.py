@@ -1,4 +1,10 @@
-"""The F findings: defects in resolve and the operations of the 2015 code."""
+"""The F findings: defects in resolve and the operations of the 2015 code.
+
+This module joins the texts in ``hammer2_spec.findings`` with their counterexamples, for the command ``findings`` and
+the manual. Those of ``resolve`` come from the *matrix*, the stored table of properties against repairs. Those of the
+operations are stored traces. Each defect is shown with all repairs but its own, so that no other defect can be the
+cause.
+"""
 
 import shlex
 import textwrap

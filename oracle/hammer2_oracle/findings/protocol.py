@@ -1,4 +1,10 @@
-"""The P and V findings: defects in the protocol that the comments of the 2015 code describe."""
+"""The P and V findings: defects in the protocol that the comments of the 2015 code describe.
+
+A *mechanism* is a part of the repaired protocol that can be switched off. A P finding shows the failure without one of
+them. A V finding is an invariant that fails with only the mechanisms that the comments describe. A ``Row`` is a stored
+result of the explorer: ``without`` has the disabled mechanisms (``["seed"]`` for a V finding), ``standing`` the result,
+``sentence`` the violated property, and ``steps`` the trace.
+"""
 
 import shlex
 import textwrap

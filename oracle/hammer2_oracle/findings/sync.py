@@ -1,4 +1,9 @@
-"""R01 and the S findings: the defects of upstream's resynchronization that the model shows."""
+"""R01 and the S findings: the defects of upstream's resynchronization that the model shows.
+
+This module joins the texts in ``hammer2_spec.sync.findings`` with their stored example runs, for the command
+``findings`` and the manual. A *step* of the model is one of the three groups of repairs in ``GROUPS``. One defect can
+hide another, so an example runs with the repairs in its finding's ``shown_with``.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Final

@@ -1,4 +1,9 @@
-"""The Q findings: defects in check and collect of upstream HAMMER2."""
+"""The Q findings: defects in check and collect of upstream HAMMER2.
+
+This module presents the findings of ``hammer2_spec.vote`` for the command ``findings`` and the manual. A finding is
+*reached* if upstream's own callers can produce an input that shows it; those are listed first. A fresh search uses z3
+for the properties of ``cluster_check``, and the explorer for those of ``xop_collect``.
+"""
 
 from collections.abc import Iterator
 from itertools import takewhile

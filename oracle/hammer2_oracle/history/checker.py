@@ -1,4 +1,9 @@
-"""Check a history key by key: it is linearizable exactly if the history of each key is."""
+"""Check a history key by key: it is linearizable exactly if the history of each key is.
+
+*Linearizable* means that each operation appears to take effect at one moment between its call and its answer. For each
+key, ``has_witness`` tries to find such an order quickly, and ``obstacle`` searches in full if that fails. Once a
+violation is known, the other keys are checked only up to its time, so that the earliest one is reported.
+"""
 
 from collections import deque
 from collections.abc import Callable

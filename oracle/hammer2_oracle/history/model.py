@@ -1,4 +1,10 @@
-"""Histories of a key-value store: operations, faults, and the recorder that pairs events into them."""
+"""Histories of a key-value store: operations, faults, and the recorder that pairs events into them.
+
+This is the input of the linearizability checker. The terms are those of Jepsen, a tool that tests distributed systems:
+a *process* is a client with one operation at a time, ``f`` is the kind of operation, and *cas* is compare-and-set. Only
+the order of events matters, so time is a counter. An operation with an unknown outcome may take effect at any later
+time, or never.
+"""
 
 import json
 import sys

@@ -1,4 +1,9 @@
-"""Recognise and read history files: JSON events, or Jepsen's EDN."""
+"""Recognise and read history files: JSON events, or Jepsen's EDN.
+
+A history lists the calls and answers of a store's clients. Jepsen is a tool that records such histories, and EDN is
+Clojure's data notation. Both formats yield dictionaries, which ``_record`` validates. JSON is decoded in blocks for
+speed. From the first irregular block on, it is decoded event by event, so that an error can name its line.
+"""
 
 import os
 import re

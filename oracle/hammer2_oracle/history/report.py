@@ -1,4 +1,9 @@
-"""Describe the verdict on a history, as text and as JSON."""
+"""Describe the verdict on a history, as text and as JSON.
+
+A violation is shown in three parts: the first operation that fits no valid order, the values that the key could have
+had there, and a *reduced history*, a small selection of operations that still shows the violation. ``explanation``
+computes these. Both ``check`` and the concurrent test of ``conform`` use this report.
+"""
 
 from collections import Counter
 from operator import attrgetter, countOf
@@ -98,6 +103,7 @@ def _possible(violation: Violation) -> str:
     if not violation.possible:
         return "Possible values: none found within the limits of the explanation"
     texts = [literal(value) for value in violation.possible]
+    # Appends make long strings that differ only near their end, so a long common start is cut.
     shared = len(commonprefix([*texts, literal(violation.operation.value)]))  # noqa: RUF071 - not paths
     values = ", ".join(f'"...{text[shared - 10 :]}' if shared > 24 and text[0] == '"' else text for text in texts)
     return f"Possible values{'' if violation.exhaustive else ' include'}: {values}"

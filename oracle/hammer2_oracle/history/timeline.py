@@ -1,4 +1,9 @@
-"""Draw histories as one self-contained HTML page, with a row for each client process."""
+"""Draw histories as one self-contained HTML page, with a row for each client process.
+
+This module computes the layout, and the template timeline.html draws it. Each event gets one column, so the picture
+shows the order of events and not their duration. The *culprit* is the first operation that fits no valid order. A long
+history is cut to a window around it.
+"""
 
 from bisect import bisect_left
 from collections.abc import Sequence

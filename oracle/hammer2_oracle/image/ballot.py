@@ -1,4 +1,9 @@
-"""Put the copies of one path to the cluster's vote, as a lookup would: first the directory entry, then the inode."""
+"""Put the copies of one path to the cluster's vote, as a lookup would: first the directory entry, then the inode.
+
+When the images of a cluster are compared, this tells which copy a mount would read. Each copy's blockref is fed to the
+reference's ``xop_collect`` as that node's answer. The vote sees tids, sizes and errors but no file contents, so it can
+accept copies whose contents differ.
+"""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple

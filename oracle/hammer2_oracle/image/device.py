@@ -1,4 +1,9 @@
-"""A file or block device that is opened read-only, and the formats that must be converted first."""
+"""A file or block device that is opened read-only, and the formats that must be converted first.
+
+This is the lowest layer of the reader of real HAMMER2 images. The disk may be failing, so there are two ways to read:
+``peek`` returns the bytes that it can get, for probing headers and tables, while ``read`` raises the error. The keys of
+``FOREIGN`` and ``VIRTUAL_DISKS`` are patterns for the first bytes of a file.
+"""
 
 import os
 import re

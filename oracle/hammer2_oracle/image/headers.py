@@ -1,4 +1,9 @@
-"""The copies of the header of one volume: which is the newest, and which are damaged."""
+"""The copies of the header of one volume: which is the newest, and which are damaged.
+
+A real HAMMER2 volume has up to four copies of its header, one at the start of each of its first 2 GiB zones. Flushes
+write them in turn, and the valid one with the highest ``mirror_tid`` is current. ``fsid`` identifies the filesystem. A
+place without a valid header is not always damage, since the volume may have grown recently.
+"""
 
 from hammer2_oracle.image.device import Device
 from hammer2_oracle.image.errors import ImageError
@@ -69,5 +74,6 @@ class Member:
 
     def _grew(self, header: VolumeHeader) -> bool:
         """Tell whether a place beyond the known size is a damaged header of this volume, the first after growing."""
+        # The damage may have hit the fsid too, so half of its 16 bytes count as a match.
         alike = sum(ours == theirs for ours, theirs in zip(self.newest.fsid, header.fsid, strict=True))
         return bool(header.problem) and any(header.fsid) and alike >= 8

@@ -1,4 +1,9 @@
-"""The on-disk structures of HAMMER2, versions 1 and 2. Field names are those of DragonFly BSD."""
+"""The on-disk structures of HAMMER2, versions 1 and 2. Field names are those of DragonFly BSD.
+
+This is the real filesystem's format, which the command ``image`` reads; the store has its own. Each ``Struct`` lists
+fields in the order of the matching NamedTuple, and skips unused bytes with ``x``. In ``data_off``, the low six bits are
+the base-2 logarithm of a block's size, and the rest is its offset.
+"""
 
 import re
 from enum import IntEnum

@@ -1,4 +1,9 @@
-"""Find the PFS that several images replicate, the type of each node, and the number of masters."""
+"""Find the PFS that several images replicate, the type of each node, and the number of masters.
+
+This is the first step in comparing images, since the vote needs the types and the quorum. The replicas of a PFS share a
+*cluster id*, though their labels may differ. An image without a readable replica still counts as a node. Unless the
+user gives it, the number of masters is the larger of the stored number and the number found.
+"""
 
 from collections import Counter
 from collections.abc import Sequence

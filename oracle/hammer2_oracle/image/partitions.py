@@ -1,4 +1,9 @@
-"""Find the HAMMER2 volume on a whole disk, and account for every other partition."""
+"""Find the HAMMER2 volume on a whole disk, and account for every other partition.
+
+``tables`` parses MBRs, GPTs and BSD disklabels. A damaged disk may allow several readings, and the first one that leads
+to a HAMMER2 header is taken. A *bare* volume has no table, and a *spare* header is a later copy of the volume header.
+The other partitions are probed too, so that a volume that has lost its headers is reported.
+"""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,10 @@
-"""The directories and files of one PFS."""
+"""The directories and files of one PFS.
+
+In a real HAMMER2 image, a directory entry (*dirent*) is keyed by the hash of its name, and holds an inode number. The
+inodes are in the *inode index*: the keys below ``NAME_KEYS`` under the PFS root. So each step of a path takes two
+lookups. A ``Node`` is a place in the block tree, not a node of a cluster. Listings yield damage as ``Lost`` and
+continue, so that one bad block does not hide the readable files.
+"""
 
 import posixpath
 from collections.abc import Iterator

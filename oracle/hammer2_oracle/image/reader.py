@@ -1,4 +1,9 @@
-"""An open image and its PFSs."""
+"""An open image and its PFSs.
+
+``Image`` is the entry point for reading real HAMMER2 disks. It stacks three layers: ``Volume`` reads blocks and
+verifies their check codes, ``Tree`` follows the block tables, and ``Pfs`` resolves paths. The volume header leads to
+the super-root, whose children are the roots of the PFSs.
+"""
 
 import os
 from collections.abc import Callable, Iterator, Sequence

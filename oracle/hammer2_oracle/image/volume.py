@@ -1,4 +1,9 @@
-"""Join the volumes of an image, choose its header, and read verified blocks."""
+"""Join the volumes of an image, choose its header, and read verified blocks.
+
+A real HAMMER2 filesystem may span several files, a *volume set*. Its blockrefs hold logical offsets, in which the
+volumes follow each other, and the header of volume 0 leads to the tree. ``ImageError`` means that the image cannot be
+used. ``Damage`` concerns one block, and callers can continue after it.
+"""
 
 import os
 from bisect import bisect_right
@@ -37,6 +42,7 @@ def _sha192(data: bytes) -> bytes:
 
 
 UNCHECKED: Final = (0, 1)
+# By check method, which is the high four bits of a blockref's `methods`.
 CHECKS: Final[dict[int, Callable[[bytes], bytes]]] = {
     2: crc32c,
     3: lambda data: xxh64_digest(data, XXHASH_SEED)[::-1],

@@ -1,4 +1,9 @@
-"""Compute an operation's changes by comparing the state before and after it."""
+"""Compute an operation's changes by comparing the state before and after it.
+
+Each step of an operation trace lists only the chains, clusters and inodes that it has changed. ``Watch`` produces that
+list from the live objects. The *record format* is that of ``record``, in which objects refer to each other by number.
+Snapshots are plain tuples, and only those that differ are converted.
+"""
 
 import operator
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,9 @@
-"""Operation traces as a record kind of ``check``."""
+"""Operation traces as a record kind of ``check``.
+
+An *operation trace* records calls of the 2015 cluster operations: an initial state, and for each step its arguments,
+its calls to the chain layer, its result and its changes. ``KIND`` tells the command ``check`` how to decode such a
+trace, replay it on the reference, and draw the first difference.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

@@ -1,4 +1,9 @@
-"""Convert the outcomes and results of operations to record format."""
+"""Convert the outcomes and results of operations to record format.
+
+The reference returns Python objects, while a trace of the C code names chains and clusters by number, and a pointer to
+data by the number of its chain. The *outcome* says how a call ended, for example at an assertion. The *result* is its
+return value.
+"""
 
 from collections.abc import Callable
 from typing import Any, Final

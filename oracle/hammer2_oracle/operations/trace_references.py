@@ -1,4 +1,9 @@
-"""Validate that a trace refers only to existing objects, and that all data has a valid size."""
+"""Validate that a trace refers only to existing objects, and that all data has a valid size.
+
+An operation trace names chains, clusters, inodes and PFSs (``pmp``) by number, in order of creation. The decoder checks
+only types, so this pass counts the objects as the steps create them. A bad number is then reported as malformed input,
+with its JSON path, before the replay uses it. ``fx`` holds the effects of a call to the chain layer.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, NoReturn

@@ -1,4 +1,9 @@
-"""Protocol traces as a record kind of ``check``."""
+"""Protocol traces as a record kind of ``check``.
+
+A *protocol trace* is a list of events, each with an action of the replication protocol and observed fields of the
+state. An event may leave its action open, so ``follow`` tracks all states that fit the events so far. The trace is
+illegal if none remains, and undecided if there are too many. ``KIND`` registers this with the command.
+"""
 
 from collections.abc import Iterator, Sequence
 from textwrap import wrap

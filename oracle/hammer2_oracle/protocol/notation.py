@@ -1,4 +1,10 @@
-"""The notation of state fields in traces: tids as "epoch.sequence", sets as lists and enumerations by name."""
+"""The notation of state fields in traces: tids as "epoch.sequence", sets as lists and enumerations by name.
+
+The protocol model packs tids and sets into integers, which an author of traces should not need to know. A trace names a
+field by a path such as ``nodes[0].durable_tid``, and the field's ``Form`` converts its value in both directions. ``m``
+is the model's setup. A *content* is the set of writes and disk replacements that a version includes; "mixture" marks a
+mix of several versions.
+"""
 
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,9 @@
-"""Generate legal protocol traces that cover every branch of every action, and illegal ones, from a seed."""
+"""Generate legal protocol traces that cover every branch of every action, and illegal ones, from a seed.
+
+These are the test vectors for other trace checkers. Scripted and random runs of the protocol are watched for the
+branches that they take, and a run is kept up to its last step that adds one. An illegal trace either ends with an
+action that is disabled, or is a legal trace with one edit that our own checker rejects.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

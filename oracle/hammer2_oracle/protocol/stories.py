@@ -1,4 +1,8 @@
-"""Scripted scenarios for states that random walks rarely reach. Most are shortest traces from the explorer."""
+"""Scripted scenarios for states that random walks rarely reach. Most are shortest traces from the explorer.
+
+``scenarios`` turns them into test vectors. A script lists actions of ``hammer2_spec.protocol`` with the numbers of
+their clients and nodes: in ``Deliver(0,1)``, client 0 delivers its write to node 1.
+"""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,10 @@
-"""Explain an illegal trace: the actions that its failing event could be, and why each does not fit."""
+"""Explain an illegal trace: the actions that its failing event could be, and why each does not fit.
+
+``following`` stops at the first event of a protocol trace that no possible state allows; ``Stop.before`` has those
+states. Each action that the event could mean is tried in each of them. Either a *guard*, a condition in the action,
+disables it, or it yields other values than the trace has observed. A negative event number means that the initial state
+differs.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple

@@ -1,4 +1,9 @@
-"""Check files of records against the reference, and count the results."""
+"""Check files of records against the reference, and count the results.
+
+This is the main loop of the command ``check``. A *record* is a JSON object with an input and the answer that some
+implementation gave. Its ``RecordKind`` knows how to compare it. Records are handled in batches of one kind, so a large
+file need not fit into memory. A malformed record is noted, and the check continues.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -144,6 +149,7 @@ def check(
                 tally.records += len(batch)
                 judged = 0
                 for i, differences in batch[0].kind.judge([row.record for row in batch], decision, applied):
+                    # A kind need not yield the records that agree, so the skipped indices count as agreed.
                     tally.agreed += i - judged
                     judged = i + 1
                     if not differences:

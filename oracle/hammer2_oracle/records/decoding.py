@@ -1,4 +1,9 @@
-"""Turn the bytes of a file into UTF-8 with LF line ends, piece by piece: decompress, then transcode."""
+"""Turn the bytes of a file into UTF-8 with LF line ends, piece by piece: decompress, then transcode.
+
+``reading.Lines`` passes each input file through this. Compression and encoding are recognized from the first bytes, so
+they also work on a pipe. Each stage is a generator with pieces of limited size, so a small file that expands enormously
+cannot exhaust the memory here.
+"""
 
 import bz2
 import codecs
@@ -69,7 +74,7 @@ def decoded(pieces: Iterator[bytes], size: int, *, must_be_xz: bool = False) -> 
             raise DecodingError(f"is a {archive} archive; unpack it first")
     if encoding := next((name for name, magic in ENCODINGS.items() if re.match(magic, head)), None):
         pieces = _transcoded(encoding, pieces)
-    after_cr = False
+    after_cr = False  # a CR LF may be split between two pieces
     for piece in filter(None, pieces):
         yield (piece.removeprefix(b"\n") if after_cr else piece).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
         after_cr = piece.endswith(b"\r")

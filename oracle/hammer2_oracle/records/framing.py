@@ -1,4 +1,9 @@
-"""Find the JSON objects in a file: one per line, pretty-printed, in an array, or behind a log prefix."""
+"""Find the JSON objects in a file: one per line, pretty-printed, in an array, or behind a log prefix.
+
+This only finds where each object starts and ends, by counting the braces outside strings; the caller parses it. A line
+that is one whole object takes a fast path. After a truncated object, the search starts again at the next line that
+looks like a new record.
+"""
 
 import re
 from collections.abc import Iterator

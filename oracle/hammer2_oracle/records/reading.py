@@ -1,4 +1,9 @@
-"""Read the lines of large, compressed, truncated or binary files in bounded memory."""
+"""Read the lines of large, compressed, truncated or binary files in bounded memory.
+
+Records, histories and saved divergences are all read through ``Lines``. ``decoding`` turns the bytes into text below
+it, and ``framing`` finds JSON objects above it. A pipe cannot be read twice, so ``head`` buffers the start of the text
+for callers that must recognize the format first.
+"""
 
 import json
 import sys

@@ -1,4 +1,9 @@
-"""The stored runs of the findings, and their drawings."""
+"""The stored runs of the findings, and their drawings.
+
+These are the counterexamples for the defects of upstream's resynchronization, which ``hammer2_proofs.sync.examples``
+finds. The *own* node is the one whose thread runs. A drawing reruns the case, and groups the thread's log by *request*:
+it asks the other nodes about an inode, or scans that inode's children.
+"""
 
 import textwrap
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,9 @@
-"""Compare recorded runs of the resynchronization thread with the reference."""
+"""Compare recorded runs of the resynchronization thread with the reference.
+
+``KIND`` lets the command ``check`` read such records. Each has the nodes' trees, a schedule and the disturbances, and
+up to three outputs: the thread's log, the way it ended, and its node's final tree. Those that are present must equal
+the reference's exactly. ``results`` is for a port that resynchronizes in its own way.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest

@@ -1,4 +1,9 @@
-"""Judge the result of a port's own thread by the properties, from the trees before and after a pass."""
+"""Check a port's own resynchronization against the properties, from the trees before and after a pass.
+
+Unlike ``kind``, this does not run the reference, so the port may use any algorithm. The *own* node is the one being
+updated, and the *goal* is the tree on which a quorum agrees. States in the middle of the pass are not checked. A record
+that breaks the specification's assumptions is undecided, unless the thread panicked.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -22,7 +27,7 @@ OF_THE_CHANGES: Final = (
     (properties.only_outvoted_chains_are_deleted, properties.wrongly_deleted_chains),
     (properties.only_agreed_contents_are_written, properties.wrongly_written_chains),
 )
-"""Each with the function that yields the offending chains."""
+"""The properties of the changes, each with the function that yields the offending chains."""
 OF_AN_UNDISTURBED_PASS: Final = (properties.an_undisturbed_pass_converges, properties.a_minority_cannot_stop_a_pass)
 
 

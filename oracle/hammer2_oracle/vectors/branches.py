@@ -1,4 +1,9 @@
-"""Measure the branch coverage that vectors achieve in resolve and the operations."""
+"""Measure the branch coverage that vectors achieve in resolve and the operations.
+
+The result goes into the manifest of a set of test vectors. Only the code that is active under the chosen repairs
+counts. A *way* is a place in the source with one outcome of its condition. The tables list the branches that no vector
+can take, with reasons. Their keys quote source text, and must change with it.
+"""
 
 import importlib
 import inspect

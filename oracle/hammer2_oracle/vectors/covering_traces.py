@@ -1,4 +1,10 @@
-"""Find operation traces that increase branch coverage."""
+"""Find operation traces that increase branch coverage.
+
+They complete a set of test vectors for the 2015 operations. Candidates come from test programs with injected faults,
+from recordings of the C code, and from single operations in edited states. One is kept if it takes a *way*, one outcome
+of a condition, that no earlier trace took. Each search runs in a forked process, because watching the branches
+instruments the operations for the rest of that process.
+"""
 
 import lzma
 from collections.abc import Iterator, Mapping, Sequence

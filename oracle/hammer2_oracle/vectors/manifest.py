@@ -1,4 +1,9 @@
-"""The manifest of a vector set, and the receipt of a run over it."""
+"""The manifest of a vector set, and the receipt of a run over it.
+
+The manifest lists each file of test vectors with its hash, its number of records, and whether they must be accepted or
+rejected. A test runner in any language reports its counts in a receipt, which the command ``check`` compares with the
+manifest. Every record must be right, or skipped with a reason, so a runner cannot pass by silently leaving some out.
+"""
 
 import hashlib
 from collections.abc import Sequence

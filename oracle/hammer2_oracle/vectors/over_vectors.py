@@ -1,4 +1,9 @@
-"""Run an implementation over a vector set: ``hammer2-cluster conform --vectors``."""
+"""Run an implementation over a vector set: ``hammer2-cluster conform --vectors``.
+
+The port's answers are compared with those stored in the files. A record is *accepted* if they are equal. Some files
+hold deliberately wrong answers, and the manifest says that these must be rejected. A *breach* is a protocol error, or
+an error that the port reports; it never counts as a rejection.
+"""
 
 import hashlib
 import shlex

@@ -1,4 +1,9 @@
-"""The mutation score of resolve vectors against the specification."""
+"""The mutation score of resolve vectors against the specification.
+
+The score, called *strength* in the code, estimates how well a set of test vectors would detect a faulty port. Each
+mutant of ``resolve`` plays such a port, and is killed if it raises or answers a vector differently.
+``strength_operations`` and ``strength_protocol`` reuse ``score`` for the other kinds of vectors.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager

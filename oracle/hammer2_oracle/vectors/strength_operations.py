@@ -1,4 +1,9 @@
-"""The mutation score of operation traces."""
+"""The mutation score of operation traces.
+
+The score, called *strength* in the code, estimates how well these test vectors would detect a faulty port of the 2015
+operations. The traces take the place of the test suite in ``hammer2_proofs.operations.mutation``. A generated trace has
+an id such as ``PROGRAM on WORLD, [0, 1]``, from which ``case_of`` recovers its run.
+"""
 
 from collections.abc import Sequence
 from functools import cache, partial

@@ -1,4 +1,9 @@
-"""The mutation score of protocol traces."""
+"""The mutation score of protocol traces.
+
+The score, called *strength* in the code, estimates how well these test vectors would detect a faulty implementation of
+the protocol's rules. Both kinds of traces are needed: a guard that is too strict rejects a legal trace, but one that is
+too weak shows only by accepting an illegal one.
+"""
 
 from collections.abc import Mapping, Sequence
 from functools import cache

@@ -1,4 +1,9 @@
-"""Explain calls, runs, differences and findings in lines of text."""
+"""Explain calls, runs, differences and findings in lines of text.
+
+A *call* is one input of ``cluster_check``, and is drawn with a line for each slot. A *run* is a sequence of feeds and
+collects, with a line for each event. To name the cause of a violated property, ``explain`` adds each finding's repair
+in turn, and lists those that fix it.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

@@ -1,4 +1,8 @@
-"""Compare recorded calls of check and runs of collect with the reference."""
+"""Compare recorded calls of check and runs of collect with the reference.
+
+The functions are upstream's ``cluster_check`` and ``xop_collect``. ``CHECK`` and ``COLLECT`` tell the command ``check``
+how to decode, compare and draw their records. Of a run, only the first answer that differs is reported.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

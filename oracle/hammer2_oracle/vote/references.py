@@ -1,4 +1,9 @@
-"""Chain references: a chain that is fed holds one until collect moves past it. A port may report its counts."""
+"""Chain references: a chain that is fed holds one until collect moves past it. A port may report its counts.
+
+These are reference counts. A port of ``xop_collect`` can give right answers and still leak a chain, or free one that is
+in use. ``differences`` requires exactly the counts of the Python implementation. ``violations`` requires only the two
+properties below, which leave a port some freedom in when it releases a chain.
+"""
 
 from collections.abc import Iterator
 from typing import Final
@@ -33,6 +38,7 @@ def expected(run: Run, repairs: Repairs) -> Iterator[tuple[int, dict[int, int]]]
             places[step] = event.slot, len(state.queues[event.slot])
         state = xop.step(state, event, repairs)
         if event.kind == "collect":
+            # Of the entries taken from a queue, the last is still held if it is in the cluster's slot.
             released = [n - (slot.chain.key is not None) for n, slot in zip(state.taken, state.slots, strict=True)]
             yield step, {fed: int(index >= released[slot]) for fed, (slot, index) in places.items()}
 

@@ -1,4 +1,9 @@
-"""Scans for ports that run their nodes differently from upstream: synchronously, or with queues that grow."""
+"""Scans for ports that run their nodes differently from upstream: synchronously, or with queues that grow.
+
+A *scan* is a run of ``xop_collect``. Upstream's nodes feed concurrently into queues of ``RING`` entries, and sleep when
+one is full. A *synchronous* port runs each node to its end before it collects, so it can be tested only on that order
+of events. A port whose queues grow has extra code, which only scans longer than a ring reach.
+"""
 
 from collections.abc import Iterator, Sequence
 

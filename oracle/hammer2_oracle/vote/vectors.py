@@ -1,4 +1,9 @@
-"""Vectors of check and collect: records for any language, and a C table for a test without Python."""
+"""Vectors of check and collect: records for any language, and a C table for a test without Python.
+
+A *vector* is an input of ``cluster_check`` or ``xop_collect`` with its expected answers. The ``Profile`` describes the
+kind of port, and supplies both. The C initializers are positional, so the order of their fields must match the structs
+of hammer2_vote.h.
+"""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,9 @@
-"""Choose the compiler, and refuse the options under which C would mean something else than the prover takes it to."""
+"""Choose the compiler, and refuse the options under which C would mean something else than the prover takes it to.
+
+The prover uses the compiler as a preprocessor, and interprets the C itself. It would not notice an option that changes
+the language, and would then prove another program than the one that is built. So an ``-f`` option must be on a list of
+harmless ones. Other options pass unless they are known to interfere.
+"""
 
 import os
 import re

@@ -1,4 +1,9 @@
-"""Evaluate the expression of an ``#if`` without a compiler. All its numbers have 64 bits."""
+"""Evaluate the expression of an ``#if`` without a compiler. All its numbers have 64 bits.
+
+The built-in preprocessor in ``directives`` calls ``holds`` after it has replaced all names by numbers. The parser uses
+precedence climbing. Its argument ``ahead`` is a stack of the remaining tokens, with the next one last and an empty
+string for the end. Both sides of ``&&``, ``||`` and ``?:`` are evaluated, so either may raise Uncertain.
+"""
 
 import operator
 import re
@@ -49,6 +54,7 @@ def holds(texts: list[str]) -> bool:
 
 
 def _fitted(value: int, *, unsigned: bool) -> _Number:
+    """Wrap an unsigned value around, and refuse a signed one that overflows."""
     if not unsigned and not LONG.low <= value <= LONG.high:
         raise Uncertain("it overflows")
     return _Number(value % 2**64 if unsigned else value, unsigned)
@@ -71,6 +77,7 @@ def _conditional(ahead: list[str]) -> _Number:
 
 
 def _binary(ahead: list[str], lowest: int) -> _Number:
+    """Evaluate operators from left to right, until one has a precedence below ``lowest``."""
     left = _operand(ahead)
     while PRECEDENCE.get(ahead[-1], -1) >= lowest:
         name = ahead.pop()

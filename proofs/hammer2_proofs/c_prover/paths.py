@@ -1,4 +1,9 @@
-"""The conditions under which execution reaches a point. When both sides of a branch meet again, its test drops out."""
+"""The conditions under which execution reaches a point. When both sides of a branch meet again, its test drops out.
+
+Symbolic execution follows both sides of a branch, and merges their states afterwards. A plain disjunction of their
+conditions would grow with every ``if``. So each ``Side`` remembers its opposite and the guard before the branch, and
+``union`` replaces two opposite sides by that guard.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -18,6 +23,7 @@ class Side:
     before: "Guard"
     test: Truth
     condition: Truth
+    """The whole condition: that of ``before``, and ``test``."""
     other: "Side | None" = None
     serial: int = field(default_factory=_SERIALS.__next__)
 
@@ -56,6 +62,7 @@ def union(guards: Iterable[Guard]) -> Guard:
 
 def distinctions(guards: Sequence[Guard]) -> list[Truth]:
     """Return conditions that tell disjoint guards apart, without the tests that all of them share."""
+    # Go back through the branches, newest first, until one common ancestor is left.
     frontier = dict.fromkeys(guards)
     while len(frontier) > 1:
         newest = max(frontier, key=lambda guard: guard[-1].serial)

@@ -1,4 +1,9 @@
-"""The declarations that stand in for the kernel's headers. A port's own declaration of a name takes precedence."""
+"""The declarations that stand in for the kernel's headers. A port's own declaration of a name takes precedence.
+
+They let the prover read a C file without the kernel's source tree. The tables give the integer types, reduced versions
+of HAMMER2's structures, and their constants. They also name the *primitives*: functions and macros whose meaning the
+prover knows, such as assertions, panics, logging and atomic updates.
+"""
 
 import re
 from collections.abc import Mapping
@@ -85,7 +90,7 @@ MESSAGES: Final[dict[str, tuple[str, ...]]] = {
     "fputs": ("text", "stream"),
     "fflush": ("stream",),
 }
-"""The roles of the first arguments of each."""
+"""The logging functions, each with the roles of its first arguments."""
 STREAMS: Final = ("stderr", "stdout", "__stderrp", "__stdoutp")
 TEXTS: Final = ("__func__", "__FUNCTION__", "__PRETTY_FUNCTION__", "__FILE__")
 KNOWN_TO_COMPILERS: Final = re.compile(
@@ -105,7 +110,7 @@ ATOMIC_BUILTINS: Final = {
     for spelling in (f"__atomic_fetch_{name}", f"__atomic_{name}_fetch")
 }
 CLEARS: Final = {"bzero": 2, "memset": 3, "__builtin_bzero": 2, "__builtin_memset": 3}
-"""The number of arguments of each."""
+"""The functions that fill memory, each with its number of arguments."""
 FORTIFIED: Final = ("printf", "fprintf", "memset", "bzero")
 """With _FORTIFY_SOURCE, the C library wraps these in inline functions that call a checking version."""
 PRIMITIVES: Final = frozenset({*MACROS, *ASSERTIONS, *WARNINGS, *PANICS, *MESSAGES, *ATOMICS, *CLEARS})

@@ -1,4 +1,9 @@
-"""Preprocess a source file: with the user's compiler if there is one, and otherwise with the built-in preprocessor."""
+"""Preprocess a source file: with the user's compiler if there is one, and otherwise with the built-in preprocessor.
+
+This is the first stage of a proof of C code. A ``.i`` file is preprocessed already, and is only read. The prover
+assumes LP64, in which an int has 32 bits, and a long and a pointer have 64. It refuses a file if the target differs, or
+if a missing header could decide an ``#if``.
+"""
 
 from typing import Final
 

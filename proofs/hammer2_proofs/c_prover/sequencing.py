@@ -1,4 +1,9 @@
-"""Find expressions whose result depends on the order of evaluation, which C leaves open. The test is conservative."""
+"""Find expressions whose result depends on the order of evaluation, which C leaves open. The test is conservative.
+
+The prover evaluates operands in one order, so its result holds for every compiler only if the order does not matter.
+Each operand is reduced to the variables that it reads and writes. An access through a pointer may touch any variable
+that *escapes*, which means that a pointer to it exists.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import permutations
@@ -91,6 +96,7 @@ def writes_twice(operands: Sequence[Instruction], target: Expression) -> bool:
     for operand in operands:
         if isinstance(operand, Store | Copy) and _overlap({_region(operand.address)}, {_region(target)}):
             members = {x.step for x in (operand.address, target) if isinstance(x, Part) and isinstance(x.step, str)}
+            # Scalar members with different names cannot overlap. A copy of a whole object may cover both.
             if len(members) < 2 or isinstance(operand, Copy):
                 return True
     return False

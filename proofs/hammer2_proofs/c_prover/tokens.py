@@ -1,4 +1,9 @@
-"""C text as lines of tokens, and the result of preprocessing."""
+"""C text as lines of tokens, and the result of preprocessing.
+
+The built-in preprocessor and the reader of a compiler's output both produce a ``Preprocessed``. Each token keeps its
+file and line for messages. A token that a compiler might read differently carries a *doubt*, so that the prover can
+refuse the declaration that contains it instead of the whole file.
+"""
 
 import codecs
 import re
@@ -157,6 +162,7 @@ def split(text: str, place: Place) -> Tokens:
 def lines_of(text: str, file: str) -> Iterator[Tokens]:
     """Join continued lines, drop comments, and yield each line that has tokens."""
     pieces = re.split(r"\\[ \t\f\v]*\n", text + "\n\n")
+    # The offsets at which lines were joined. Each one before a token adds one to its line number.
     joints = list(accumulate(map(len, pieces[:-1])))
     line: Tokens = []
     number = 1

@@ -1,4 +1,9 @@
-"""Resolve C's type names, and give literals and operators their types."""
+"""Resolve C's type names, and give literals and operators their types.
+
+The input is pycparser's syntax tree, and the output has the types and expressions of ``program``. C's implicit
+conversions become explicit ``Convert`` nodes. The type None stands for ``void``. A construct that the prover does not
+model, such as a union or a bit-field, is refused with the error that ``outside`` builds.
+"""
 
 import re
 from collections.abc import Callable
@@ -157,6 +162,7 @@ def literal(node: Node) -> Constant:
     digits, suffix = found.groups()
     value = int(digits, 8 if re.fullmatch(r"0\d+", digits) else 0)
     for type in (LONG, ULONG) if "l" in suffix else (INT, UINT, LONG, ULONG):
+        # Without the suffix u, a decimal literal is never unsigned. One in another base may be.
         allowed = "u" not in suffix if type.signed else "u" in suffix or digits[0] == "0"
         if allowed and value <= type.high:
             return Constant(type, value)
@@ -206,6 +212,7 @@ def operation(name: str, x: Expression, y: Expression, place: Place) -> Expressi
             distance = Binary(LONG, "-", x, y)
             return distance if name == "-" else Binary(INT, name, distance, ZERO)
         case Pointer(), Integer() if name in ("+", "-"):
+            # p - n is p + (0 - n). In 128 bits, negating a 64-bit n cannot overflow.
             return Binary(x.type, "+", x, y if name == "+" else Binary(Integer(128, signed=True), "-", ZERO, y))
         case Integer(), Pointer() if name == "+":
             return operation(name, y, x, place)

@@ -1,4 +1,9 @@
-"""The names that a system header may define, for the built-in preprocessor, which reads no such header."""
+"""The names that a system header may define, for the built-in preprocessor, which reads no such header.
+
+An unread header could define almost any name as a macro, and so change the meaning of the code after it. Once an
+include is missing, every name is therefore in doubt, with a few exceptions: HAMMER2's own names, the include guards of
+the port's files, and others that the patterns below list.
+"""
 
 import re
 from collections.abc import Collection

@@ -1,4 +1,10 @@
-"""Concrete examples for the decision's properties: running them in CPython, and drawing them."""
+"""Concrete examples for the decision's properties: running them in CPython, and drawing them.
+
+The *decision* is ``resolve``: it maps a configuration (the slots, the number of masters, and the prior focus and flags)
+to a verdict. These functions need no solver, so they can confirm a solver's counterexample independently. A *pair
+property* relates the verdicts on two configurations. A property holds trivially where its hypothesis, ``given``, is
+false.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -26,6 +32,7 @@ class Evaluation(NamedTuple):
     verdict: Verdict
     second: Configuration | None
     then: Verdict | None
+    """The verdict on ``second``. Both are None unless the property is a pair property."""
     given: bool
     holds: bool
 

@@ -1,4 +1,9 @@
-"""Symbolic inputs and outputs of resolve."""
+"""Symbolic inputs and outputs of resolve.
+
+These are the records that ``resolve`` takes and returns, with z3 variables as their fields, so one lifted call covers
+all inputs of a size. A number is a mathematical integer, which ``domain`` limits to its valid range. A flag word has a
+Boolean for each bit, and an ``Optional`` has one that says whether it is None.
+"""
 
 from collections.abc import Collection
 from typing import NamedTuple

@@ -1,4 +1,9 @@
-"""Concrete calls of resolve for killing mutants: all of the smallest, and a sample of larger ones."""
+"""Concrete calls of resolve for killing mutants: all of the smallest, and a sample of larger ones.
+
+A call kills a mutant if the mutant raises, or differs from the specification's verdict. Small calls come first, so the
+reported one is easy to read. Each configuration is tried under several sets of repairs, because a mutation may be in
+code that only some of them reach.
+"""
 
 import random
 from collections.abc import Callable, Iterator, Sequence

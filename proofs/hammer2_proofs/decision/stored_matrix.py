@@ -1,4 +1,9 @@
-"""Reading the stored matrix, which needs no solver."""
+"""Reading the stored matrix, which needs no solver.
+
+The *matrix* has a row for each property of ``resolve``: the sets of repairs under which it is proved, and
+counterexamples under others. The module ``matrix`` computes it. Hashes of the sources' syntax trees show whether it is
+current. Each row also has its own hash, so editing one property does not make the other rows stale.
+"""
 
 import ast
 import json
@@ -54,6 +59,7 @@ def row_digests() -> dict[str, str]:
             statements.setdefault(local or dotted.partition(".")[0], []).append((dotted, frozenset()))
 
     def of(name: str) -> str:
+        # Collect the global names that the property uses, directly or through others.
         used = set[str]()
         waiting = {name, ""}
         while waiting := (waiting & statements.keys()) - used:

@@ -1,4 +1,9 @@
-"""The partitions of a search as Dask actors, one per worker, so that the workers' memory adds up."""
+"""The partitions of a search as Dask actors, one per worker, so that the workers' memory adds up.
+
+An actor is an object that stays on one worker between calls. Here it holds a ``Partition``: the states whose hash that
+worker owns. A round ends only when every batch of successors has reached its owner, so no state is in transit between
+rounds. ``workers.Threads`` does the same job within one process.
+"""
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

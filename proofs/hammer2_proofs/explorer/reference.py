@@ -1,4 +1,9 @@
-"""A naive reference for the compiled search, in plain Python, for small bounds."""
+"""A naive reference for the compiled search, in plain Python, for small bounds.
+
+The search is breadth-first, and calls the model's own functions without translating them. A difference from the
+compiled search therefore points to a bug in one of the two. ``hash`` is a sum over all states, so it compares the sets
+of states regardless of the order of their discovery.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -51,6 +56,7 @@ def explore(
         for state in level:
             _check_state(model, result, state)
         result.depth += 1
+        # Expand each state in its stored form, in which symmetry may have permuted the nodes.
         kept = [layout.unpack(layout.pack(state, alike)) for state in level]
         after = [successor for state in kept for successor in _successors(model, result, state)]
         level = _fresh(layout, alike, seen, after)
@@ -64,6 +70,7 @@ def explore(
 
 
 def _normal(model: Model[Any, Any], state: Any) -> Any:  # noqa: ANN401  # a state of any model
+    """Return the normal form of a state, or None if it is outside the model's bounds."""
     return state if model.normalize is None else model.normalize(model.setup, state)
 
 

@@ -1,4 +1,9 @@
-"""The result of a search as JSON, in one format for all models."""
+"""The result of a search as JSON, in one format for all models.
+
+A search notes only where an invariant failed: in a state (``Found.broken``) or, for an invariant of steps, in a
+transition (``Found.stepped``). ``traces`` rebuilds the paths to those places. A path is written as its initial state
+and the fields that each step changes.
+"""
 
 from typing import Any
 

@@ -1,4 +1,9 @@
-"""The workers of a search as a group, and the threads of this process as such a group."""
+"""The workers of a search as a group, and the threads of this process as such a group.
+
+The search is breadth-first, and a *level* is the set of states at one depth. Workers expand a level in one or more
+*rounds*, and report their counts in a ``Tally`` after each. The *pool* stores the states found so far, and the
+*kernels* are the model's compiled functions. ``dask_workers`` implements the same interface across machines.
+"""
 
 import threading
 import time
@@ -51,6 +56,7 @@ class Threads:
         batch = min(plan.batch, spare // threads)
         self._limit = plan.most - spare
         self._coming = threads * batch
+        """The most states that the threads may insert before they check for free space again."""
         self._expanders = [Expander(replace(plan, batch=batch), kernels) for _ in range(threads)]
         self._threads = ThreadPoolExecutor(threads)
         self._slicing = threading.Lock()
@@ -64,7 +70,7 @@ class Threads:
     def step(self, next_level: bool) -> Sequence[Tally]:
         """Expand states until the level ends, the table must grow, or it is time to show progress."""
         pool = self.pool
-        if pool.known > self._plan.few:
+        if pool.known > self._plan.few:  # the search is now large enough to be worth optimized code
             self._machine = self._kernels.load()
         if next_level:
             self._level = pool.known
@@ -73,6 +79,7 @@ class Threads:
         end = time.monotonic() + ROUND_SECONDS
         self._on_all(lambda number: self._work(self._expanders[number], end))
         done = self._taken - sum(expander.last - expander.first for expander in self._expanders)
+        # The caller adds the tallies, so only the first one carries the figures of the shared pool.
         first, *others = (expander.notes for expander in self._expanders)
         return [
             Tally(first, pool.known, done, done < self._level, self._full(), int(pool.total[0]), pool.bytes(), 0),

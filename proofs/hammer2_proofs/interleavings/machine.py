@@ -1,4 +1,9 @@
-"""The state machine: six rules on a reference cluster, and the invariants that hold after each of them."""
+"""The state machine: six rules on a reference cluster, and the invariants that hold after each of them.
+
+The rules are ``lock``, ``modify``, ``unlock``, ``fail``, ``reconnect`` and ``resync``. Their arguments come from short
+lists, so Hypothesis can draw the steps and ``exhaustive`` can enumerate them. ``contents``, ``attempts`` and
+``refusals`` are ghosts: they record what the clients were told, and the invariants compare the nodes with that.
+"""
 
 import sys
 from contextlib import suppress

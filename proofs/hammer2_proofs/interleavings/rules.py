@@ -1,4 +1,9 @@
-"""Hypothesis rules whose arguments come from short lists, so that they can be drawn and also enumerated."""
+"""Hypothesis rules whose arguments come from short lists, so that they can be drawn and also enumerated.
+
+A Hypothesis strategy cannot list its values. ``finite_rule`` therefore takes, for each argument, a function that lists
+them, and derives the strategy and the precondition from it. Random testing and exhaustive search thus share one
+definition of the rules. Each call is recorded, so that a failure can be printed as a program.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import wraps

@@ -1,4 +1,8 @@
-"""The result of a mutant and the score of a run, for every kind of mutation testing."""
+"""The result of a mutant and the score of a run, for every kind of mutation testing.
+
+The score is the share of killed mutants among all that ran. A mutant that timed out, crashed, is undecided or is
+equivalent counts in the total but not as killed, so none of these can raise the score.
+"""
 
 from collections import Counter
 from collections.abc import Iterable

@@ -1,4 +1,10 @@
-"""A Hypothesis state machine that calls the cluster operations in any order, over a faulty chain layer."""
+"""A Hypothesis state machine that calls the cluster operations in any order, over a faulty chain layer.
+
+The machine holds a root cluster (``top``), at most one open ``parent`` and one ``child``, and a few copies.
+Preconditions keep the calls within the operations' contracts. The *chain layer* is the code below the cluster layer; a
+model of it draws its answers, errors included. ``Client`` makes and checks the calls, so the rules only choose them. At
+the end, no reference or lock may remain.
+"""
 # ruff: noqa: D102, S101 - rules are named for what they do, and a state machine asserts
 
 import random

@@ -1,4 +1,9 @@
-"""Constant-fold the switches in a function, and remove the code that they disable."""
+"""Constant-fold the switches in a function, and remove the code that they disable.
+
+The protocol's actions test *switches*, the fields of their setup ``m`` that turn each safety mechanism on or off.
+Mutation testing needs to know which code is left in the repaired protocol. A mutant with the same ``shape`` as the
+original differs only in disabled code, or in code that bounds the search.
+"""
 
 import ast
 from collections.abc import Iterator, Mapping
@@ -50,6 +55,7 @@ class _Folded(ast.NodeTransformer):
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.expr:
         """Fold constant operands. Expressions of the dialect have no side effects."""
         self.generic_visit(node)
+        # True decides an `or`, and False an `and`. The other constant has no effect, and is dropped.
         decides = isinstance(node.op, ast.Or)
         values = [v for v in node.values if not (isinstance(v, ast.Constant) and v.value is not decides)]
         if any(isinstance(value, ast.Constant) for value in values):

@@ -1,4 +1,10 @@
-"""The models that `explore` accepts, with their bounds and switches."""
+"""The models that `explore` accepts, with their bounds and switches.
+
+``build`` validates the user's options, and turns them into a transition system for the explorer. A *bound* is a number
+that limits the search, such as that of masters or faults. A *switch* changes the scenario or the protocol. A
+*mechanism* is a part of the repaired protocol that is on unless a switch ``without-NAME`` disables it, which shows the
+failure that it prevents.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -81,6 +87,7 @@ def _protocol(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[Any,
     clients = bounds["clients"]
     if masters + slaves > PROTOCOL_NODES:
         raise ValueError(f"{masters} masters and {slaves} slaves: expected at most {PROTOCOL_NODES} nodes")
+    # A client's view is a bit mask of the nodes that it can reach.
     everything = (1 << masters + slaves) - 1
     views = (everything,) * clients
     if "split-views" in switches:

@@ -1,4 +1,10 @@
-"""Compare the code with the protocol model: which actions it takes, and which states it visits."""
+"""Compare the code with the protocol model: which actions it takes, and which states it visits.
+
+The schedule explorer runs the store's real code, and collects the protocol states that it passes through, its
+*abstract* states. Results about the model apply to the code only if the model reaches all of these. Before the
+comparison, tids are replaced by their ranks and interchangeable nodes are put in one order. ``never_done`` and
+``never_taken`` show what the scenarios leave untested.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,10 @@
-"""Replay, shrink and draw counterexamples, with a column per node and a row per step."""
+"""Replay, shrink and draw counterexamples, with a column per node and a row per step.
+
+A counterexample is a list of *moves*: the steps and faults that the schedule explorer chose. A ``World`` is
+deterministic, so it is shrunk and drawn by replaying moves on a new one. Dropping a move can make later ones
+impossible, which is why ``run`` skips those. The *control state* is the protocol's state as the store keeps it, and
+``plant`` names an injected bug.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress

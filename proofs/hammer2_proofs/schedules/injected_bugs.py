@@ -1,4 +1,9 @@
-"""Bugs that the explorer must find. Each is a small edit of the real code, with a scenario to explore."""
+"""Bugs that the explorer must find. Each is a small edit of the real code, with a scenario to explore.
+
+They show that the schedule explorer's checks can fail. ``PLANTS`` lists them by the names that ``--inject`` takes. An
+edit is a pair of old and new source, which is applied to the loaded function, and must be updated when that function
+changes. ``HALVES`` serves the *ablations*, which disable one mechanism of the protocol to show that it is needed.
+"""
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager

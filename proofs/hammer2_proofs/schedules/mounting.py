@@ -1,4 +1,9 @@
-"""Mount the initial images once, and copy the nodes' memory for each run."""
+"""Mount the initial images once, and copy the nodes' memory for each run.
+
+The schedule explorer starts every run from a new ``World``, and would otherwise repeat the same mount each time. So the
+mounted objects are pickled once. The devices and nodes are left out of the pickle, and each copy is connected to those
+of its own world.
+"""
 
 import pickle
 from collections.abc import Sequence

@@ -1,4 +1,9 @@
-"""The scenarios of the schedule explorer."""
+"""The scenarios of the schedule explorer.
+
+A scenario bounds one search of the store's real code. Its positional arguments are a name, the operations of each
+client, the number of faults, and their kinds. For example, ``(WR, W)`` means that one client writes and then reads,
+while another writes. ``world.Scenario`` explains the other options.
+"""
 
 from typing import Final
 

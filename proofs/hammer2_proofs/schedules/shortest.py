@@ -1,4 +1,9 @@
-"""Find the shortest counterexample by breadth-first search, up to the length of a known one."""
+"""Find the shortest counterexample by breadth-first search, up to the length of a known one.
+
+Shrinking by dropping moves gives only a local minimum. This search tries all shorter schedules, as far as its budget
+allows. A ``World`` cannot be copied, so each candidate replays its path from the start, without repeating the checks on
+it. States are recognized by their fingerprint and the number of delays that they have left.
+"""
 
 from collections import defaultdict
 from functools import partial

@@ -1,4 +1,9 @@
-"""Random walks beyond the exhaustive bounds: default moves, with random choices in between."""
+"""Random walks beyond the exhaustive bounds: default moves, with random choices in between.
+
+A *move* is a step or a fault that a ``World`` offers, and the default is the first one. A walk is a list of ``Turn``,
+each of which picks a move by its index modulo the number on offer. Any list is therefore a valid walk in any scenario.
+After the last turn, default moves finish the run.
+"""
 
 # ruff: noqa: SLF001 - make_or_step finishes a move of World
 

@@ -1,4 +1,8 @@
-"""Released names that no check uses: disks in memory, a queue without its thread, and reach by function."""
+"""Released names that no check uses: disks in memory, a queue without its thread, and reach by function.
+
+They exist only so that programs which import them keep working. New code uses ``simulator.drives`` for disks and power
+losses, and ``reach`` for coverage.
+"""
 
 import inspect
 import math

@@ -1,4 +1,9 @@
-"""The scenarios of the simulation as a Hypothesis state machine."""
+"""The scenarios of the simulation as a Hypothesis state machine.
+
+Each Hypothesis rule is a whole *scenario*: a few related steps, such as a fault and the calls that it disturbs. Each
+step calls a method of ``System``. The machine declares no invariants, because the system's checkers run during the
+steps. ``teardown`` ends all faults, and requires the store to recover.
+"""
 
 import sys
 from collections import Counter

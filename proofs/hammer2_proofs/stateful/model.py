@@ -1,4 +1,9 @@
-"""The specification that the machine checks: a linearizable dictionary with snapshots."""
+"""The specification that the machine checks: a linearizable dictionary with snapshots.
+
+*Linearizable* means that each request appears to take effect at one moment between its call and its answer.
+``Change.applied`` defines the effect of a request on a plain dictionary. The simulation reports each call and answer to
+``Model``, which checks that some order of the requests explains them.
+"""
 
 from collections.abc import Callable
 from typing import Final, NamedTuple

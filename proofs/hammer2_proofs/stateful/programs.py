@@ -1,4 +1,9 @@
-"""Sequences of rules: how to enumerate, draw, run, shrink and print them."""
+"""Sequences of rules: how to enumerate, draw, run, shrink and print them.
+
+A *rule* is a method of ``System``, such as a put or a power loss, and a *step* is its name with arguments. A *program*
+is a setup, which includes the seeds, and a sequence of steps. The simulation is deterministic, so a program repeats its
+failure. ``str(program)`` is Python source that does so.
+"""
 
 import inspect
 from collections import Counter

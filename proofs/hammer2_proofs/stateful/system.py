@@ -1,4 +1,9 @@
-"""The store under test. Each public method is a rule: it acts on the shipped code, and the checkers judge it."""
+"""The store under test. Each public method is a rule: it acts on the shipped code, and the checkers watch it.
+
+A program creates a ``System``, calls rules in any order, and ends with ``finish``. Most rules are inherited from the
+classes in ``rules``. ``finish`` ends all faults, waits for background healing, and repairs the rest as an operator
+would. A *marker* is the unique start of a file's block, by which the fault history tracks lost data.
+"""
 
 import math
 from collections.abc import Callable

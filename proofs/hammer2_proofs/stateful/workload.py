@@ -1,4 +1,8 @@
-"""What the store's commands do, on real files, threads and sockets. reach.py compares the simulation with it."""
+"""A fixed tour of the store's commands, on real files, threads and sockets.
+
+``reach`` compares the lines that this workload executes with those that the simulation executes, to find shipped code
+that the simulation misses. Only coverage matters here, so the answers of the calls are not checked.
+"""
 
 import io
 import threading

@@ -1,4 +1,9 @@
-"""Connect to a Dask scheduler whose workers run this very code, and detect the loss of a worker."""
+"""Connect to a Dask scheduler whose workers run this very code, and detect the loss of a worker.
+
+Commands with ``--scheduler`` use Dask to spread their work over several machines. A worker with other source files
+would check another program, so each one's hash is compared at the start. Work is restricted to these workers, and could
+wait forever once they are gone. So ``result`` polls the list of workers while it waits.
+"""
 # ruff: noqa: ANN401 - distributed is optional, so its objects are Any
 
 import logging

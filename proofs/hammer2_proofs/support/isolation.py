@@ -1,4 +1,9 @@
-"""Run work in a forked process, which isolates its crashes, imports and memory."""
+"""Run work in a forked process, which isolates its crashes, imports and memory.
+
+The child inherits the function through ``fork``, so it may be a closure; only results are pickled, through a pipe. The
+child ends with ``os._exit``, so that it runs none of the parent's cleanup. ``in_subprocess`` returns one result.
+``ahead`` streams items, and the capacity of the pipe limits how far the child gets ahead.
+"""
 
 import contextlib
 import os

@@ -1,4 +1,8 @@
-"""Hash source files by their syntax trees, so that stored results survive edits that change no behaviour."""
+"""Hash source files by their syntax trees, so that stored results survive edits that change no behaviour.
+
+A stored result carries the hash of the code that produced it, and is stale once that hash differs. Comments, docstrings
+and formatting do not count. Renaming a variable does, because it changes the tree.
+"""
 
 import ast
 from collections.abc import Iterable, Iterator

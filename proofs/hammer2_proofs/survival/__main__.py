@@ -1,4 +1,10 @@
-"""The verification step ``survival``: proofs of the abstract protocol, its refinement, mounting and snapshots."""
+"""The verification step ``survival``: proofs of the abstract protocol, its refinement, mounting and snapshots.
+
+The part ``page`` proves by induction that the abstract protocol keeps acknowledged writes, and ``link`` is the
+refinement proof. Three more parts cover the choice of a volume header at a mount, the dropping of snapshots on full
+nodes, and leaving out a node. An *ablation* removes one safeguard and requires the proof to fail, which shows that the
+proof is not vacuous. Each part returns a summary or raises ``Failed``.
+"""
 
 import sys
 import time

@@ -1,4 +1,10 @@
-"""Run the store's own code on every case of the rules for mounting and for snapshots, and compare the outcomes."""
+"""Run the store's own code on every case of the rules for mounting and for snapshots, and compare the outcomes.
+
+The theorems about these rules are proved on small models, and this comparison ties the models to the store. ``mounts``
+fills a disk's four header slots, and compares the generation that is mounted and the slots afterwards. ``drops`` gives
+each node a good, damaged, outdated or missing copy of a snapshot, and compares how many full nodes may do without
+theirs.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing

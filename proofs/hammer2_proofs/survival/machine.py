@@ -1,4 +1,10 @@
-"""A state machine of a fixed shape in the dialect: its inductive proof, and the shortest run that refutes it."""
+"""A state machine of a fixed shape in the dialect: its inductive proof, and the shortest run that refutes it.
+
+The models of mounting and of snapshots are such machines. The *dialect* is the subset of Python that can be lifted, and
+a fixed *shape* means that all states have the same fields and lengths. An action returns the next state, or None if it
+is disabled. A failed induction may show an unreachable state, so ``refuting_run`` searches breadth-first for a real
+run.
+"""
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -87,6 +93,7 @@ class Machine:
             return conjunction(*(lifter.lift(claim, state) for claim in claims))
 
         def raises_nothing() -> Truth:
+            """Return the condition that the code lifted since the last call raises no exception."""
             demanded = lifter.demanded
             lifter.demanded = []
             return negation(disjunction(*(demand.when for demand in demanded)))

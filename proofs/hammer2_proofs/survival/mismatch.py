@@ -1,4 +1,9 @@
-"""Describe a state of ``hammer2_spec.protocol``, and the fields in which its abstract counterpart differs."""
+"""Describe a state of ``hammer2_spec.protocol``, and the fields in which its abstract counterpart differs.
+
+This only explains a failed refinement proof; ``relation`` defines when two states correspond. Throughout, ``m`` is the
+setup, ``s`` the state of the detailed protocol, and ``p`` that of the abstract one, which messages call "the page". The
+detailed state packs tids and sets of writes into integers, so they are unpacked first.
+"""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,4 +1,9 @@
-"""Small instances of the abstract protocol, on which z3 finds models quickly, and counterexamples in words."""
+"""Small instances of the abstract protocol, on which z3 finds models quickly, and counterexamples in words.
+
+The proof quantifies over any number of masters, clients, epochs, tids and writes. When it fails, ``Small`` restricts
+each of these domains to a few members, to get a readable counterexample. A *model* here is z3's assignment of values.
+``Reader`` converts it to a Python state, and ``described`` runs the failing step on that.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import combinations

@@ -1,4 +1,9 @@
-"""The verification steps for the resynchronization thread. Each must reproduce its part of the property table."""
+"""The verification steps for the resynchronization thread. Each must reproduce its part of the property table.
+
+The steps run the Python model of upstream's thread. The *property table* in ``hammer2_spec.sync.findings`` says which
+properties are refuted upstream, with the vote repaired, and with all repairs. The *three patches* are the groups of
+repairs, ``GROUPS``, that must make no input worse when they are applied in order.
+"""
 
 import shlex
 import sys

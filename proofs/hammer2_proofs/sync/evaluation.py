@@ -1,4 +1,10 @@
-"""Run a case, and evaluate the properties on its history."""
+"""Run a case, and evaluate the properties on its history.
+
+A *case* gives the nodes' trees, a schedule and the disturbances for the resynchronization thread of one node, the *own*
+node. Its *history* has a *moment*, a copy of all trees, after each change, event and pass. So properties can speak of
+every point at which the thread might be interrupted. A second run, in which all results arrive at once, shows whether
+the order of arrival matters.
+"""
 
 from typing import Literal
 

@@ -1,4 +1,10 @@
-"""Find the smallest run that shows a finding."""
+"""Find the smallest run that shows a finding.
+
+Several defects of resynchronization can violate the same property, so a violation alone does not show a particular one.
+A finding's repair is *necessary* for a case if the property fails with the other repairs until this one is added. It is
+*sufficient* if it fixes the case without them. The search explores growing bounds, ranks the violations by these two
+tests, and shrinks the best.
+"""
 
 from functools import cache, partial
 from itertools import product
@@ -23,6 +29,7 @@ STAGES: Final = (
 BLANKET_REPAIRS: Final = ("avoid_panics", "hold_writes")
 """Each hides the effects of several defects."""
 RANKED: Final = 200
+"""Only this many of the smallest candidates are ranked, because each ranking takes several runs."""
 
 
 def others(finding: Finding) -> set[str]:

@@ -1,4 +1,10 @@
-"""Check every property in every run within some bounds, on the code that runs."""
+"""Check every property in every run within some bounds, on the code that runs.
+
+The subject is the Python model of upstream's resynchronization thread. Each small cluster from ``worlds`` runs in every
+order in which the nodes' results can arrive. Each run then yields new cases with one more disturbance, at the points
+that it has reached. The arguments of ``Bounds`` are the masters, the slaves, the pairs of old and new trees, the faults
+and the disturbances.
+"""
 
 from collections.abc import Iterator
 from typing import Final, NamedTuple

@@ -1,4 +1,10 @@
-"""Random cases beyond the explored bounds: 8 nodes, deep trees, full queues, and faults mixed with disturbances."""
+"""Random cases beyond the explored bounds: 8 nodes, deep trees, full queues, and faults mixed with disturbances.
+
+A case is an input for the resynchronization thread of one node, the *own* node. The nodes' trees are versions from one
+random sequence of file operations, so that they resemble real replicas. A *fault* is present from the start, such as a
+stale or damaged node. A *disturbance* happens during the run, at a numbered request or change of the thread. The seed
+alone determines a case.
+"""
 
 from random import Random
 from typing import Final, Literal

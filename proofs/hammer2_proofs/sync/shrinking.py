@@ -1,4 +1,9 @@
-"""Shrink a failing case."""
+"""Shrink a failing case.
+
+A case is an input for the resynchronization thread. The search is greedy: it drops a node, an option, a pass, an event
+or a subtree, or moves an event earlier, and starts again whenever the case still fails. ``size`` and ``oddities`` let
+``examples`` prefer cases that an ordinary installation could meet.
+"""
 
 from collections.abc import Callable, Iterator
 

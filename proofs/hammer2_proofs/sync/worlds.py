@@ -1,4 +1,9 @@
-"""The small clusters that are explored, and the disturbances that can strike them."""
+"""The small clusters that are explored, and the disturbances that can strike them.
+
+These are the inputs for the resynchronization thread of one node, the *own* node. A *shape* is a small tree without
+tids, and ``Steps`` are pairs of an old and a new shape. ``worlds`` builds the initial clusters from such pairs.
+``disturbed`` takes a finished run, because only its log tells at which requests and changes something can happen.
+"""
 
 from collections.abc import Iterator
 from itertools import combinations, islice, product
@@ -109,6 +114,7 @@ def worlds(bounds: Bounds) -> Iterator[Case]:
         old = _root(before, None, 1)
         new = _root(after, old, 2)
         faulty = [old, None, *(damaged(new, path) for path in chains(new))]
+        # The trees that the own node may have, each with the number of faults that it counts as.
         mine = [(old, 0), (new, 0), (_root(before, new, 3), 0), *((damaged(old, path), 1) for path in chains(old))]
         for tree, cost in mine[:1] if bounds.disturbances > 1 else mine:
             for count in range(bounds.faults - cost + 1):

@@ -1,4 +1,9 @@
-"""The verification steps for check and collect. Each must reproduce its part of the property table."""
+"""The verification steps for check and collect. Each must reproduce its part of the property table.
+
+*Check* is ``cluster_check``, a single vote, and is proved with z3. *Collect* is ``xop_collect``, which votes repeatedly
+while the nodes' results arrive, and is explored. The *property table* says that upstream violates exactly the
+properties that have a finding, and the repaired code none. So a step also fails if an expected violation is missing.
+"""
 
 import shlex
 import sys

@@ -1,4 +1,9 @@
-"""Check that the groups of repairs make no call or scan of the model worse, and that no smaller groups would do."""
+"""Check that the groups of repairs make no call or scan of the model worse, and that no smaller groups would do.
+
+An input gets *worse* if a property holds on it before a group of repairs, and fails after it. The planner of
+``support.safe_repairs`` needs such inputs. They come from a sample of cases, then from z3 for single calls of
+``cluster_check``, and last from a breadth-first search of *scans*, which are sequences of feeds and collects.
+"""
 
 from collections import deque
 from collections.abc import Iterator
@@ -74,6 +79,8 @@ def compared_scans(bounds: Bounds, before: Repairs, after: Repairs) -> Iterator[
     frontier = deque([(empty, start, start, frozenset[object](), bounds.faults)])
     seen = set()
     while frontier:
+        # `old` and `new` are pairs of a state and a history. `excused` has the properties that already failed with the
+        # old repairs, and `budget` is the number of faults left.
         run, old, new, excused, budget = frontier.popleft()
         # A scan that has ended is compared with its batch form, which the histories do not show.
         if failing(new[1]) - excused or new[1].ending is not None:

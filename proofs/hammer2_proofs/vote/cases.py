@@ -1,4 +1,9 @@
-"""Test cases for ports, vectors and mutation testing: the findings, all small clusters, and seeded random ones."""
+"""Test cases for ports, vectors and mutation testing: the findings, all small clusters, and seeded random ones.
+
+A case is a ``Call`` of ``cluster_check``, or a ``Run``: a sequence of events in which nodes feed entries and the caller
+collects. ``decision`` selects the kind, as "check" or "collect". Independent random nodes would almost never form a
+quorum, so each node gets a copy of one common chain with a few random changes.
+"""
 
 from collections.abc import Iterator
 from itertools import product
@@ -26,6 +31,7 @@ from hammer2_spec.vote.findings import FINDINGS
 from hammer2_spec.vote.notation import COLLECTS, parse_call
 
 EDGES: Final = (0, 1, 2, 3, 2**31, 2**32, 2**32 + 1, 2**63 - 1, 2**63, TOP - 1, TOP)
+"""Keys and tids, including those at which a signed or 32-bit comparison goes wrong."""
 TYPES: Final = (*[MASTER] * 12, SLAVE, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT, 0, 1, 0x36)
 ERRORS: Final = (EIO, EIO, ECHECK, ECHECK, -1, ESRCH)
 STATES: Final = ("1", "2", "1,key=2", "1/EIO", "1,error=2", "pending", "ended/ENOENT", "ended/EIO")
@@ -105,6 +111,7 @@ def random_run(random: Random, types: tuple[int, ...], nmasters: int) -> Run:
         entries = [*(_copy(random, chain, rate) for chain in chains), end]
         scripts.append([*(Event("feed", i, entry) for entry in entries if random.random() >= rate), Event("done", i)])
     scripts.append(random.choices(list(COLLECTS.values()), (4, 1), k=random.randrange(8)))
+    # Shuffling the turns interleaves the scripts, and keeps the order within each.
     turns = [script for script in scripts for _ in script]
     random.shuffle(turns)
     return Run(types, nmasters, (*(script.pop(0) for script in turns), *[COLLECT] * (len(chains) + 1)))

@@ -1,4 +1,9 @@
-"""Evaluate the specification on concrete calls and runs, of the reference or of a port."""
+"""Evaluate the specification on concrete calls and runs, of the reference or of a port.
+
+A ``Call`` is one input of ``cluster_check``. A ``Run`` is a sequence of feeds and collects, whose properties must hold
+after every event. Two properties say that the order of slots or of arrival does not matter. They need answers to
+reordered cases too, which is why ``violated_by`` takes a function instead of an answer.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -1,4 +1,9 @@
-"""A Hypothesis state machine for scans beyond the explored bounds: 8 nodes of any type, 64-bit numbers, WAITALL."""
+"""A Hypothesis state machine for scans beyond the explored bounds: 8 nodes of any type, 64-bit numbers, WAITALL.
+
+In a *scan*, each node feeds its entries of a directory in key order, and the caller collects them by vote. The rules
+build up a ``Run`` of such events. After each one, the invariant replays that run as upstream, and again after each
+recommended group of repairs (a *step*). No step may break a property, and none may fail after the last.
+"""
 
 from random import Random
 
@@ -51,6 +56,7 @@ class VoteMachine(RuleBasedStateMachine):
         self.state = vote.start(types, self.run.nmasters)
         entries = [Entry(Chain(key, tid=tid)) for key, tid in sorted(directory.items())]
         self.ahead = [[*entries, Entry(error=ENOENT)] for _ in types]
+        """For each node, the entries that it has yet to feed."""
 
     def _record(self, event: Event) -> None:
         self.run = self.run._replace(events=(*self.run.events, event))

@@ -1,4 +1,9 @@
-"""Mutation testing of check and collect, against the properties and the cases that conform sends to a port."""
+"""Mutation testing of check and collect, against the properties and the cases that conform sends to a port.
+
+Each mutant of the reference is treated as a faulty port. Where it answers differently with all repairs on, the
+properties are evaluated, so that the score shows how much the specification alone detects. Otherwise it is compared
+with the reference with no repair and with each single one, which reaches the unrepaired branches.
+"""
 
 from functools import cache, partial
 from typing import Final

@@ -1,4 +1,9 @@
-"""Proof obligations for check: each property for every call of 0 to 8 slots, lifted from the code that runs."""
+"""Proof obligations for check: each property for every call of 0 to 8 slots, lifted from the code that runs.
+
+An *obligation* is a goal with hypotheses, for a solver to prove. Here ``cluster_check`` and a property are lifted on a
+call whose fields are all variables. Counts of slots become variables too, related by laws that are an obligation of
+their own (see ``counts``). A counterexample is confirmed in CPython, shrunk, and shown as a command.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -91,6 +96,7 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
     result, assumption = lift(check, call, repairs), lift(assumed, call)
     of_check = dict(counts.known)
     for name in names:
+        # Forget the counts of the previous property, so that each goal gets only its own laws.
         counts.known = dict(of_check)
         if name == COUNTING:
             sets = [tuple(z3.BoolVector(letter, size)) for letter in "ab"]

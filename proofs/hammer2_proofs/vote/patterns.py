@@ -1,4 +1,9 @@
-"""Test cases beyond the small random ones: full and wrapping queues, every slot, and the callers' patterns."""
+"""Test cases beyond the small random ones: full and wrapping queues, every slot, and the callers' patterns.
+
+Each generator aims at a mistake that a port of ``cluster_check`` or ``xop_collect`` can make and that the cases in
+``cases`` would seldom show, such as a comparison in too few bits. A *ring* is the circular queue into which a node
+feeds its results. Slots are written in the notation of ``hammer2_spec.vote.notation``.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import product

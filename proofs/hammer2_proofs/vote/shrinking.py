@@ -1,4 +1,9 @@
-"""Shrink a failing call or run."""
+"""Shrink a failing call or run.
+
+The search is greedy: it takes the first simpler case that still fails, and repeats. It removes slots and events before
+it replaces the values in chains by ordinary ones. The result is a local minimum. ``fails`` may ask the reference or a
+port.
+"""
 
 from collections.abc import Callable, Iterator
 from itertools import combinations, islice

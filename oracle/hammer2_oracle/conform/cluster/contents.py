@@ -1,4 +1,9 @@
-"""Two models of the contents that files may have after a sequence of operations."""
+"""Two models of the contents that files may have after a sequence of operations.
+
+The checker of sequential scenarios uses one of them to decide whether a read from the cluster under test is right. They
+differ only for changes with an unknown outcome, such as those that timed out. ``Linearizable`` suits any replicated
+store, and ``NestedVersions`` is stricter.
+"""
 
 from collections.abc import Iterator
 from typing import NamedTuple, TypeAlias

@@ -1,4 +1,9 @@
-"""Scripted and random scenarios for a whole cluster."""
+"""Scripted and random scenarios for a whole cluster.
+
+``conform`` sends these to a replicated store, one step at a time. A scenario is a list of puts, gets, faults and
+recoveries. It has no expected answers, because ``ScenarioChecker`` derives those. Hypothesis draws ``Episode`` records,
+which ``fitted`` turns into steps that suit the state of the nodes, so a scenario stays valid while it is shrunk.
+"""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,4 +1,9 @@
-"""The verdicts on the safety and the availability of a whole cluster."""
+"""The verdicts on the safety and the availability of a whole cluster.
+
+*Safety* means that no answer was wrong, and *availability* that the cluster served when it had to. Both combine the
+sequential scenarios with the concurrent test. A cluster that stores nothing or skips every fault gives no wrong answer
+either, so such a run is undecided instead of passed.
+"""
 
 from collections import Counter
 from collections.abc import Iterator

@@ -1,4 +1,9 @@
-"""The saved history of a failed concurrent test, and the commands that check it and rerun the test."""
+"""The saved history of a failed concurrent test, and the commands that check it and rerun the test.
+
+A *history* lists the calls and answers of all clients in order. It depends on timing, so ``replay`` cannot repeat it as
+it does a divergence. The user can check the saved history again, or rerun the same workload with the options that are
+saved beside it.
+"""
 
 import json
 from collections.abc import Sequence

@@ -1,4 +1,10 @@
-"""Run, shrink and draw sequential scenarios."""
+"""Run, shrink and draw sequential scenarios.
+
+A scenario sends puts, gets and faults to the cluster under test, each after the reply to the last. A
+``ScenarioChecker``, called ``ghost``, follows the steps and checks each reply. A wrong answer fails at once. A refusal
+to serve is retried during the *recovery window*, because a cluster may need time after a fault. With a window of None,
+only safety is checked.
+"""
 
 import math
 import time

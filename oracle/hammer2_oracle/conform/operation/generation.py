@@ -1,4 +1,9 @@
-"""Test cases for operations: fault-free runs of all programs, then runs with random faults."""
+"""Test cases for operations: fault-free runs of all programs, then runs with random faults.
+
+A *program* is a short use of the cluster operations, and a *world* is the cluster on which it runs. The reference runs
+it over a model of the chain layer, whose answers ``picks`` selects. Each recorded operation becomes a test case of its
+own, called a *performance*: a state, the expected calls of the chain layer, and the result.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial

@@ -1,4 +1,9 @@
-"""Saved divergences: one failing test case in each file, for ``replay``."""
+"""Saved divergences: one failing test case in each file, for ``replay``.
+
+A file is a JSON object with the test case (``question``), the expected and the actual answer, and the command that
+starts the port. Its field ``part`` selects one of the four record types. A file thus has all that ``replay`` needs to
+test a fix.
+"""
 
 import hashlib
 import json

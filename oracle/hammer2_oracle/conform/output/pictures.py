@@ -1,4 +1,9 @@
-"""The table of a divergence on the HTML page."""
+"""The table of a divergence on the HTML page.
+
+Failures of ``resolve``, of an operation and of a cluster scenario are all reduced to a ``Picture``: a table with a
+column for each node, the expected and actual values, the rules that apply, and commands that repeat the failure. It is
+built from the saved divergence alone, and contains no markup.
+"""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -21,6 +26,7 @@ from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.decision.notation import arguments, format_flags, format_nmasters, format_slot, type_name
 
 FIELDS: Final = {"outcome": "o", "focus": "F", "error": "e", "flags": "g"}
+"""The fields of an answer of resolve, each with its key in the port's messages."""
 
 
 NO_CELL: Final = -1

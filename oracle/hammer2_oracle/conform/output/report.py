@@ -1,4 +1,9 @@
-"""The results for a port of the 2015 code or a cluster, for the writers and as JSON."""
+"""The results for a port of the 2015 code or a cluster, for the writers and as JSON.
+
+``conform.run`` fills a ``Report``. A *judgement* is the result of one test case, and a *campaign* is a named group of
+cases. Similar failures form a class, of which only the smallest is drawn and saved. ``results`` prepares the report for
+the *writers* of text, JUnit and HTML. ``vote_report`` does the same for ports of upstream's vote.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

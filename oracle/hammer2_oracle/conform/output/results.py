@@ -1,4 +1,8 @@
-"""The results of a conformance test in the form that the text, JUnit and HTML writers read, for every kind of port."""
+"""The results of a conformance test in the form that the text, JUnit and HTML writers read, for every kind of port.
+
+``report`` builds ``Results`` for ports of the 2015 code and for whole clusters, and ``vote_report`` for ports of
+upstream's vote. A *campaign* is a named group of test cases, such as the boundary values.
+"""
 
 from collections.abc import Sequence
 from enum import Enum, auto

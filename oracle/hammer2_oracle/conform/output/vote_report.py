@@ -1,4 +1,9 @@
-"""The results for a port of check or collect, for the writers and as JSON."""
+"""The results for a port of check or collect, for the writers and as JSON.
+
+There is one ``VoteReport`` for each of ``cluster_check`` and ``xop_collect`` that was tested. A property either holds,
+fails as it does upstream, or fails only in the port. A violation without a counterexample, such as one that is known
+from upstream, is shown as skipped. The *writers* produce text, JUnit and HTML from ``Results``.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest

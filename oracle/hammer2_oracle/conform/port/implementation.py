@@ -1,4 +1,9 @@
-"""The process under test: line-based I/O with timeouts, and cleanup."""
+"""The process under test: line-based I/O with timeouts, and cleanup.
+
+The oracle talks to a port in JSON lines over its standard input and output, starting with a handshake. Both pipes are
+non-blocking, and ``receive`` keeps writing while it waits. Otherwise a large request could deadlock with a port that is
+blocked on its own output. The port has its own process group, so that killing it also ends its children.
+"""
 
 import contextlib
 import os

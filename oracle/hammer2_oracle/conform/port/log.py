@@ -1,4 +1,9 @@
-"""Pass a port's standard error on, within a limit. Kernel code may log a line for every test case."""
+"""Pass a port's standard error on, within a limit. Kernel code may log a line for every test case.
+
+A thread reads the pipe all the time, because a port would block once it is full. The first lines are shown at once. Of
+the rest only the latest are kept, since they may explain a crash. One ``PortLog`` spans all restarts of the port, so
+the limit applies to the whole test.
+"""
 
 import contextlib
 import os

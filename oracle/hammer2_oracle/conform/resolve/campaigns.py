@@ -1,4 +1,9 @@
-"""The fixed test cases for resolve: a smoke test, all small clusters and boundary values."""
+"""The fixed test cases for resolve: a smoke test, all small clusters and boundary values.
+
+Each function gives one *campaign*, a group of cases that ``conform.run`` sends to a port and counts together. They are
+only inputs; the reference supplies the answers. The arguments of ``Slot`` are presence, PFS type, tid and error. Those
+of ``Configuration`` are the slots, ``pfs_nmasters``, the prior focus and the flags.
+"""
 
 from collections.abc import Iterator
 from itertools import product

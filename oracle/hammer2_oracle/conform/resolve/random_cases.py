@@ -1,4 +1,9 @@
-"""Random sequences of calls of resolve on a cluster whose members change."""
+"""Random sequences of calls of resolve on a cluster whose members change.
+
+``conform`` runs these after a port has passed the fixed cases. ``resolve`` reads the focus and flags that its last call
+left, so some calls start from the port's own previous answer. Each call is still a complete input, and a failing one
+can be saved alone.
+"""
 
 from collections.abc import Callable
 from typing import Final

@@ -1,4 +1,9 @@
-"""Shrink a failing call of resolve by testing smaller clusters on the implementation."""
+"""Shrink a failing call of resolve by testing smaller clusters on the implementation.
+
+The search is greedy: it sends the port all clusters that are one step simpler, in batches, and continues from the first
+that fails in the same way. Each step lowers ``size``, so the search ends. Inputs on which the reference asserts are
+left out, because a faithful port may exit on them.
+"""
 
 from collections.abc import Iterator
 from itertools import islice

@@ -1,4 +1,9 @@
-"""The changes that were tried on the real code, and the sets in which they were tried."""
+"""The changes that were tried on the real code, and the sets in which they were tried.
+
+Unlike a repair, which is a switch in the Python model, a *change* is an edit of the C code, described here in words.
+The numbers in ``place`` are source lines. ``outcomes`` selects recorded runs by their exact set of changes, so the sets
+below must match those that were run.
+"""
 
 from typing import Final, NamedTuple
 

@@ -1,4 +1,9 @@
-"""The figures that the findings and the manual quote. A text names one in braces, and ``filled`` computes it."""
+"""The figures that the findings and the manual quote. A text names one in braces, and ``filled`` computes it.
+
+Each figure is counted from the recorded runs of the real code in data/real/outcomes, so the texts cannot drift from the
+data. An ``Experiment`` selects runs by file and configuration. A ``Figure`` keeps those with one set of changes to the
+C code, and counts the given outcomes, by default the right ones.
+"""
 
 from typing import Final
 

@@ -1,4 +1,9 @@
-"""Count the recorded outcomes of histories on the real code."""
+"""Count the recorded outcomes of histories on the real code.
+
+A *history* here is one seeded run of the C filesystem in userland. Its *configuration* names the cluster and the
+workload, and its *changes* are the edits that were applied to the C code. Asking for a combination that was never run
+is an error, so that no text can quote "0 of 0".
+"""
 
 import json
 import lzma
@@ -77,7 +82,7 @@ class Figure(NamedTuple):
         return [run for run in self.experiment.histories(self.changes) if run.outcome in self.outcomes]
 
     def share(self) -> Share:
-        """Count them."""
+        """Return the number of counted runs, among all runs with these changes."""
         return Share(len(self.histories()), len(self.experiment.histories(self.changes)))
 
     def __str__(self) -> str:

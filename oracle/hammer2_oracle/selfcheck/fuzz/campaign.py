@@ -1,4 +1,9 @@
-"""A fuzzing campaign: replay the kept failures, then run rounds with new seeds until the time is up."""
+"""A fuzzing campaign: replay the kept failures, then run rounds with new seeds until the time is up.
+
+This is the main loop of the command ``fuzz``. In a *round*, each Hypothesis state machine gets a *turn* with the same
+seed, and a share of the time by its weight. A failure is kept as the command line that reproduces it. No new round
+starts once anything fails, and a campaign without a whole round is undecided.
+"""
 
 import shlex
 import time

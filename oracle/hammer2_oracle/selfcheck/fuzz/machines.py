@@ -1,4 +1,9 @@
-"""Run a packaged state machine for a limited time, shrink its failure, and replay a kept one."""
+"""Run a packaged state machine for a limited time, shrink its failure, and replay a kept one.
+
+Hypothesis stops after a number of examples, not after a time, so the factory of the machines raises ``_TurnOver`` when
+the time is up. A failure is first found without shrinking, and the same seed is then run again to shrink it. A *blob*
+is Hypothesis's encoding of a run's choices. A replay gives CHANGED if the blob no longer fits the machine.
+"""
 
 import re
 import sys
@@ -29,7 +34,7 @@ from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart
 LEAST_RUNS: Final = 2
 """Runs in every turn, however short. The first one that Hypothesis draws is trivial."""
 SHRINK_SECONDS: Final = 30
-"""Of CPU time, so that a busy machine prints the same program as a quiet one."""
+"""The limit for shrinking. It is in CPU time, so that a busy machine prints the same program as a quiet one."""
 RUN_CPU_SECONDS: Final = 60
 """A run that takes longer has an endless loop."""
 BLOB: Final = re.compile(r"\s*You can reproduce .*@reproduce_failure\('[^']*', b'([^']*)'\).*", re.DOTALL)
@@ -53,7 +58,7 @@ class Failure(NamedTuple):
     report: str
     """The traceback, and the run as a Python program."""
     command: str
-    """Reproduces it."""
+    """The command line that reproduces it."""
 
 
 class EndlessLoopError(Exception):

@@ -1,4 +1,10 @@
-"""Explicit loop invariants for resolve. The solvers check every part, so none is trusted."""
+"""Explicit loop invariants for resolve. The solvers check every part, so none is trusted.
+
+They serve the proof for any number of slots. Each invariant describes a loop's variables (``now``) after the first
+``seen`` slots, and ``rule`` proves that it holds at the start and after each iteration. The keys of ``now`` are the
+names of local variables in ``hammer2_cluster.decision.resolve``, and must change with them. ``some(seen, p)`` and
+``every(seen, p)`` quantify over the slots below ``seen``.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,9 @@
-"""Translate loops, and any, all, sum, max and min over generators."""
+"""Translate loops, and any, all, sum, max and min over generators.
+
+This is one layer of the translator in ``explorer.translate``, which turns a model's Python into source for the
+explorer's compiler. A state is a flat vector there, so a loop over its records, such as the nodes, becomes a loop over
+their indices. A generator becomes a helper function that takes the local variables it reads as arguments.
+"""
 
 import ast
 
@@ -43,6 +48,7 @@ class Loops(Expressions):
     def _reduction(self, scope: Scope, name: str, generator: ast.GeneratorExp, keywords: list[ast.keyword]) -> Scalar:
         """Translate a generator into its own function, so that it runs only where Python would run it."""
         default = next((keyword.value for keyword in keywords if keyword.arg == "default"), None)
+        # The only keyword allowed is `default`. With it, max and min cannot raise on an empty generator.
         if len(keywords) != (default is not None) or (name in ("max", "min")) != (default is not None):
             raise scope.refusal(generator, "max and min over a generator take a default, nothing else does")
         inner = Scope(scope.function, scope.line, scope.path, scope.constants, Result("int"), uses=scope.uses)

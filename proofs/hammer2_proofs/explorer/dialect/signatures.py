@@ -1,4 +1,10 @@
-"""Translate function signatures. A record is passed as those of its fields that the function reads."""
+"""Translate function signatures. A record is passed as those of its fields that the function reads.
+
+This is the lowest layer of the translator in ``explorer.translate``, which turns a model's Python into *kernels*:
+functions over numbers and vectors that compile to machine code. The annotation of a parameter decides its form. The
+state and the *setup* (the model's fixed parameters) each become a vector. A *record* is a NamedTuple such as a node,
+and its field ``node.tid`` becomes the parameter ``node__tid``.
+"""
 
 import ast
 from collections.abc import Iterable
@@ -27,7 +33,7 @@ def attribute_uses(tree: ast.AST) -> dict[str, set[str] | None]:
     inside: set[int] = set()
     for node in ast.walk(tree):
         if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name):
-            if node.attr == "_replace":
+            if node.attr == "_replace":  # it copies all fields, so it uses the whole record
                 continue
             inside.add(id(node.value))
             known = uses.setdefault(node.value.id, set())
@@ -98,6 +104,7 @@ class Signatures:
                 raise TypeError(other)
 
     def _name(self, wanted: str) -> str:
+        """Reserve a unique name for a generated function."""
         name = self.prefix + wanted
         while name in self._names:
             name += "_"

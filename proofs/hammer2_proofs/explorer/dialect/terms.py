@@ -1,4 +1,9 @@
-"""The values, results and scopes of the translator."""
+"""The values, results and scopes of the translator.
+
+``explorer.translate`` turns a model's Python into source for the explorer's compiler. A ``Value`` is the translation of
+one expression: it holds the generated text that computes the value at run time. A *record* is a NamedTuple such as a
+node, and the *setup* holds the model's fixed parameters.
+"""
 
 import ast
 from collections.abc import Callable
@@ -19,6 +24,7 @@ class Scalar:
 
     text: str
     flag: bool
+    """Whether it is a bool."""
 
 
 @dataclass(frozen=True)
@@ -53,7 +59,7 @@ class RecordTuple:
 
 @dataclass(frozen=True)
 class NumberTuple:
-    """A tuple of ints in the setup."""
+    """A tuple of ints in the setup: ``many`` elements of the vector, from the index ``first``."""
 
     vector: str
     first: int
@@ -98,8 +104,11 @@ class Scope:
     depth: int = 1
     temporaries: int = 0
     updated: bool = False
+    """Whether the code so far may have changed the state's vector."""
     over_records: int = 0
+    """The number of enclosing loops over the state's records."""
     helpers: list[str] = field(default_factory=list)
+    """The source of the functions that were generated for its generator expressions."""
 
     def emit(self, text: str) -> None:
         """Add a line at the current depth."""

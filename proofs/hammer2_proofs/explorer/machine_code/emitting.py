@@ -1,4 +1,9 @@
-"""The function being compiled: its instructions, labels and local variables."""
+"""The function being compiled: its instructions, labels and local variables.
+
+This is the base of the compiler from the kernel language (see ``language``) to the text of LLVM IR. An LLVM value is
+assigned only once, so each local variable gets a stack slot ``%v.NAME`` that is loaded and stored. ``%tN`` is a
+temporary, ``bN`` a label, and ``@g.NAME`` a global.
+"""
 
 import ast
 from dataclasses import dataclass, field
@@ -22,9 +27,12 @@ class Emitting:
     signatures: dict[str, Signature]
     globals: set[str]
     changed: set[str] = field(default_factory=set)
+    """The globals that the function may assign, because it has declared them with ``global``."""
     locals: dict[str, str] = field(default_factory=dict)
+    """The type of each local variable."""
     vectors: dict[str, str] = field(default_factory=dict)
     places: list[str] = field(default_factory=list)
+    """The instructions that allocate the stack slots."""
     lines: list[str] = field(default_factory=list)
     loops: list[Loop] = field(default_factory=list)
     numbers: int = 0
@@ -79,6 +87,7 @@ class Emitting:
         return Operand(kind, self._new(f"load {MACHINE[kind]}, ptr %v.{node.id}"))
 
     def _as(self, value: Operand, kind: str) -> Operand:
+        """Give an untyped literal the wanted type, and require that type of any other value."""
         if value.type == NUMBER and kind in ("int", "u64"):
             return Operand(kind, value.text)
         if value.type != kind:

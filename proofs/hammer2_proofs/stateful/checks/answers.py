@@ -1,4 +1,9 @@
-"""The promise of a call: it succeeds unless a fault explains its failure, and it ends within its timeout."""
+"""The promise of a call: it succeeds unless a fault explains its failure, and it ends within its timeout.
+
+The simulation's rules pass each finished read, change and repair to ``Answers.judge``. ``availability`` lists the
+*limits* that the call has met: documented conditions that each permit certain errors. A call without any must succeed.
+Without this check, a store that refused everything would pass, because it never gives a wrong answer.
+"""
 
 from collections.abc import Callable
 from typing import Final

@@ -1,4 +1,9 @@
-"""The promise of a flush: a header reaches a disk only after its whole tree, and follows the header before it."""
+"""The promise of a flush: a header reaches a disk only after its whole tree, and follows the header before it.
+
+A volume header points to the tree of one version, and is written in two copies. This checker sees each write to a
+simulated disk, and compares it with the content that is already synced. It thus finds a missing sync even in a run
+without a power loss. It also checks that the epoch which a disk has promised never falls.
+"""
 
 from typing import Final
 
@@ -48,7 +53,7 @@ class Headers:
             PROMISE.require(epoch >= min_epoch, f"node {node} has promised epoch {before}, and promises {epoch}")
 
     def _check_copies(self, node: int, drive: Drive, place: int) -> None:
-        other = header_offset(place ^ 1)
+        other = header_offset(place ^ 1)  # the two copies of a header are neighbours
         is_other_safe = drive.cache.get(other, HEADER_BYTES) == drive.disk.image.get(other, HEADER_BYTES)
         PROMISE.require(is_other_safe, f"a power loss could tear both copies of a header of node {node}")
 

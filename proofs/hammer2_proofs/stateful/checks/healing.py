@@ -1,4 +1,9 @@
-"""The promise of the healer: once the faults have ended, every node catches up, and known damage is repaired."""
+"""The promise of the healer: once the faults have ended, every node catches up, and known damage is repaired.
+
+This is a check of liveness. ``lag`` and ``damage`` read the simulated disks, and describe a problem that remains.
+``System`` passes them to ``await_end_of``, which fails if the problem outlasts a limit of virtual time. Nodes that lack
+space or have corruption in arbitrary blocks are exempt.
+"""
 
 from collections.abc import Callable
 from typing import Final
@@ -15,15 +20,15 @@ HEALING_SECONDS: Final = 120
 
 
 class Healing:
-    """Waits for the disks to heal. It is for the rules to end the faults first."""
+    """Waits for the disks to heal. The caller must end the faults first."""
 
     def __init__(self, world: World, history: FaultHistory) -> None:
-        """Judge the healing in a world."""
+        """Check the healing in a world."""
         self._world: Final = world
         self._history: Final = history
 
     def healable_nodes(self) -> list[int]:
-        """Return the nodes that are not worn and have the space, or none if they are no majority of the masters."""
+        """Return the nodes that are not corrupted and have space, or none if they are no majority of the masters."""
         world = self._world
         newest = world.newest_version()
         nodes = [n for n in world.nodes if n not in self._history.worn and self._history.has_room(n, newest)]

@@ -1,4 +1,9 @@
-"""The promises of a served node: its lock admits one client, and its stamp changes with its disk."""
+"""The promises of a served node: its lock admits one client, and its stamp changes with its disk.
+
+A *served* node is one that clients reach over the network. It grants its lock with a *token*, which the holder sends
+with later requests, and for a *lease*, which ends after a time of silence. A request that is refused for lack of the
+right to make it is *fenced*. Requests are numbered, and a repeated one must not write again.
+"""
 
 from collections import defaultdict
 from dataclasses import dataclass, field

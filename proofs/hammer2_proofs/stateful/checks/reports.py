@@ -1,4 +1,9 @@
-"""The promise of ``status``, warnings, ``fsck`` and ``resync``: they report every fault of the disks, and no other."""
+"""The promise of ``status``, warnings, ``fsck`` and ``resync``: they report every fault of the disks, and no other.
+
+The simulation knows the true content of every disk, so it can check both that a report names each fault and that it
+blames no sound node. A report about a disk that changed during the call, or that the client could not read, may rightly
+differ from that content. Most conditions below exclude such cases.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -19,7 +24,7 @@ class Reports:
     """Compares reports with the disks, as far as those have not changed during the call."""
 
     def __init__(self, world: World, history: FaultHistory) -> None:
-        """Judge the reports in a world."""
+        """Check the reports in a world."""
         self._world: Final = world
         self._history: Final = history
         world.events.replaced.listeners.append(self._replaced)

@@ -1,4 +1,9 @@
-"""The promise of resync and its checkpoints: a tid means the same content on every disk, at all times."""
+"""The promise of resync and its checkpoints: a tid means the same content on every disk, at all times.
+
+The vote and resync compare tids instead of data, so two contents under one tid would go unnoticed. This checker
+remembers the first content that it sees for each tid of a file or directory, and compares every new version on any disk
+with it. A *checkpoint* is the partial tree that an unfinished resync has saved.
+"""
 
 from collections.abc import Hashable
 from typing import Final

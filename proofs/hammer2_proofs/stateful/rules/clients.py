@@ -1,4 +1,9 @@
-"""Clients that run beside the API's own, one event at a time, so that any rule can interrupt them."""
+"""Clients that run beside the API's own, one event at a time, so that any rule can interrupt them.
+
+The API gives an engine only one user, so its calls never compete for the locks of chains. These clients are coroutines
+on the same engine, below the API. ``advance`` runs a number of random events and then pauses them, perhaps in the
+middle of a commit. They report their outcomes to the same model as the API's calls.
+"""
 
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress

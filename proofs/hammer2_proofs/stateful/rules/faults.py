@@ -1,4 +1,9 @@
-"""The rules that break disks, links, clocks and processes."""
+"""The rules that break disks, links, clocks and processes.
+
+A *rule* is a method that a simulated program can call; ``System`` inherits these. The checkers permit a failure only if
+``FaultHistory`` has a fault that explains it. So a fault that is injected without being recorded shows as a bug of the
+store. ``site`` is the simulated deployment, and a *served* node is one on the network.
+"""
 
 import math
 from collections.abc import Callable
@@ -247,7 +252,7 @@ class Faults(Operations):
 
     @fault
     def link(self, client: int, nodes: int, how: str) -> None:
-        """Make a client's links drop "requests" or "replies", or be "lossy", "slow" or "fine". ``nodes`` has bits."""
+        """Make a client's links drop "requests" or "replies", or be "lossy", "slow" or "fine". ``nodes`` is a mask."""
         c = self._client(client)
         for n in (n for n in self.site.served if nodes >> n & 1):
             route = self.site.network.routes[c, n]

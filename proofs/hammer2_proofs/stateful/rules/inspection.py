@@ -1,4 +1,8 @@
-"""The rules that look at the store as its operator does, from a further process."""
+"""The rules that look at the store as its operator does, from a further process.
+
+Each rule runs the store's real code in the simulation, and checks the output against the simulated disks or the model.
+``checks.reports`` has the comparisons for status and fsck. *Rescue* reads the files of a single node, without a quorum.
+"""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -63,6 +67,7 @@ class Inspection(Tampering):
         has_room = all(disk.version.has_room_for(world.newest_version(), 0) for disk in world.disks())
         can_be_known = has_met_all_faults and is_plain and has_room and not (self.site.old_nodes or history.worn)
         if can_be_known and status and first and second:
+            # An outcome of None means that the put was acknowledged.
             works = first == [None]
             if works == (second == [None]) and not any(isinstance(error, NoSpaceError) for error in first + second):
                 require(status.writable == works, f"puts {'work' if works else 'fail'}, but {status}")

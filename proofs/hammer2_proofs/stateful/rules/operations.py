@@ -1,4 +1,10 @@
-"""The rules that use the store through its API, and check each answer against the model."""
+"""The rules that use the store through its API, and check each answer against the model.
+
+A *rule* is a method that a simulated program can call; ``System`` inherits these. Each API call runs in a new simulated
+thread. The rule returns after at most ``wait`` seconds of virtual time, so a short wait lets later rules overlap the
+call. ``timeout`` is the store's own argument. When the call ends, its thread tells the model whether the change was
+acknowledged, was refused, or has an unknown outcome.
+"""
 
 import math
 from collections.abc import Callable
@@ -171,6 +177,7 @@ class Operations(Run):
                 world.events.answered(change)
             elif isinstance(error, NotFoundError | ExistsError):
                 world.model.answered(change, succeeded=False)
+                # This answer changes nothing, but reveals the contents as a read does.
                 world.events.answered(change._replace(kind=READ))
             elif isinstance(error, UnknownOutcomeError | Interrupted):
                 world.model.unknown(change)

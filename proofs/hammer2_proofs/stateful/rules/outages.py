@@ -1,4 +1,9 @@
-"""The rule for a client that waits for a quorum. Other rules wait for their calls, so their clients must not."""
+"""The rule that tests ``wait_for_quorum``: a call must outlast the loss of the quorum.
+
+The rule reopens one client with that option, starts a call, takes a majority away, and brings it back. At the end it
+reopens the client without the option. Other rules wait for their calls to return, and would hang if a call waited for a
+quorum that only a later rule restores.
+"""
 
 from dataclasses import replace
 from functools import partial

@@ -1,4 +1,9 @@
-"""The reads of the API, each with the test of whether its answer fits the contents of a version."""
+"""The reads of the API, each with the test of whether its answer fits the contents of a version.
+
+While changes are in progress, the model allows several contents of the store, so a read has no single right answer.
+``perform`` makes the call, and the model then tries ``fits`` on each candidate. Contents are keyed by snapshot label
+and file name. Live files have the empty label, and the empty name marks a snapshot itself.
+"""
 
 from collections.abc import Callable
 from typing import Final, NamedTuple
@@ -24,7 +29,7 @@ class Read(NamedTuple):
 
     method: str
     label: str = ""
-    """Of a snapshot, or empty."""
+    """The label of the snapshot to read, or the empty string for the live files."""
     name: str = ""
     pause: float = 0
     """The seconds that a download's consumer takes for each piece."""

@@ -1,4 +1,9 @@
-"""The parts of one run, which all rules share: the world, its history of faults, and the checkers."""
+"""The parts of one run, which all rules share: the world, its history of faults, and the checkers.
+
+A *rule* is a method that a simulated program can call, such as a put or a power loss. The classes of rules in this
+package derive from ``Run``, and ``System`` combines them. Rules take node and client numbers modulo their counts, so
+that one program fits clusters of any size.
+"""
 
 from collections.abc import Callable
 from itertools import count
@@ -49,7 +54,7 @@ class Run:
         return number % self.site.client_count
 
     def _attempt(self, call: Call, cluster: Cluster, function: Callable[[], Result]) -> Result | ClusterError:
-        """In the thread of a call: return the result of a function or its error, once that has been judged."""
+        """In the thread of a call: return the result of a function or its error, once that has been checked."""
         thread = self.world.scheduler.running
         interrupts = call.process.interrupts
         if will_be_interrupted := call.client in self._interrupts:
@@ -65,6 +70,7 @@ class Run:
         except StreamError:
             outcome = SourceFailed()
         except KeyboardInterrupt:
+            # The simulation has not sent this Ctrl-C, so it comes from the user.
             if not will_be_interrupted or thread in interrupts:
                 raise
             outcome = Interrupted()

@@ -1,4 +1,8 @@
-"""The forms in which programs hand content to the store, and take it from there."""
+"""The forms in which programs hand content to the store, and take it from there.
+
+``put`` accepts bytes, iterators and files, and ``download`` writes to a file. These streams behave as awkwardly as real
+ones may: they transfer less than was asked, start at an offset, take virtual time, or fail near their end.
+"""
 
 import io
 from typing import Any, Final

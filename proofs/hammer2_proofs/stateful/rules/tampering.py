@@ -1,4 +1,9 @@
-"""The rules that change disks behind the store's back."""
+"""The rules that change disks behind the store's back.
+
+*Rot* is silent damage to a block on a disk. A *restore* puts an older image in a node's place. A file's blocks are
+found by their *markers*, the unique bytes with which each one starts. The rules record the damage in the fault history,
+so that the checkers know which reads may fail.
+"""
 
 from contextlib import suppress
 from functools import cached_property
@@ -46,7 +51,7 @@ def _blocks_in(disk: Disk, zone: str) -> list[int]:
 
 
 class Tampering(Faults):
-    """Each rule cuts the power first, because no cache of the store may hide its change."""
+    """A rule that changes a disk cuts the power first, because no cache of the store may hide its change."""
 
     @cached_property
     def _backups(self) -> dict[int, _Backup]:

@@ -1,4 +1,9 @@
-"""The rule that runs the queues and node locks without the tree, which is many times cheaper than a put."""
+"""The rule that runs the queues and node locks without the tree, which is many times cheaper than a put.
+
+The clients share a counter in a block that the disk format leaves unused. In its turn, a client reads the counter from
+the nodes, and writes the next value through the masters' I/O queues. The value is acknowledged once a majority has
+synced it. ``checks.queues`` detects stale reads and writes out of order.
+"""
 
 from concurrent.futures import Future
 from contextlib import ExitStack, closing, suppress

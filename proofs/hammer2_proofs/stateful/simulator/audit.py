@@ -1,4 +1,9 @@
-"""Read a disk for the checkers. This knows the media format, and shares no other code with the store or its fsck."""
+"""Read a disk for the checkers. This knows the media format, and shares no other code with the store or its fsck.
+
+The checkers need the true content of a disk, even if the store's own way of reading it has a bug. A ``Disk`` is an
+image at one moment, a ``Version`` is the tree below one of its volume headers, and a ``Block`` is a node of that tree.
+A header is written in two copies: its version is *prepared* after the first, and *confirmed* after the second.
+"""
 
 import math
 from collections import Counter
@@ -35,6 +40,7 @@ _BYTES_FOR_TABLES: Final = 1 << 15
 
 def extent_of(data_off: int) -> range:
     """Return the bytes of the block at a media offset."""
+    # The low bits of a media offset hold the base-2 logarithm of the block's size.
     radix = data_off & OFF_MASK_RADIX
     return range(data_off - radix, data_off - radix + (1 << radix))
 

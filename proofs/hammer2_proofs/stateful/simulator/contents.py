@@ -1,4 +1,9 @@
-"""The files that a run stores, and the form in which the checkers compare them."""
+"""The files that a run stores, and the form in which the checkers compare them.
+
+A file's content follows from the number of the change that wrote it, and each block starts with a marker such as
+``<001203>`` (change 12, block 3). So a wrong answer shows which write it came from, and a rule can find a block in an
+image to damage it. The initial images are built with the real store, and cached between runs.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -19,7 +24,7 @@ from hammer2_proofs.stateful.simulator.images import CHUNK_BYTES, Image
 from hammer2_spec.vocabulary import PfsType
 
 SIZE: Final = 1 << 20
-"""Of an ordinary disk."""
+"""The size of an ordinary disk, in bytes."""
 TWIN_OF_AA: Final = "bgdollijchebbgen"
 """This name has the same hash as "aa"."""
 TWINS: Final = {"aa": TWIN_OF_AA, TWIN_OF_AA: "aa"}

@@ -1,4 +1,8 @@
-"""Disks with a volatile cache. An image file only lends its name, its size and its lock; the drive has the content."""
+"""Disks with a volatile cache. An image file only lends its name, its size and its lock; the drive has the content.
+
+The store opens, locks and renames real files, while ``Process`` redirects their reads, writes and syncs to a ``Drive``
+in memory. Drives are found by inode number, so the content follows a file that is renamed.
+"""
 
 import errno
 import math

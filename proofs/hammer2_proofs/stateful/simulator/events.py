@@ -1,4 +1,9 @@
-"""The events of a simulation that checkers can follow, and the counts that a run reports."""
+"""The events of a simulation that checkers can follow, and the counts that a run reports.
+
+A checker appends a listener to an ``Event``, and the simulator calls it when, for example, a drive is written. So a bug
+is reported at the step that causes it, even if no client ever gets a wrong answer. The counts of ``Rare`` show whether
+the random programs reach the difficult cases at all.
+"""
 
 from collections import Counter
 from collections.abc import Callable

@@ -1,4 +1,9 @@
-"""A network that keeps the order of a connection, as TCP does, unless its faults lose, delay or repeat messages."""
+"""A network that keeps the order of a connection, as TCP does, unless its faults lose, delay or repeat messages.
+
+The store's client code uses ``Link`` in place of a socket. Sending sets a timer of the scheduler, which puts the
+message into the receiver's inbox in virtual time. Faults belong to the ``Route`` between one client and one node, so
+two clients can see different parts of the cluster.
+"""
 
 import math
 from collections import defaultdict, deque
@@ -27,6 +32,7 @@ class Route:
     """Whether every request arrives once more, behind later ones."""
     bytes_per_second: float = math.inf
     free_at: float = 0
+    """The time at which the last message sent is due. Later messages queue behind it."""
     sent: int = 0
     """Bytes, in both directions."""
     in_flight: deque[Callable[[], None]] = field(default_factory=deque)
@@ -97,7 +103,7 @@ class Network:
 
 
 class Link:
-    """A client's connection to whichever server has an address. It fails as ``SocketLink`` does."""
+    """A client's connection to the server at an address. It implements ``host.Link``, and fails like ``SocketLink``."""
 
     def __init__(self, network: Network, owner: Owner, client: int, address: str, silent_seconds: float) -> None:
         """Prepare a link, which connects when it first sends."""

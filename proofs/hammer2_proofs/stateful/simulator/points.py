@@ -1,4 +1,9 @@
-"""The points in a node's work at which a fault can be aimed."""
+"""The points in a node's work at which a fault can be aimed.
+
+A fault at a random time seldom hits a short window, such as that between the two copies of a volume header. So the
+simulator names each disk call and request as a ``Point``, and the rule ``aim`` waits for a chosen one. A disk call's
+point follows from offsets in the disk format, so the store needs no hooks for it.
+"""
 
 from collections.abc import Sequence
 from enum import StrEnum

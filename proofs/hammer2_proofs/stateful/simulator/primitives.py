@@ -1,4 +1,9 @@
-"""Locks, events and queues for simulated threads."""
+"""Locks, events and queues for simulated threads.
+
+All simulated threads share one real thread, so a wait on a real lock would stop the whole simulation. These classes
+wait through the scheduler, in virtual time. They need no locking of their own, because a thread loses control only
+where it blocks or calls ``preempt``.
+"""
 
 import math
 from collections import deque
@@ -58,6 +63,7 @@ class Lock(_Awaited):
         scheduler = self._owner.scheduler
         if scheduler.preemption and not owner.is_dead:
             scheduler.preempt()
+        # The threads of a dead process must unwind without waiting.
         while self._depth and self._holder is not scheduler.running and not owner.is_dead:
             self._wait(math.inf)
         self._holder = scheduler.running

@@ -1,4 +1,9 @@
-"""A simulated process: the ``Host`` on which the shipped code runs."""
+"""A simulated process: the ``Host`` on which the shipped code runs.
+
+The store gets its clock, threads, random bytes, disk I/O and links from a ``Host``. The scheduler installs a thread's
+``Process`` as the current host whenever that thread runs. After ``kill``, disk I/O and waits raise ``Killed``, so the
+store's cleanup code cannot write anything that a crashed process could not.
+"""
 
 import errno
 import math
@@ -25,7 +30,7 @@ class Resource(Enum):
 
 
 class Process(Host):
-    """Its clock has an origin and a rate of its own. Once it is dead, it has no further effect."""
+    """A client, node or command, whose clock has its own origin and rate. Once dead, it has no further effect."""
 
     def __init__(self, net: network.Network, drives: Drives, events: Events, client: int = 0) -> None:
         """Start on the machine of a client, which decides its routes."""

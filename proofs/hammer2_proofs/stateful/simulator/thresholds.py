@@ -1,4 +1,9 @@
-"""Small values for the store's thresholds, so that short programs take the paths that large stores take."""
+"""Small values for the store's thresholds, so that short programs take the paths that large stores take.
+
+With the real limits on queues, caches and batches, a run with a few small files would seldom fill any of them. Each run
+draws a subset of these constants, and patches them while its threads run. ``from x import NAME`` copies a constant, so
+it is also patched in each module that has imported it.
+"""
 
 import sys
 from collections.abc import Iterator, Mapping
@@ -31,9 +36,9 @@ SMALL_VALUES: Final[Mapping[str, tuple[float, ...]]] = {
     "api.client.pacing.STEPS_PER_BLOCK": (0,),
     "core.timing.COPY_SLICE_SECONDS": (0.002, 0.02),
 }
-"""By the constant's place in ``hammer2_cluster``."""
+"""The values to draw from, by the constant's dotted name in ``hammer2_cluster``."""
 _SHARE: Final = 0.35
-"""Of the thresholds that are small in one run."""
+"""The probability that a threshold is small in a run."""
 
 
 def draw_thresholds(rng: Random) -> dict[str, float]:

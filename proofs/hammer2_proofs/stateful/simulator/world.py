@@ -1,4 +1,9 @@
-"""The simulated world of one run: the deployed store, its model, the passing of time, and the calls in progress."""
+"""The simulated world of one run: the deployed store, its model, the passing of time, and the calls in progress.
+
+The rules act through a ``World``, and the checkers read it. Simulated threads run only while a rule waits, so nothing
+changes between two rules. Each ``Call`` records its start, the disks at that time and the calls that overlap it; the
+checkers decide from these whether it may fail. If its process dies, its outcome is unknown.
+"""
 
 import math
 from collections.abc import Callable, Iterator
@@ -53,7 +58,7 @@ class Call:
     timeout: float | None
     began: float
     disks: list[Disk]
-    """As they were when it began."""
+    """The nodes' disks at the start of the call."""
     overlaps: list["Call"]
     is_slow: bool = False
     """Whether its own stream, or the ordinary speed of the disks, may make it last."""
@@ -77,7 +82,7 @@ class Call:
 
 
 class World:
-    """Must be closed."""
+    """A simulated deployment (``site``) and the model of its contents. It must be closed."""
 
     def __init__(self, masters: int, slaves: int, seed: int, layout: str, disks: str, schedule: int) -> None:
         """Start healthy. The seed decides the thresholds and the machines. With ``schedule``, it decides the rest."""
@@ -147,7 +152,7 @@ class World:
         return self.site.drive(n).disk
 
     def disks(self) -> list[Disk]:
-        """Return that of every node."""
+        """Return the synced content of every node's disk."""
         return [*map(self.disk, self.nodes)]
 
     def newest_version(self) -> Version:
@@ -171,7 +176,7 @@ class World:
         self.site.await_nodes()
 
     def cycle_power(self) -> None:
-        """The same, without waiting for the nodes."""
+        """Restart all machines, without waiting for the nodes to listen."""
         self.site.cut_power()
         self.events.restarted()
         self.site.spawn_nodes()
