@@ -1,4 +1,9 @@
-"""Write output files, whatever their names lead to: a file, a link, a pipe, a device or an open descriptor."""
+"""Write output files, whatever their names lead to: a file, a link, a pipe, a device or an open descriptor.
+
+A regular file is written under a temporary name, synced and renamed, so a crash leaves the old content or the new. A
+rename would replace a device or a pipe, and would cut off a file that the shell has opened as /dev/stdout. Those are
+therefore written in place.
+"""
 
 import errno
 import os

@@ -1,4 +1,9 @@
-"""Options that several commands share, and the command line that reproduces a run."""
+"""Options that several commands share, and the command line that reproduces a run.
+
+A *decision* is the function that a command is about: ``resolve`` of 2015 (a ``Decision``), or upstream's check, collect
+or sync (each a ``Vote``). Their repairs differ, so ``--decision`` is parsed first. ``--semantics`` then gives a
+``Semantics`` for the 2015 code and ``Repairs`` for upstream, and commands branch on that type.
+"""
 
 import math
 from collections.abc import Callable, Mapping, Sequence

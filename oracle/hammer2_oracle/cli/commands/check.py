@@ -1,4 +1,9 @@
-"""``hammer2-cluster check``: check recorded calls, traces and concurrent histories."""
+"""``hammer2-cluster check``: check recorded calls, traces and concurrent histories.
+
+This module validates the options and picks the checker. ``records.check`` opens each file, and first offers it to
+``Histories.take``, which consumes it if it is a history of concurrent clients. Any other file is read as records.
+``--vectors`` and ``--properties-only`` have their own paths.
+"""
 
 import json
 import re
@@ -146,7 +151,7 @@ def check(  # noqa: PLR0913 - one for each option
 def _check_results(
     files: tuple[str, ...], decision: Decision, max_divergences: int, records: int | None, as_json: bool
 ) -> ExitStatus:
-    """Judge sync records by the properties alone."""
+    """Check sync records against the properties alone."""
     for option in given_options("semantics", "vectors", "html", "initial", "failed_cas"):
         raise click.UsageError(f"{option.opts[0]} does not apply to --properties-only; leave it out")
     if given_options("decision") and decision.name != SYNC.name:

@@ -1,4 +1,9 @@
-"""``hammer2-cluster conform``: test an implementation over JSON Lines on its stdin and stdout."""
+"""``hammer2-cluster conform``: test an implementation over JSON Lines on its stdin and stdout.
+
+The port is started first, because its handshake says which functions it implements, and so which options apply.
+Upstream's check and collect, the *votes*, go to ``reports.conform_votes``. The 2015 code and whole clusters go to
+``reports.conform``. Each ``OF_`` tuple names options that only some of these tests take.
+"""
 
 from collections.abc import Sequence
 from contextlib import closing
@@ -208,7 +213,7 @@ def conform(  # noqa: PLR0913 - one for each option
 
 
 def _selected_votes(decision: str | None, parts: Sequence[str]) -> list[str]:
-    """List the functions of current HAMMER2 to test. An empty list selects the parts of 2015."""
+    """List the functions of upstream to test. An empty list selects the parts of 2015."""
     offered = sorted({part if part in VOTES else SEED_DECISION for part in parts})
     if (decision not in offered) if decision else (SEED_DECISION in offered and len(offered) > 1):
         raise click.UsageError(f"the implementation offers {' and '.join(offered)}; select one with --decision")

@@ -1,4 +1,8 @@
-"""``hammer2-cluster fuzz``: stateful random testing."""
+"""``hammer2-cluster fuzz``: stateful random testing.
+
+This tests the project's own code with its Hypothesis state machines; ``conform`` tests ports. The loop is in
+``selfcheck.fuzz.campaign``. That is imported inside the command, after the slow contracts have been switched on.
+"""
 
 import os
 import secrets

@@ -1,4 +1,9 @@
-"""``hammer2-cluster image``: read, verify and compare real HAMMER2 images."""
+"""``hammer2-cluster image``: read, verify and compare real HAMMER2 images.
+
+These are disks in DragonFly's format, not the images of ``store``. ``hammer2_oracle.image`` reads them, and
+``reports.image`` formats the results. The exit status tells damage in an image from a file that cannot be used at all.
+Reading a block with an unknown check method makes an otherwise good result undecided.
+"""
 
 import json
 import sys

@@ -1,4 +1,9 @@
-"""``hammer2-cluster prove``: run the SMT proofs."""
+"""``hammer2-cluster prove``: run the SMT proofs.
+
+An *obligation* is a goal with hypotheses, lifted from the Python code for a solver. This module validates the options,
+and picks one of four jobs in ``cli.reports``: proving the reference's obligations, proving a port's C (``--source``),
+exploring ``xop_collect``, or mutation testing (``--mutation``, whose parameter is ``teeth``).
+"""
 
 import re
 from pathlib import Path

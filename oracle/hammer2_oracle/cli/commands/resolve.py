@@ -1,4 +1,9 @@
-"""``hammer2-cluster resolve``: explain one quorum decision."""
+"""``hammer2-cluster resolve``: explain one quorum decision.
+
+The reports of other commands print their counterexamples as arguments of this one. It parses the slots, runs the
+reference, and explains the answer. Despite its name, it also covers upstream's check and collect. It exits with 0 for
+any valid input, even one that violates a property.
+"""
 
 import re
 from collections.abc import Sequence

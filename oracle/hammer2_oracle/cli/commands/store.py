@@ -1,4 +1,9 @@
-"""``hammer2-cluster store``: run a real cluster on image files or network nodes."""
+"""``hammer2-cluster store``: run a real cluster on image files or network nodes.
+
+Each subcommand opens the store, does one job through ``hammer2_cluster``, and closes it. The group's options reach the
+subcommands through click's context, where ``cli.store.directory`` reads the timeouts. The subcommands that inject
+failures and repair nodes are in ``store_failures``.
+"""
 
 import json
 from collections.abc import Callable, Iterable, Iterator

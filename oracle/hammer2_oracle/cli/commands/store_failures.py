@@ -1,4 +1,8 @@
-"""``hammer2-cluster store fail``, ``reconnect``, ``replace`` and ``resync``."""
+"""``hammer2-cluster store fail``, ``reconnect``, ``replace`` and ``resync``.
+
+``fail`` damages nothing. It leaves a note in the store's directory, which later commands obey until ``reconnect``
+removes it. ``replace`` and ``resync`` do real repairs, through ``cli.store.resync``.
+"""
 
 import json
 from pathlib import Path

@@ -1,4 +1,9 @@
-"""``hammer2-cluster vectors``: write test vectors for offline use."""
+"""``hammer2-cluster vectors``: write test vectors for offline use.
+
+A *vector* is an input with its answer, which a port's own tests can use without running the oracle. For the 2015 code
+and the protocol, ``vectors.sets`` generates several files, the *parts*, and a manifest lists them. For upstream's check
+and collect, ``vote.vectors`` generates the files. ITF is a JSON format for traces.
+"""
 
 import json
 import os

@@ -1,4 +1,8 @@
-"""``hammer2-cluster verify``: run the proofs and model checkers."""
+"""``hammer2-cluster verify``: run the proofs and model checkers.
+
+This checks the project itself. A *step* is one such check, run as a child command. ``selfcheck.verify.steps`` lists
+them, and ``runner`` runs them. Output paths are tried first, so that a wrong one does not waste a long run.
+"""
 
 import sys
 import tomllib

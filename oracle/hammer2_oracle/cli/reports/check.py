@@ -1,4 +1,9 @@
-"""The output of ``hammer2-cluster check``."""
+"""The output of ``hammer2-cluster check``.
+
+``records.check`` has compared the records with the reference, and counted them in a ``Tally``. Each kind of record
+draws its own differences. This module adds their places, the totals, and a command that reproduces the failure.
+``histories`` takes over if any file is a history of concurrent clients.
+"""
 
 import json
 from collections.abc import Sequence

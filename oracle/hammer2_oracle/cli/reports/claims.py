@@ -1,4 +1,9 @@
-"""The output of ``hammer2-cluster claims``."""
+"""The output of ``hammer2-cluster claims``.
+
+The command runs no check. For each claim, ``selfcheck.claims.ledger`` lists its checks and their stored results. A
+check has a method (``means``), such as a proof or a test, and is run ``by`` a step of ``verify`` or by a test. A result
+is *stale* if the sources have changed since it was stored.
+"""
 
 import json
 import textwrap

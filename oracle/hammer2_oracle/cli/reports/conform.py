@@ -1,4 +1,9 @@
-"""Run ``hammer2-cluster conform`` on a port of the 2015 code or on a cluster, and print the results."""
+"""Run ``hammer2-cluster conform`` on a port of the 2015 code or on a cluster, and print the results.
+
+``conform.run`` performs the test. This module shows its progress, and turns its report into saved divergences, text,
+JSON, JUnit and HTML. The divergences are saved first, because the reports name their files. ``conform_votes`` shares
+that last stage, ``deliver``.
+"""
 
 import json
 import shlex

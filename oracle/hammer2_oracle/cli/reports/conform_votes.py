@@ -1,4 +1,9 @@
-"""Run ``hammer2-cluster conform`` on a port of check or collect, and print the results."""
+"""Run ``hammer2-cluster conform`` on a port of check or collect, and print the results.
+
+By default, the port's answers must equal the reference's. With ``--properties-only``, they are checked against the
+properties, and violations that upstream shares are allowed. A *baseline* is a file that lists the allowed violations
+instead. After a failure, the port is probed to see whether another ``--profile`` would suit it.
+"""
 
 from collections.abc import Sequence
 from functools import partial

@@ -1,4 +1,9 @@
-"""The text output of ``hammer2-cluster explore``."""
+"""The text output of ``hammer2-cluster explore``.
+
+It shows the size of the search, how often each action was taken, a verdict for each invariant, and the counterexamples.
+An invariant "holds" only after a complete search. An action or witness that is never reached is reported too, because
+the invariants may then hold vacuously. ``Stuck`` is a violation of liveness.
+"""
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,9 @@
-"""The output of ``hammer2-cluster findings``."""
+"""The output of ``hammer2-cluster findings``.
+
+A ``Kind`` is the set of findings about one subject, such as upstream's vote, and an ``Entry`` is one finding. Both
+describe themselves (see ``findings.entry``), so this module only selects and prints them. A *matrix* is a table of the
+properties that hold with and without repairs.
+"""
 
 import json
 from collections.abc import Sequence

@@ -1,4 +1,9 @@
-"""Check the histories among the files of ``hammer2-cluster check``, and print the results."""
+"""Check the histories among the files of ``hammer2-cluster check``, and print the results.
+
+A *history* lists the calls and answers of concurrent clients, and must be linearizable. It is checked as a whole file,
+and counts as one record in the totals. A wrong initial value makes a correct history fail, so the report suggests
+another one if that would fit.
+"""
 
 import json
 from collections import Counter

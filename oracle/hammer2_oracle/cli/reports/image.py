@@ -1,4 +1,9 @@
-"""The output of ``hammer2-cluster image``: a JSON object for each command, and the text made from that object."""
+"""The output of ``hammer2-cluster image``: a JSON object for each command, and the text made from that object.
+
+Each ``*_json`` function converts results of ``hammer2_oracle.image``, and the matching ``*_text`` function reads only
+that object. So the text cannot show a fact that ``--json`` lacks. A ``Finding`` here is a bad block with the paths that
+it affects, not a defect of HAMMER2.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

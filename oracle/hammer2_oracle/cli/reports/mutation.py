@@ -1,4 +1,9 @@
-"""Run ``hammer2-cluster prove --mutation`` and print the result of each mutant of resolve."""
+"""Run ``hammer2-cluster prove --mutation`` and print the result of each mutant of resolve.
+
+This measures whether the specification would notice a bug in ``resolve``. ``hammer2_proofs.decision.mutation``
+classifies each mutant as refuted, proved equivalent or undecided. ``teeth`` is that tester, a ``fate`` is one mutant's
+result, and ``asked_too`` counts the refuted mutants that were also given to the solver.
+"""
 
 import json
 from collections.abc import Iterator

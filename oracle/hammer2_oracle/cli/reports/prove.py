@@ -1,4 +1,9 @@
-"""Run ``hammer2-cluster prove`` and print the results."""
+"""Run ``hammer2-cluster prove`` and print the results.
+
+An *obligation* is a goal with hypotheses, and a *question* is one obligation for one solver. It is proved if the
+hypotheses and the negated goal cannot hold together. It is *vacuous* if the hypotheses alone contradict each other.
+That would prove any goal, so it counts as a failure.
+"""
 
 import json
 import re

@@ -1,4 +1,10 @@
-"""Run ``hammer2-cluster prove --source``, print the results, and save the counterexamples."""
+"""Run ``hammer2-cluster prove --source``, print the results, and save the counterexamples.
+
+``hammer2_proofs.c_prover`` proves a port's C function for each number of slots. A *claim* here is one goal: first that
+the behaviour is defined, then equality with the reference, or each property. Its ``Standing`` has the sizes proved so
+far and any counterexample. The report starts with everything that the prover assumed. Counterexamples are saved as
+divergences, so that ``replay`` can try them on the compiled port.
+"""
 
 import json
 import os

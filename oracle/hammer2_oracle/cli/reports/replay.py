@@ -1,4 +1,9 @@
-"""Run ``hammer2-cluster replay`` and print the results."""
+"""Run ``hammer2-cluster replay`` and print the results.
+
+``conform.replaying`` sends each saved divergence to the port again, and finds it fixed, still failing or undecided (its
+``fate``). The saved history of a concurrent test depends on timing and cannot be replayed, so the user gets the
+commands that apply to it instead.
+"""
 
 import json
 import shlex

@@ -1,4 +1,9 @@
-"""The output of ``hammer2-cluster resolve``."""
+"""The output of ``hammer2-cluster resolve``.
+
+This is for the 2015 function; ``vote`` covers upstream's. ``decision.explanation`` supplies the verdict and its
+reasons, including a *part* for each slot, which says whether it counted and why. A verdict's ``outcome`` is nonzero if
+an assertion fails.
+"""
 
 import json
 from typing import Any

@@ -1,4 +1,8 @@
-"""The output of ``resolve`` and ``prove`` for check and collect."""
+"""The output of ``resolve`` and ``prove`` for check and collect.
+
+These are upstream's ``cluster_check`` and ``xop_collect``. For collect, ``prove`` uses no solver: it explores every
+order of events on small clusters. A property that holds is therefore reported as "explored", not as proved.
+"""
 
 import json
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,7 @@
-"""Helpers of the first release's ``store`` commands. No command uses them; they remain for released programs."""
+"""Helpers of the first release's ``store`` commands. No command uses them; they remain for released programs.
+
+New code opens a store with ``directory.cluster_in``, and repairs it with ``resync.resynchronize``.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager

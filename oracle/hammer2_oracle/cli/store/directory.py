@@ -1,4 +1,9 @@
-"""Open stores and local files for the ``store`` commands."""
+"""Open stores and local files for the ``store`` commands.
+
+``cluster_in`` is the usual entry. It applies the timeouts of the command line, leaves background healing off, and
+prints the warnings about nodes at the end. An error names the store's directory, unless it concerns the user's own
+input or output file; ``_FileError`` marks those.
+"""
 
 import math
 import os

@@ -1,4 +1,9 @@
-"""The output of ``hammer2-cluster store status``."""
+"""The output of ``hammer2-cluster store status``.
+
+It combines two views. The *vote* runs ``resolve`` on the tids of the nodes' roots, to explain the quorum and the focus.
+The *health* comes from the store's monitoring, which also knows of full and failing disks, and decides whether the
+store is readable and writable. The *queue* lists the nodes that need a resync.
+"""
 
 import json
 from dataclasses import dataclass

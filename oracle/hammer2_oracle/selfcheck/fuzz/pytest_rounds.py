@@ -1,4 +1,10 @@
-"""Fuzzing rounds that run the property-based tests of a checkout through pytest."""
+"""Fuzzing rounds that run the property-based tests of a checkout through pytest.
+
+``fuzz`` uses these in place of its state machines when it is given pytest arguments. pytest runs in its own process
+group, so that its workers can be stopped with it. Failures are read from the "Reproduce with" lines of its output, and
+from the file that FUZZ_FOUND names, which survives if pytest is killed. An old failure counts as fixed only if its
+example was really replayed.
+"""
 
 import os
 import re

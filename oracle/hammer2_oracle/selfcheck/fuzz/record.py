@@ -1,4 +1,9 @@
-"""The record of a fuzzing campaign. A file holds one per line."""
+"""The record of a fuzzing campaign. A file holds one per line.
+
+A *campaign* is one run of the command ``fuzz``. The file carries failures from one campaign to the next, as the command
+lines that reproduce them. A failure stays open until a later record says that it is fixed, or that it can no longer be
+replayed.
+"""
 
 from datetime import datetime
 from pathlib import Path

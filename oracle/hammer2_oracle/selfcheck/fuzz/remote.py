@@ -1,4 +1,9 @@
-"""Fuzzing rounds in other processes, on further cores or on a Dask cluster. Each has a seed of its own."""
+"""Fuzzing rounds in other processes, on further cores or on a Dask cluster. Each has a seed of its own.
+
+A *round* gives each state machine one turn. Here it is a child ``fuzz --json`` command, run as a step of ``verify`` to
+reuse its time limits and its handling of Ctrl-C. The child keeps no file of failures. It prints its record as its last
+line, and the parent adds that to its own.
+"""
 
 import os
 import shlex

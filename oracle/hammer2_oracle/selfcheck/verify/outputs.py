@@ -1,4 +1,9 @@
-"""A verification run as JSON, JUnit XML and a self-contained HTML page."""
+"""A verification run as JSON, JUnit XML and a self-contained HTML page.
+
+These are the reports of ``verify --json``, ``--junit`` and ``--html``; ``summary`` has the text for a terminal. In
+JUnit, a failed step is a failure, a broken or undecided one an error, and a reused result is skipped. The JSON keys
+``said`` and ``noticed`` hold a step's summary and the mutants that it killed.
+"""
 
 import json
 from io import BytesIO

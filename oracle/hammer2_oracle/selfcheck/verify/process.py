@@ -1,4 +1,9 @@
-"""Run one verification step in its own process group, with limits and orderly interruption."""
+"""Run one verification step in its own process group, with limits and orderly interruption.
+
+A step is one or more commands, its *parts*. The exit status gives the result, and the last line of output the summary.
+The main limit is on CPU time, so that a busy machine does not change the result. A step that is stopped or killed from
+outside is undecided, while one that crashes has failed.
+"""
 
 import contextlib
 import os
@@ -22,6 +27,7 @@ DEADLOCK_FACTOR = 50
 GRACE_SECONDS = 10
 """Time that an interrupted step gets to report its partial results."""
 LIMITED = ("/bin/sh", "-c", 'ulimit -c 0; ulimit -S -t "$0" 2>/dev/null; exec "$@"')
+"""Runs a command without core dumps, and with its first argument as the limit of CPU seconds."""
 GUARDED = (
     "/bin/sh",
     "-c",

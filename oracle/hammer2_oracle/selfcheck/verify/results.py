@@ -1,4 +1,8 @@
-"""The stored property tables and counterexamples that the passed steps of a run have confirmed."""
+"""The stored property tables and counterexamples that the passed steps of a run have confirmed.
+
+The reports of ``verify`` take these from stored data instead of parsing the steps' output. That is valid because each
+step named here fails if its results differ from that data. A table is left out unless its step has passed.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -1,4 +1,9 @@
-"""Run verification steps in parallel and store their results for the claims ledger."""
+"""Run verification steps in parallel and store their results for the claims ledger.
+
+Each step runs in a child process, which a thread waits for. Its result is stored with hashes of its inputs. The
+*ledger*, which the command ``claims`` shows, uses them to tell whether a result is still current, and ``verify
+--changed`` to skip a step that has already passed.
+"""
 
 import sys
 import time

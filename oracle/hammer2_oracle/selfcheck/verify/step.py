@@ -1,4 +1,9 @@
-"""A verification step and its result."""
+"""A verification step and its result.
+
+``steps`` lists the steps of the command ``verify``, and ``process`` runs them. A step's command may have several
+*parts*, which run in order until one does not pass. Commands are written without this machine's paths; ``argv`` fills
+those in, so that one list serves both a checkout and an installed package.
+"""
 
 import sys
 from dataclasses import dataclass

@@ -1,4 +1,9 @@
-"""The steps of `hammer2-cluster verify`. To add a check, add a Step to one of the two lists."""
+"""The steps of `hammer2-cluster verify`. To add a check, add a Step to one of the two lists.
+
+``STEPS`` has the standard steps, and ``DEEP_STEPS`` those that ``--deep`` adds or enlarges. The positional arguments of
+a ``Step`` are its name, its command, its expected CPU seconds, the strength of its result, the statement that a pass
+shows, and the optional packages that it needs. ``joined`` chains several commands.
+"""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime

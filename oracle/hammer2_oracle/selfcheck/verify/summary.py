@@ -1,4 +1,9 @@
-"""The summary of a verification run, for a terminal."""
+"""The summary of a verification run, for a terminal.
+
+Steps are grouped by the strength of their result, so that a random test is not mistaken for a proof. The output of the
+first failed step comes first, and the verdict and the commands that reproduce failures come last, where they stay on
+the screen.
+"""
 
 from collections import Counter
 from collections.abc import Iterator
