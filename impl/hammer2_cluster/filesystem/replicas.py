@@ -287,8 +287,8 @@ def _place_of(entry: Entry) -> str:
 
 def _damaged(name: bytes, part: str) -> DamagedError:
     return DamagedError(
-        f"{shown(name)} is damaged: no node present has a good copy of {part}; "
-        "reconnect a node that has one, or remove or overwrite the file"
+        f"{shown(name)} is damaged: no node that was read has a good copy of {part}; "
+        "reconnect or read the other nodes, and if none has one, remove or overwrite the file"
     )
 
 

@@ -69,12 +69,13 @@ def _start_zeromq(_process: int) -> None:
     zmq.Context.instance().socket(zmq.PAIR).close()
 
 
-def _close_connection(socket: "zmq.Socket[bytes]", monitor: "zmq.Socket[bytes]", owner: int) -> None:
-    """Stop the events before their reader is closed. A forked child leaves its parent's sockets alone."""
+def _close_sockets(socket: "zmq.Socket[bytes]", monitor: "zmq.Socket[bytes]", owner: int) -> None:
+    """Stop the events before their reader is closed. It can be repeated, and does nothing in a forked child."""
     if os.getpid() == owner:
-        socket.disable_monitor()
+        if not socket.closed:
+            socket.disable_monitor()
+            socket.close(0)
         monitor.close(0)
-        socket.close(0)
 
 
 class SocketLink:
@@ -97,7 +98,7 @@ class SocketLink:
         self._keys: Final = keys
         self._sockets: tuple[zmq.Socket[bytes], zmq.Socket[bytes]] | None = None
         """The connection, and its monitor."""
-        self._close_sockets: Callable[[], object] = lambda: None
+        self._cancel_finalizer: Callable[[], object] = lambda: None
         self._poller = zmq.Poller()
         self._has_connected = self._has_shaken_hands = False
 
@@ -125,8 +126,12 @@ class SocketLink:
             monitor.connect(events)
             socket = _socket(context, zmq.DEALER, address, self._keys)
             undo.callback(socket.close, 0)
+            # The finalizer also completes a closing that a signal has interrupted.
+            finalizer = weakref.finalize(self, _close_sockets, socket, monitor, os.getpid())
+            finalizer.atexit = False  # a daemon thread may still be using the sockets
+            self._cancel_finalizer = finalizer.detach
+            undo.callback(finalizer)
             socket.monitor(events)
-            undo.callback(socket.disable_monitor)
             socket.reconnect_ivl = _RECONNECT_MILLISECONDS
             socket.heartbeat_ivl = self._silent_ms // 4 + 1
             socket.heartbeat_timeout = self._silent_ms + 1
@@ -138,9 +143,6 @@ class SocketLink:
             self._poller.register(monitor, zmq.POLLIN)
             socket.connect(f"tcp://{address}")
             undo.pop_all()
-        finalizer = weakref.finalize(self, _close_connection, socket, monitor, os.getpid())
-        finalizer.atexit = False  # a daemon thread may still be using the sockets
-        self._close_sockets = finalizer
         return socket, monitor
 
     def send(self, frame: bytes) -> None:
@@ -194,8 +196,10 @@ class SocketLink:
         return DisconnectedError(f"{self.name}: {cause}")
 
     def _disconnect(self) -> None:
-        self._sockets = None
-        self._close_sockets()
+        if (sockets := self._sockets) is not None:
+            self._sockets = None
+            _close_sockets(*sockets, self._process)
+            self._cancel_finalizer()
 
     def close(self) -> None:
         """See ``Link``. The last message, usually an unlock, gets a moment to leave."""

@@ -59,11 +59,9 @@ class Report(NamedTuple):
         if violation:
             lines.append(f"First operation that cannot be placed: {described(violation.operation)}")
             lines.append(_possible(violation))
-        for operation in self.fitting:
-            option = quoted(f"--initial={literal(operation)}")
-            lines.append(
-                f"The history is linearizable if every key starts at {literal(operation)}. If so, pass {option}"
-            )
+        for value in self.fitting:
+            option = quoted(f"--initial={literal(value)}")
+            lines.append(f"The history is linearizable if every key starts at {literal(value)}. If so, pass {option}")
         if limit:
             lines.append(f"The search{'' if linearizable is None else ' for the first violation'} stopped: {limit}")
         return [shortened(line) for line in lines]

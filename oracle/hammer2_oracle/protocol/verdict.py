@@ -45,7 +45,7 @@ def differences(rules: Rules, trace: ProtocolTrace, stop: Stop) -> list[Differen
             return [Difference(path, value, event.seen[path], stop.event) for path, value in expected.items()]
     alternatives = {
         "possible": possible(rules, stop.before),
-        "candidates": [divergence.as_json() for divergence in every],
+        "candidates": [candidate.as_json() for candidate in every],
     }
     return [Difference("action", alternatives, named(event), stop.event)]
 
@@ -63,9 +63,7 @@ def wrong_start(rules: Rules, trace: ProtocolTrace) -> Iterator[tuple[str, Any, 
 
 def possible(rules: Rules, before: tuple[State, ...]) -> list[str]:
     """List the enabled actions."""
-    found = [
-        title(*way) for way in rules.every_way if any(rules.take(candidate, *way) is not None for candidate in before)
-    ]
+    found = [title(*way) for way in rules.every_way if any(rules.take(state, *way) is not None for state in before)]
     return found if len(found) <= LISTED else [*found[:LISTED], f"and {len(found) - LISTED} more"]
 
 
@@ -73,11 +71,11 @@ def candidates(rules: Rules, stop: Stop, event: Event) -> list[Candidate]:
     """Return an event's candidates: the closest enabled ones first, then the disabled ones."""
     allowed: dict[str, Candidate] = {}
     refused: dict[str, dict[str, list[Index]]] = {}
-    for candidate in stop.before:
+    for state in stop.before:
         for action, index in rules.ways(event):
-            after = rules.take(candidate, action, index)
+            after = rules.take(state, action, index)
             if after is None:
-                its = refused.setdefault(refusal(rules, candidate, action, index), {}).setdefault(action, [])
+                its = refused.setdefault(refusal(rules, state, action, index), {}).setdefault(action, [])
                 if index not in its:
                     its.append(index)
                 continue
@@ -86,7 +84,7 @@ def candidates(rules: Rules, stop: Stop, event: Event) -> list[Candidate]:
             if title(action, index) not in its_actions:
                 its_actions.append(title(action, index))
     return [
-        *sorted(allowed.values(), key=lambda divergence: len(divergence.expected)),
+        *sorted(allowed.values(), key=lambda candidate: len(candidate.expected)),
         *(Candidate([_titles(*its) for its in by.items()], reason) for reason, by in refused.items()),
     ]
 

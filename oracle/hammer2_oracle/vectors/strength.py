@@ -43,7 +43,7 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
     def check(mutant: Mutant) -> set[str] | None:
         with limited(CPU_SECONDS):
             wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
-        return {name for mutant in wrong for name in _violated_properties(*mutant)} if wrong else None
+        return {name for answer in wrong for name in _violated_properties(*answer)} if wrong else None
 
     mutants = mutate(hammer2_spec.decision.resolve).mutants[::every]
     return score([mutant for mutant in mutants if code.is_changed_by("resolve", mutant.function, mutant.text)], check)

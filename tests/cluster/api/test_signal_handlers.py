@@ -1,5 +1,6 @@
 """The exception of a signal handler comes out of every call unchanged, whatever its type."""
 
+import gc
 import inspect
 import io
 import itertools
@@ -30,6 +31,15 @@ SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERA
 
 class AlarmError(TimeoutError, ValueError, RuntimeError, TypeError, KeyError):
     """It has the built-in types that the store handles somewhere."""
+
+
+@pytest.fixture(autouse=True)
+def garbage_is_collected_at_the_end():
+    """Keep the finalizers of interrupted steps from taking a later signal, and from warning in a later test."""
+    gc.disable()
+    yield
+    gc.enable()
+    gc.collect()
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ import gc
 import select
 import socket
 from contextlib import closing
+from unittest.mock import patch
 
 import pytest
 
@@ -26,10 +27,14 @@ def test_an_idle_link_does_not_reconnect(listener):
         assert not waiting
 
 
-def test_a_dropped_link_is_closed(listener):
+@pytest.mark.parametrize("after_an_interrupted_close", [False, True])
+def test_a_dropped_link_is_closed(listener, after_an_interrupted_close):
     link = SocketLink(Address(*listener.getsockname()))
     link.send(b"request")
     sockets = link._sockets  # noqa: SLF001 - keeps ZeroMQ's own finalizers, which run in any order, from closing them
+    if after_an_interrupted_close:
+        with patch("zmq.Socket.disable_monitor", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+            link.close()
     link.cycle = link
     del link
     gc.collect()

@@ -141,7 +141,7 @@ def commit_rename(old: bytes, new: bytes, connection: Connection) -> None:
         try:
             _require_space(connection, 0)
         except NoSpaceError as error:
-            raise NoSpaceError("no room for the new name; remove a file or a snapshot") from error
+            raise NoSpaceError("no room for the rename; remove a file or a snapshot") from error
 
         async def change(filesystem: Filesystem) -> None:
             if replaced_key is not None:
@@ -162,7 +162,7 @@ def commit_write(name: bytes, offset: int, data: bytes, connection: Connection) 
             return _no_change
         end = offset + len(data)
         if end > MAX_VOLUME_BYTES:
-            raise NoSpaceError(f"a file has at most {MAX_VOLUME_BYTES} bytes, and the data would end behind that")
+            raise NoSpaceError(f"a file has at most {MAX_VOLUME_BYTES} bytes, and the data would end beyond that")
         size = max(view.size_of(file), end)
         _require_space(connection, space_to_write(offset, len(data), size))
         start, blocks = _as_whole_blocks(view, file, size, offset, data)

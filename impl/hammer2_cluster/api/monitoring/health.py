@@ -30,6 +30,8 @@ from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, PfsType
 
 _ATTEMPTS: Final = 20
 """Looks at a store whose headers keep changing."""
+_ALL_PROBLEMS: Final = tuple(Problem)
+"""Unpacking the class itself in a call would swallow the TypeError of a signal handler."""
 IS_FULL: Final = "it is full"
 
 
@@ -174,7 +176,7 @@ def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[
     except DivergedError as error:
         conflict = str(error)
     health = judge(observations, newest, findings.masters, findings.evidence.committed)
-    problems = health.nodes_with(*Problem)
+    problems = health.nodes_with(*_ALL_PROBLEMS)
     rows = [
         NodeHealth(number, observation.tid, node.free, problems.get(number, ""))
         for number, (observation, node) in enumerate(zip(observations, findings.nodes, strict=True))

@@ -148,7 +148,7 @@ def get(semantics: Semantics, directory: Path, name: str, file: Path | None, lab
 @click.pass_obj
 @a_store_command
 def list_files(semantics: Semantics, directory: Path, label: str | None, as_json: bool) -> ExitStatus:
-    """List the files: size in bytes, and name. ExitStatus 1 if an entry is damaged."""
+    """List the files: size in bytes, and name. Exit status 1 if an entry is damaged."""
     from hammer2_oracle.cli.store.directory import cluster_in
     from hammer2_oracle.cli.store.files import show_listing
 
@@ -260,7 +260,7 @@ def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) ->
 def fsck(directory: Path, as_json: bool) -> ExitStatus:
     """Verify the check codes and reference counts of every node, and compare nodes at the same version.
 
-    ExitStatus 1 if there is a problem.
+    Exit status 1 if there is a problem.
     """
     from hammer2_oracle.cli.store.directory import within_timeout
     from hammer2_oracle.cli.store.fsck import check_nodes, in_json, show

@@ -67,7 +67,7 @@ def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Exit
 @json_option
 @a_store_command
 def resync(directory: Path, as_json: bool, watch: bool = False) -> ExitStatus:
-    """Copy what changed to every node, check every block, and repair damage. ExitStatus 1 if a node is left faulty."""
+    """Copy what changed to every node, check every block, and repair damage. Exit status 1 if a node is left faulty."""
     if not watch:
         return _resynchronized(directory, as_json)
     if as_json:

@@ -87,12 +87,13 @@ def list_obligations(asked: Sequence[Obligation], as_json: bool) -> None:
 
 
 def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
-    """Write each obligation as an SMT-LIB script: a solver that answers unsat proves it, sat refutes it."""
+    """Write each obligation as an SMT-LIB script: a solver that answers unsat proves it."""
     directory.mkdir(parents=True, exist_ok=True)
     for number, obligation in enumerate(asked, 1):
         name = re.sub(r"[^a-z0-9]+", "-", obligation.name.lower()).strip("-")[:FILE_NAME_LENGTH]
         text = script([*obligation.hypotheses, negation(obligation.goal)]).replace(Z3_STATUS, "")
-        head = f"; {obligation.name}\n; unsat: proved, sat: refuted\n"
+        if_sat = "undecided, because the script abstracts from definitions" if obligation.refinement else "refuted"
+        head = f"; {obligation.name}\n; unsat: proved, sat: {if_sat}\n"
         (directory / f"{number:04}-{name}.smt2").write_text(head + text)
     if as_json:
         click.echo(json.dumps({"command": "prove --smt2", "directory": str(directory), "scripts": len(asked)}))

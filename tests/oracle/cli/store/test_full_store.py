@@ -19,5 +19,6 @@ def test_a_refused_batch_names_the_part_that_fits_and_a_full_store_offers_remova
             cluster.put_many(dict.fromkeys(names[:fitting], b""))
             del names[:fitting]
     assert "access    read and remove:" in run("status", tmp_path).stdout
-    assert "no room for the new name" in refused("mv", tmp_path, "file-0", "other")
+    assert "no room for the rename" in refused("mv", tmp_path, "file-0", "other")
+    assert "remove a file or a snapshot" in refused("put", tmp_path, "/dev/null", "empty")
     good("rm", tmp_path, "file-0")
