@@ -95,7 +95,10 @@ class Reader(ABC):
         Raises:
             NotFoundError: there is no such file or snapshot.
             DamagedError: a block of the file has no good copy.
+            TypeError: the target has no ``write`` method.
         """
+        if not hasattr(target, "write"):
+            raise TypeError(f"the target is an open binary file, not {type(target).__name__}")
 
         def write(piece: bytes) -> None:
             write_all(target, piece)

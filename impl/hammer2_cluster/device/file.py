@@ -160,7 +160,7 @@ class FileDevice:
             if error.errno != errno.EWOULDBLOCK:
                 kind = ShortageError if is_shortage(error) else DeviceError
                 raise kind(f"{self.path}: cannot be locked: {error.strerror}") from None
-            raise BusyError(f"{self.path}: in use by another process") from None
+            raise BusyError(f"{self.path}: in use by another process, or already open in this one") from None
 
     @property
     def size(self) -> int:

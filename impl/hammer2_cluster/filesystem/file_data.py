@@ -100,6 +100,8 @@ def must_fit(volume: Volume, size: int) -> None:
     room = room_on(volume)
     free = volume.freemap.free_bytes
     radix = radix_for(min(max(size, 1), BLOCK_BYTES))
+    if size == 0 and room < 0:
+        raise NoSpaceError(f"{volume.name}: no room for another file; remove a file or a snapshot")
     if room < size:
         cause = f"{max(0, room)} of the {free} free bytes can hold files, the rest is kept for tables and for deleting"
         raise NoSpaceError(f"{volume.name}: no room for {size} bytes: {cause}")

@@ -142,3 +142,8 @@ def test_a_full_temporary_directory_fails_the_batch_plainly(cluster, monkeypatch
         cluster.put_many({"bytes": b"sound", "stream": iter(pieces)})
     cluster.put("later", iter([DATA]))
     assert contents_of(cluster) == {"later": DATA}
+
+
+def test_a_path_is_refused_as_the_target_of_a_download():
+    with h2.create(size=1 << 20) as cluster, pytest.raises(TypeError, match="an open binary file, not str"):
+        cluster.download("file", "path")

@@ -140,7 +140,7 @@ def _conclusion(campaign: Campaign) -> Iterator[str]:
         for calls, total in totals.items()
     ]
     if shares:
-        yield f"fuzz: calls that had to succeed, because no fault excused them: {', '.join(shares)}"
+        yield f"fuzz: share of calls that had to succeed, because no fault permitted a failure: {', '.join(shares)}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     if steps := sum(campaign.steps.values()):
         counts += f", steps per second: {steps / max(campaign.seconds, 0.1):,.0f}"
