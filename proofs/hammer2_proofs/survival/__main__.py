@@ -89,7 +89,7 @@ def prove_link(update: Update, sizes: Sequence[tuple[int, int, int]] = LINKS) ->
             require(obligation)
     shown = ", ".join("/".join(map(str, size)) for size in sizes)
     bounds = f"masters/clients/slaves {shown}; {WRITES} distinct writes, {LOSSES} losses"
-    return f"the store's {len(link.ACTIONS)} actions follow the page ({bounds})"
+    return f"the store's {len(link.ACTIONS)} actions follow the abstract protocol ({bounds})"
 
 
 def _prove(update: Update, machine: Machine, small: Machine) -> None:

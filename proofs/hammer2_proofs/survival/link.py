@@ -247,7 +247,7 @@ class Link:
         happens = conjunction(*in_range, disjunction(negation(result.none), negation(is_defined)))
         cases = self._cases(disjunction(negation(happens), goal), indices)
         return Obligation(
-            f"{self._size}: {action.name} is matched by the page",
+            f"{self._size}: {action.name} is matched by the abstract protocol",
             (*self._before, *self._lemma(action), happens),
             conjunction(*cases),
             reproduce,
@@ -282,14 +282,14 @@ class Link:
         lines += [f"  the step {call} gives", *(line for line in described(self.setup, after) if line not in before)]
         for step, arguments in steps:
             if (abstract_state := step(abstract_state, *arguments)) is None:
-                return "\n".join([*lines, f"  but the page does not allow {step.__name__}"])
+                return "\n".join([*lines, f"  but the abstract protocol does not allow {step.__name__}"])
         broken = [part.__name__.replace("_", " ") for part in RELATION if not part(self.setup, after, abstract_state)]
         if not _counts_its_write(state, after, action.name == "Begin"):
             broken.append("begun counts the writes")
         fits: list[Truth] = []
         fitted(after, self.state, fits)
         if not broken and all(fits):
-            raise NotReproduced(f"the page matches {call} in {state}")
+            raise NotReproduced(f"the abstract protocol matches {call} in {state}")
         lines.append(f"  which breaks: {', '.join(broken) or 'every field is within its range'}")
         return "\n".join([*lines, *differences(self.setup, after, abstract_state)])
 

@@ -1,7 +1,7 @@
 """Describe a state of ``hammer2_spec.protocol``, and the fields in which its abstract counterpart differs.
 
 This only explains a failed refinement proof; ``relation`` defines when two states correspond. Throughout, ``m`` is the
-setup, ``s`` the state of the detailed protocol, and ``p`` that of the abstract one, which messages call "the page". The
+setup, ``s`` the state of the detailed protocol, and ``p`` that of the abstract one. The
 detailed state packs tids and sets of writes into integers, so they are unpacked first.
 """
 
@@ -101,4 +101,4 @@ def differences(m: Setup, s: State, p: abstract.State) -> Iterator[str]:
     """Yield a line for each field in which a state differs from its counterpart in the abstract protocol."""
     for field, abstract_value, concrete_value in _counterparts(m, s, p):
         if abstract_value != concrete_value:
-            yield f"    {field} is {shown(concrete_value)}, but {shown(abstract_value)} on the page"
+            yield f"    {field} is {shown(concrete_value)}, but {shown(abstract_value)} in the abstract protocol"

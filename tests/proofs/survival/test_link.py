@@ -1,4 +1,4 @@
-"""The link fails if a guard of the protocol is weakened, or if the page allows less than the protocol does."""
+"""The refinement proof fails if a guard is weakened, or if the abstract protocol allows too little."""
 
 import re
 import sys
@@ -48,7 +48,9 @@ def test_bug_is_refuted_and_replayed(monkeypatch, name, function, old, new):
     assert result.status is Status.REFUTED
     assert f"the step {name}(" in result.detail
     if old == "client.content | write":
-        assert re.search(r"client \d: version is \d+\.\d+ \{.*\}, but \d+\.\d+ \{.+\} on the page", result.detail)
+        assert re.search(
+            r"client \d: version is \d+\.\d+ \{.*\}, but \d+\.\d+ \{.+\} in the abstract protocol", result.detail
+        )
 
 
 @pytest.mark.slow

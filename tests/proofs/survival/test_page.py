@@ -1,4 +1,4 @@
-"""The proof of the page: it is lifted as CPython runs it, and a fault gives a readable counterexample."""
+"""The abstract protocol is lifted as CPython runs it, and a fault gives a readable counterexample."""
 
 import random
 from functools import partial
