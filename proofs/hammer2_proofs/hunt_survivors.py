@@ -6,6 +6,9 @@ exit status is 1 if a mutant is neither found nor explained, is found despite it
 source. It is 3 if a search times out or crashes.
 """
 
+# A *walk* is one random schedule of the store, and a *day* one run of the Hypothesis state machine. A ``Place``
+# identifies a stored mutant by its module, its function and its changed lines.
+
 import importlib
 import sys
 import time

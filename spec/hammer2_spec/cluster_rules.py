@@ -1,6 +1,9 @@
 """Invariants of a cluster that claims C10-C71 require of the operations.
 
 The operations' contracts and their checker call these by name, and print the docstring of a violated one.
+
+The ``View`` classes describe the implementation's objects, which the specification does not import. ``array`` holds the
+slots, of which the first ``nchains`` are in use. ``owes`` counts the replies that a slot's node has yet to send.
 """
 # ruff: noqa: D102 - the fields mean what they mean in hammer2_cluster.core.objects
 

@@ -1,4 +1,7 @@
-"""Format the sections of a finding for a terminal or a page."""
+"""Format the sections of a finding for a terminal or a page.
+
+A section consists of *blocks*. A string is a paragraph or list item in Markdown, and a list holds preformatted lines.
+"""
 
 import re
 import textwrap

@@ -1,4 +1,8 @@
-"""The sections that the findings about the 2015 code and its protocol have in common."""
+"""The sections that the findings about the 2015 code and its protocol have in common.
+
+Two tables of stored results are keyed by a finding's number. ``needs()`` has the properties that fail without its
+repair, and ``efforts()`` the result and CPU time of its latest reproduction.
+"""
 
 from collections.abc import Collection, Iterator, Mapping
 

@@ -28,6 +28,7 @@ class Budget:
         self._deadline = time.thread_time() + seconds
         self._ceiling = peak_megabytes() + megabytes
         self._credit = 0
+        """The work that may be done before the limits are polled again."""
 
     @property
     def remaining(self) -> float:

@@ -10,6 +10,11 @@ configurations are merged. These reductions lose no linearization:
 - A pinned setter is not overwritten before its observers are placed.
 - All values that no observer in reach names are one state, UNSEEN.
 - A configuration is dropped if another has the same state and a subset of its debts.
+
+A *setter* replaces the value of the key, and an *observer* depends on it. A *mismatch* is a compare-and-set that found
+another value. An observer *pins* a setter that is its only possible source. The *target* is the action that completes
+at this step. A pending action is *owed* while it must still be placed, and a mutation is *spent* once it is placed; a
+hidden one is neither. The state ANY is an unknown value, which satisfies every read.
 """
 
 from bisect import bisect_left

@@ -1,4 +1,9 @@
-"""Find the initial value under which a rejected history is linearizable."""
+"""Find the initial value under which a rejected history is linearizable.
+
+A correct history is rejected if the check assumes the wrong initial value. The candidates are the values that the
+earliest reads and compare-and-sets (cas) of the failing key have seen, also without the suffixes that appends may have
+added. As in Jepsen, ``f`` is the kind of an operation. Its ``deadline`` is the event before which it takes effect.
+"""
 
 from collections.abc import Iterator, Sequence
 from copy import copy

@@ -1,4 +1,8 @@
-"""Find, for each repair of the operations, the smallest run that violates a claim without it."""
+"""Find, for each repair of the operations, the smallest run that violates a claim without it.
+
+The search runs each test program on each small initial cluster, a *world*. The ``picks`` of a run are the answers of
+the chain layer, faults included. With them the run is repeated, and recorded as a trace.
+"""
 
 from typing import Final, NamedTuple
 

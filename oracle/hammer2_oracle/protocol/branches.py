@@ -1,4 +1,9 @@
-"""Branch coverage of the protocol's actions, with every mechanism enabled."""
+"""Branch coverage of the protocol's actions, with every mechanism enabled.
+
+``folded`` removes the tests of the switches, so code that runs only without a mechanism is not counted. Each remaining
+condition reports its value through ``HOOK``. The *narrow* actions use the model's small tids, for clusters that
+renumber them by rank. The *wide* ones use 32-bit epochs and sequence numbers.
+"""
 
 import inspect
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,8 @@
-"""Random walks through the protocol: legal traces of any length, from a seed."""
+"""Random walks through the protocol: legal traces of any length, from a seed.
+
+``Rules`` holds the protocol's actions for one cluster. An ``Index`` is the arguments of an action, such as a client and
+a node. A port's trace may omit actions, indices and fields, which ``with_gaps`` imitates.
+"""
 
 from collections import Counter
 from collections.abc import Iterator

@@ -1,4 +1,8 @@
-"""Check a vector set against the reference: ``hammer2-cluster check --vectors``."""
+"""Check a vector set against the reference: ``hammer2-cluster check --vectors``.
+
+A *vector set* is a directory of test records. Its *manifest* lists the files, and says of each whether its records must
+be accepted or rejected. The *receipt* counts the right and wrong results per file, and has the manifest's hash.
+"""
 
 import hashlib
 from importlib.metadata import version

@@ -1,6 +1,11 @@
 """Generate a vector set: valid decisions and traces, and an invalid variant of each.
 
 The result depends only on the semantics, the seed and the size.
+
+A port tests itself on the set: it must accept each valid record, and reject each invalid one. A *resolve vector* is one
+call of resolve. Its input has ``s`` (slots), ``m`` (pfs_nmasters) and ``p`` (previous focus), and its output ``o``
+(outcome), ``F`` (focus), ``e`` (error) and ``g`` (flags). An *operation trace* is the run of a test program on a small
+initial cluster, a *world*; ``picks`` selects the chain layer's answers, and so the faults.
 """
 
 from collections import Counter

@@ -1,6 +1,10 @@
 """Split a file into declarations, and find the names that each may declare, without parsing it.
 
 Finding too many names leads to a refusal at worst. Finding too few would let the prelude replace a port's definition.
+
+The *prelude* holds the prover's default declarations, for names that the port does not declare. A *refusal* reports the
+function as unsupported instead of proving it. A token's *doubt* is a reason why a compiler might see another token,
+such as a header that was not read. An *item* is the tokens of one declaration or function.
 """
 
 import re

@@ -4,6 +4,11 @@
     python -m hammer2_proofs.decision.matrix --write    computes the new and changed rows, and stores the matrix
 
 The stored matrix is valid only for the sources whose hash it contains.
+
+A row belongs to one property of resolve. ``seed`` and ``repaired`` give its status (``standing``) with no repairs and
+with all. ``refuted_without`` has a counterexample for each repair that it needs. ``enough`` lists the minimal
+sufficient sets. A further repair can break a property, so a set is *sufficient* only if the property holds for all its
+supersets.
 """
 
 import json

@@ -2,6 +2,10 @@
 
 Only the mutated function is compared, for 0 to 8 slots with symbolic repair switches. Its callees are unchanged, so
 they are treated as uninterpreted functions. Any fact needed about them is a lemma that is proved here.
+
+Here the *original* is the unmutated Python module, not the C code. *Pass 2* is ``choose``, which selects the focus
+after ``quorum`` has counted the votes. ``Lifter.demanded`` lists the conditions under which the lifted code would
+raise.
 """
 
 import inspect

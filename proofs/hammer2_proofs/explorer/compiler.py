@@ -1,4 +1,8 @@
-"""Compile kernel source to LLVM IR."""
+"""Compile kernel source to LLVM IR.
+
+A *kernel* is a function of the search, generated as text for one model, in the typed subset of Python that
+``machine_code.language`` defines. An *entry point* is a kernel that Python calls.
+"""
 
 import ast
 import re

@@ -2,6 +2,11 @@
 
 Machine code is cached under the hash of this source, which contains everything that the code depends on. Sizes, bounds
 and switches are constants in it, so disabled code costs nothing to compile or run.
+
+A *kernel* is a function of the search, in the typed subset of Python that ``machine_code.language`` defines. In the
+kernels, ``m`` is the setup, ``s`` the unpacked state and ``me`` its number. ``w`` holds its unpacked successors, and
+``rows`` the packed ones. ``store`` has all known states, and ``table`` is their hash table. A *key* is one packed
+record, such as a node. Sorting the keys of interchangeable records (``alike``) makes symmetric states equal.
 """
 
 import ast
@@ -18,6 +23,7 @@ if TYPE_CHECKING:
     from hammer2_proofs.explorer.machine import Machine
 
 
+# The initial value and the two multipliers of the hash.
 SEED = 0x9E3779B97F4A7C15
 FIRST = 0xD6E8FEB86659FD93
 SECOND = 0xC2B2AE3D27D4EB4F
@@ -266,6 +272,7 @@ class Kernels:
         self.layout = Layout(model)
         self.alike = alike_keys(model, self.layout)
         self.instances = sum(self._count(model, action.over) for action in model.actions)
+        """The number of actions with all their indices, and so the most successors of one state."""
         self._model = model
         self._machine: Machine | None = None
         self._unoptimised: Machine | None = None

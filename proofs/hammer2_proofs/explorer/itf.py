@@ -1,4 +1,8 @@
-"""Counterexamples in the ITF format that Apalache and Quint write and read."""
+"""Counterexamples in the ITF format that Apalache and Quint write and read.
+
+ITF, the Informal Trace Format, is a list of states in JSON. A *lasso* refutes liveness: it is a trace followed by a
+cycle that never reaches the goal.
+"""
 
 from enum import IntEnum
 from typing import Any
@@ -7,6 +11,7 @@ from hammer2_proofs.explorer.trace import Trace
 from hammer2_spec.transition_system import Model
 
 EXACT = 2**53
+"""Above this, a reader that parses JSON numbers as floats may round an integer."""
 
 
 def value(thing: object, exact: int = EXACT) -> object:

@@ -92,9 +92,11 @@ class Layout:
         self.flags: set[tuple[type, str]] = set()
         self._enumerations: dict[tuple[type, str], type[IntEnum]] = {}
         self.slots = 0
+        """The length of the flat vector. A slot is an index into it."""
         self._offset = 0
         self.keys: list[Key] = []
         self.tuples: dict[str, list[int]] = {}
+        """For each tuple of the state, the indices of its records in ``keys``."""
         self.first_slots: dict[str, int] = {}
         hints = get_type_hints(self.state_class)
         scalars = []
@@ -112,6 +114,7 @@ class Layout:
                 self.tuples[name].append(len(self.keys))
                 self._add_key(f"{name}[{index}]", record, fields, model.ranges)
         self.globals = len(self.keys)
+        """The index of the key that holds the top-level scalars, if there are any."""
         if scalars:
             self._add_key("", self.state_class, [(f, hint, f) for f, hint in scalars], model.ranges)
         self.words = -(-self._offset // WORD_BITS)

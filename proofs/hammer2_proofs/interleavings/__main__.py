@@ -1,5 +1,8 @@
 """Check lock, modify, unlock, fail, reconnect and resync in every order. This is a step of `make verify`."""
 
+# The search merges runs whose states have equal summaries, and continues only one of them. That equal summaries have
+# equal futures is not proved, so the deep plans check it with a ``lookahead``.
+
 import sys
 from typing import Final, NamedTuple
 
@@ -14,6 +17,7 @@ class Plan(NamedTuple):
 
     bounds: Bounds
     depth: int
+    """The most steps in a run."""
     lookahead: int = 0
 
     def __str__(self) -> str:

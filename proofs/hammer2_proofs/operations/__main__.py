@@ -6,6 +6,11 @@ A "bad" answer is a fault, or any other answer but the usual one. MAX_BAD limits
 in SHARE of the cases gets the full limit; the others get one less.
 """
 
+# A *program* is a short sequence of cluster operations, a *world* a small initial cluster, and a *case* one program on
+# one world. Wherever the model of the chain layer can behave in several ways, it asks the search a *question*. Trying
+# all answers is too slow for most cases, so the sets below select the limit for each. A *late* node answers after the
+# others.
+
 import sys
 import time
 from collections.abc import Sequence

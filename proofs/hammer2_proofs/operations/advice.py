@@ -1,5 +1,9 @@
 """Check the order of the 2015 repairs against the properties of resolve and the rules of the operations."""
 
+# A repair can do harm without certain others, so ``GROUPS`` lists them in groups, to be applied in order. A group is
+# *unsafe* if a property then fails on an input where it held before. z3 checks that for resolve. For the operations,
+# each test program runs on each small initial cluster, a *world*.
+
 import sys
 from collections.abc import Iterator, Sequence
 from functools import cache

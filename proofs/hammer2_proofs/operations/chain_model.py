@@ -146,16 +146,19 @@ class Model:
         """Whether to continue after a misuse where possible."""
         self.misuses: list[str] = []
         self.given: Counter[tuple[str, str]] = Counter()
+        """How often each question got each answer."""
         self.chains: list[Chain] = []
         self.pending: list[Iocb] = []
         """Reads that are answered later."""
         self.clusters: dict[int, Cluster] = {}
         self.made = 0
+        """The number of clusters allocated so far, which is the next id."""
         self.freed: list[int] = []
         self.uuids = 0
         self.notes: list[tuple[object, ...]] = []
         """A log of messages, sleeps, repoints and call flags, as (event, arguments...)."""
         self.moves = 0
+        """The concurrent changes that count towards MAX_MOVES."""
         self.shared: set[Chain] = set()
         """The chains with shared locks."""
         self.behind: set[Chain] = set()
@@ -167,6 +170,7 @@ class Model:
         """The number of masters that a quorum is a majority of."""
         self.pfs = None if nmasters is None else Pfs(0, self.types + (0,) * (8 - len(specs)), nmasters)
         self.spmp = Pfs(0 if nmasters is None else 1, (PfsType.SUPROOT,) + (0,) * 7, 0)
+        """The PFS of the super-roots."""
         self.inodes = [Inode(n, vp=n != 1) for n in range(3)]
         self.nodes = [self._node(n, spec) for n, spec in enumerate(specs)]
 
@@ -228,6 +232,8 @@ class Model:
             return self.flushed[chain]
         spec = self.node_of(chain).spec
         data = bytearray(b"\x11" * max(INODE_BYTES, chain.bytes))
+        # An inode has its OpFlag bits at 0x051, its PFS type at 0x087, the ids of its cluster and PFS at 0x090 and
+        # 0x0A0, and its embedded data or block table at 0x200.
         data[0x051] = 1 if spec.embedded else 0
         data[0x087] = spec.type
         data[0x090:0x0A0] = bytes((0x77,)) * 16

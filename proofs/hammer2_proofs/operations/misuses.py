@@ -1,6 +1,9 @@
 """Calls that violate a precondition, to test that the original's KKASSERTs are still in place.
 
 They bypass the contracts, which would otherwise report the violation first.
+
+``top`` is the locked cluster on which each call starts, and ``client.on`` the runner that operations take first. The
+outcome "fault" means that the original follows a null pointer.
 """
 
 from collections.abc import Callable, Coroutine

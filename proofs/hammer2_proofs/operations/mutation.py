@@ -1,6 +1,6 @@
 """Mutation testing of the operations.
 
-A Judge is a set of test cases that all pass on the real code. A mutant counts against it only if it changes code that
+A Judge is a set of test cases that all pass without a mutation. A mutant counts against it only if it changes code that
 is live under the judge's semantics (see ``specialised``). The mutant runs the cases that cover its line, simplest
 first, until one fails.
 """
@@ -66,6 +66,7 @@ class Trial(NamedTuple):
     outcome: Outcome
     case: int | None
     tried: int
+    """The number of cases that were run."""
     operation: str = ""
     """The operation in which it was detected, if known."""
 

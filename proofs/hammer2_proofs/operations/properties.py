@@ -2,6 +2,10 @@
 
 Of the runs with the same world and the same branch coverage, only the first few are kept. That keeps the set small
 enough to run for every mutant.
+
+A *judge* is a set of test cases that may kill mutants. A *program* is a short sequence of operations, and a *world* the
+small cluster on which it starts. A *bad answer* is a fault or another unusual result of the chain layer. A ``Way`` is
+one direction of a branch.
 """
 
 from collections import Counter

@@ -2,6 +2,9 @@
 
 The violations of the original design are recorded too. Without options, the stored counterexamples are replayed, in
 seconds. --again explores everything and compares, in some minutes; --write stores the new results.
+
+Each result is a *row* of data/findings/protocol.jsonl, whose keys ``findings`` describes. ``DESCRIPTIONS`` in
+``hammer2_spec.protocol.model`` explains each mechanism.
 """
 
 import json
@@ -42,7 +45,9 @@ class Situation:
     bounds: Mapping[str, int]
     switches: frozenset[str] = frozenset()
     live: bool = False
+    """Whether liveness is checked too."""
     symmetry: bool = True
+    """Whether states that differ only in the order of interchangeable nodes count as one."""
     only: frozenset[str] = frozenset()
     """The mechanisms to disable here; empty for all."""
 
@@ -119,7 +124,9 @@ class Attempt(NamedTuple):
 
 BOTH: Final = ("one client", "two clients")
 DISABLING: Final = ("disable_on_disconnect", "disable_on_write_failure", "resync_before_eligible")
+"""The mechanisms that keep writes from a node after a failure."""
 FOR_RIVALS: Final = ("promise", "refuse_lower_epochs")
+"""The mechanisms that protect one client's session from another's."""
 TOGETHER: Final = (
     Attempt("one client", FOR_RIVALS),
     *(Attempt(where, DISABLING) for where in BOTH),

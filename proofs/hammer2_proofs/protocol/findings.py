@@ -2,6 +2,11 @@
 
 The results are valid only for the sources whose hash they carry. A stored trace holds actions and indices; running the
 specification recovers its states.
+
+A *row* is the result of one ablation. ``without`` lists the disabled mechanisms, or "seed" for the original design, and
+``instead`` the alternatives that replace them. ``standing`` is BROKEN if an invariant fails, STUCK if only liveness
+does, and otherwise HOLDS. ``sentence`` names the violation, and ``steps`` leads to it. A STUCK row also has the
+``cycle`` that avoids the goal, if there is one, and further violations in ``also``.
 """
 
 import json

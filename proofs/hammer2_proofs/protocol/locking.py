@@ -1,5 +1,8 @@
 """Explore the node lock for two clients, three masters and a slave, and show that each mechanism is needed."""
 
+# The model and its mechanisms are in ``hammer2_spec.locking_model``. ``found.never`` lists the actions and witnesses
+# that the search did not reach. There must be none, or the invariants might hold vacuously.
+
 import sys
 from typing import Final
 

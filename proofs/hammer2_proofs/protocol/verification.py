@@ -2,6 +2,9 @@
 
 Each run must match its recorded counts. A difference means a bug in the explorer, or a change to the protocol, which
 --write records.
+
+The *calibration model* tests the explorer itself: other model checkers confirm its state counts. The model "tree" is
+resynchronization below the root. ``hammer2_spec.protocol.state.Setup`` explains the bounds.
 """
 
 import json

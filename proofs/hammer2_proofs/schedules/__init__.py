@@ -1,1 +1,1 @@
-"""Every schedule of the real code: clients, nodes, failures and resynchronization, up to bounds."""
+"""Every schedule of the store: clients, nodes, failures and resynchronization, up to bounds."""

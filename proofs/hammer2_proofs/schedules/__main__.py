@@ -1,8 +1,13 @@
-"""Explore every schedule of the real code, up to the printed bounds.
+"""Explore every schedule of the store, up to the printed bounds.
 
 The explorer tests itself first: it must find each injected bug. With --deep, pruned and unpruned searches must also
 reach the same states, and that comparison must catch incomplete fingerprints.
 """
+
+# A *scenario* is a small workload with bounds, and a *schedule* one order of its steps and faults. The search is
+# *pruned* at a state whose *fingerprint*, a hash of the whole state, it has seen before. A ``plant`` is an injected
+# bug, and ``SENTENCES`` are the checked properties. ``beside`` holds the comparison of the visited states with those of
+# the protocol model, or the reason why there is none.
 
 import json
 import sys

@@ -1,4 +1,4 @@
-"""Disable each protocol mechanism and repair in the real code, one at a time, and report what breaks.
+"""Disable each protocol mechanism and repair in the Python store, one at a time, and report what breaks.
 
 For a protocol mechanism, its known schedule is replayed first, if it has one. Then small scenarios are explored, and
 then come random walks and guided runs, each with a time budget. The verdict is "found" (a violation), "idle" (not
@@ -8,6 +8,13 @@ of `python -m hammer2_proofs.operations`. The violations of named repairs are sh
 
 Canaries run first: each method must find an injected bug, and none may report the unchanged code.
 """
+
+# A *mechanism* is a switch of the protocol, in ``MECHANISMS``, and a *repair* one of the cluster operations, in
+# ``Semantics``. Below, ``repair`` holds the name of either, or "" to disable nothing; ``ingredient`` is a mechanism.
+# ``bite`` runs one ablation, and a ``Tooth`` is its result. ``PLANTS`` holds the injected bugs by name.
+#
+# A *schedule* is one order of the steps and faults in a scenario. Exploration tries all schedules within the bounds, a
+# *walk* is a random one, and a *guided run* continues at random from a state that few runs have reached.
 
 import json
 import sys
@@ -59,6 +66,7 @@ MAX_GUIDED_RUNS: Final = 20_000
 """The search for a violation that must exist is given up after so many."""
 
 Shown = tuple[Scenario, Counterexample]
+"""A violation, with the scenario in which it occurs."""
 
 REASONS: Final = {
     "read_flushed": "clients read only between writes, when a quorum has flushed its version",
@@ -99,7 +107,9 @@ class _Ablation:
         self.seed: Final = seed
         self.schedules = 0
         self.asked = 0
+        """The number of protocol actions that the store has tried."""
         self.changed: Final = Counter[str]()
+        """For each action, how often the mechanism would have changed its result."""
 
     def replayed(self) -> Shown | None:
         """Return the violation in the mechanism's known schedule."""
@@ -177,9 +187,11 @@ def _with(setup: Setup, ingredient: str) -> Setup:
 
 def bite(repair: str, seconds: float, seed: int = 0, *, shrinks: bool = True) -> Tooth:
     """Search for a violation without a mechanism, for ``seconds`` in each scenario and in walks."""
+    # The store checks some mechanisms a second time in its own code. That "half" would hide the ablation.
     with without_halves(repair):
         began = time.process_time()
         ablation = _Ablation(repair, seconds, seed)
+        # The store evaluates the protocol's actions through STEPS, so this lets ``compared`` see them.
         with patch.dict(STEPS, {action: partial(ablation.compared, action) for action in STEPS}):
             found = ablation.replayed() or ablation.explored() or ablation.walked() or ablation.guided()
         spent = round(time.process_time() - began, 1)

@@ -1,6 +1,6 @@
 """Compare the code with the protocol model: which actions it takes, and which states it visits.
 
-The schedule explorer runs the store's real code, and collects the protocol states that it passes through, its
+The schedule explorer runs the store's own code, and collects the protocol states that it passes through, its
 *abstract* states. Results about the model apply to the code only if the model reaches all of these. Before the
 comparison, tids are replaced by their ranks and interchangeable nodes are put in one order. ``never_done`` and
 ``never_taken`` show what the scenarios leave untested.

@@ -3,7 +3,7 @@
 The traversal starts at the clients, nodes, volumes and ghost state. It covers the fields of objects, the closures of
 functions, and the position, locals and value stack of coroutines; the iterator of a ``for`` loop exists only on that
 stack. An object of an unknown type is an error, so nothing is omitted silently. Objects are numbered in the order of
-the traversal, so aliasing counts and addresses do not. Each deliberate omission has its reason beside obj.
+the traversal, so aliasing counts and addresses do not. Each deliberate omission has its reason beside it.
 """
 
 # ruff: noqa: SLF001 - the fingerprint includes private state

@@ -1,4 +1,4 @@
-"""Bugs that the explorer must find. Each is a small edit of the real code, with a scenario to explore.
+"""Bugs that the explorer must find. Each is a small edit of the store, with a scenario to explore.
 
 They show that the schedule explorer's checks can fail. ``PLANTS`` lists them by the names that ``--inject`` takes. An
 edit is a pair of old and new source, which is applied to the loaded function, and must be updated when that function

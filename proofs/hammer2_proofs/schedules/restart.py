@@ -1,4 +1,4 @@
-"""Cut the power in a state of the search, and restart the real code on what was synced."""
+"""Cut the power in a state of the search, and restart the store on what was synced."""
 
 from collections.abc import Sequence
 from contextlib import closing

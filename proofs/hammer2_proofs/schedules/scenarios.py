@@ -1,6 +1,6 @@
 """The scenarios of the schedule explorer.
 
-A scenario bounds one search of the store's real code. Its positional arguments are a name, the operations of each
+A scenario bounds one search of the store's own code. Its positional arguments are a name, the operations of each
 client, the number of faults, and their kinds. For example, ``(WR, W)`` means that one client writes and then reads,
 while another writes. ``world.Scenario`` explains the other options.
 """

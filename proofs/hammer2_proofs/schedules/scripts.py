@@ -1,7 +1,24 @@
 """Scripted schedules that random search is slow to find. Each shows why a protocol mechanism is needed.
 
 A line lists moves by priority, with * as a wildcard, then "until" and a condition: a protocol action with its indices,
-such as "Promise 1 0", or a move that is made as soon as it is possible.
+such as "Promise 1 0", or a move that is made as soon as it is possible. The moves are:
+
+    1               node 1 takes a step
+    client:0        client 0 resumes; client:sync1 is the resync worker of node 1
+    answer:1/0      a message of node 1 reaches client 0
+    gone:1, back:1  node 1 disconnects, or returns
+    late:1          time passes although node 1 has work
+    write-error:1   a write fails in the next step of node 1
+    new-medium:1    node 1 gets a blank disk
+    cancel:0        the operation of client 0 is cancelled
+
+So "1 2 until Acknowledge" runs node 1 whenever it can, and otherwise node 2, until a write is acknowledged. A move that
+is the only possible one is made even if it is not listed. The actions are those of ``hammer2_spec.protocol.model``.
+Their indices are a client, a node, or both in that order: in "Promise 1 0", node 0 makes a promise to client 1.
+
+A ``Scenario`` takes a name, each client's operations (``W`` is one write, ``WW`` two), and the number and kinds of
+faults. ``watched`` adds the resync workers, ``in_flight`` makes answers separate moves, and ``pausing`` lets a client
+wait before each operation.
 """
 
 from collections.abc import Sequence

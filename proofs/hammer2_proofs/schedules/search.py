@@ -2,6 +2,10 @@
 
 Replaying a prefix is the largest cost. So a run that reaches a known state does not end there: it follows tried moves
 to the nearest untried one, which is shorter than a replay from the start.
+
+A ``World`` is a small running store, and a *move* one step or fault in it. Its coroutines cannot be copied, so the only
+way back to a state is a replay. States are recognised by their *fingerprint*, a hash. A scenario may limit the *delays*
+of a run: the move at index n of the possible ones costs n. ``Void`` ends a run whose fault had no effect.
 """
 
 import gc

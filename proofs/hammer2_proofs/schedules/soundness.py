@@ -1,6 +1,9 @@
 """Check that pruning and partial-order reduction lose no states, by comparing with full searches of small scenarios.
 
 Deliberately incomplete fingerprints must fail the same comparison.
+
+*Pruning* skips a state whose *fingerprint*, a hash, was seen before. It loses states if the hash omits something that
+matters. *Partial-order reduction* takes a *silent* step, one that no client waits for, first and in no other order.
 """
 
 # ruff: noqa: SLF001 - a node's queue is private

@@ -1,4 +1,4 @@
-"""A small cluster that runs the real code, and lists the steps and faults that can come next.
+"""A small cluster that runs the store, and lists the steps and faults that can come next.
 
 A search drives a ``World``: ``moves`` lists the choices, ``make`` takes one and checks the invariants, and ``end``
 checks a final state. Suspended coroutines cannot be copied, so a state is identified by the moves that lead to it. A
@@ -177,7 +177,7 @@ class Scenario:
 
     slaves: int = 0
     restarts: bool = False
-    """In every state, cut the power of all nodes and restart the real code on each majority."""
+    """In every state, cut the power of all nodes and restart the store on each majority."""
     checkpoints: bool = False
     """A resync saves a checkpoint after every block."""
 

@@ -1,5 +1,8 @@
 """Check the shipped stack with every short sequence of rules, with random longer ones, and with injected bugs."""
 
+# The "shipped stack" is the whole store, on simulated disks, threads and links. A *rule* is one step of the state
+# machine, such as a put or a fault, and a *program* a sequence of rules with their arguments.
+
 import sys
 import time
 from collections.abc import Iterable, Iterator

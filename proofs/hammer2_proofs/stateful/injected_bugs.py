@@ -1,4 +1,4 @@
-"""Bugs that ``fuzz`` must find. Each is a small edit of the real code, and is stored with a program that exposes it.
+"""Bugs that ``fuzz`` must find. Each is a small edit of the store, and is stored with a program that exposes it.
 
 These bugs test the simulation's checkers. injected_bugs.toml defines the edits, which are applied to the loaded
 functions and not to their files. tools/find_injected_bugs.py searches for a failing program for each bug. Storing that

@@ -1,5 +1,8 @@
 """Check that random programs meet every rare situation, and run the lines of the store that real use runs."""
 
+# The state machine can find bugs only in code that it runs. A *program* is a sequence of its steps, and ``Rare`` lists
+# the situations in which bugs hide. "Real use" is ``workload``, which runs the store without the simulation.
+
 import inspect
 import sys
 import tempfile

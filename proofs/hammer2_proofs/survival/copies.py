@@ -2,6 +2,9 @@
 
 A master *keeps* a snapshot if it has a copy, or has lost one with its disk and cannot be filled without taking a turn.
 A master stops keeping it only after counting a majority of others that do.
+
+A full node may drop its copy of a snapshot, or *do without* it. Only the node whose *turn* it is may do so; otherwise
+two nodes could each rely on the other's copy.
 """
 
 from hammer2_proofs.survival.machine import Machine

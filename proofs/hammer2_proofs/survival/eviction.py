@@ -1,4 +1,11 @@
-"""The proof of ``hammer2_spec.participation``."""
+"""The proof of ``hammer2_spec.participation``.
+
+That rule says when a write may go on without a slow node. The theorem says that a majority remains, that this majority
+is not behind the node, and that one slow node holds up no write. It is about single states, so it needs no induction.
+
+``any_like`` makes a symbolic value with the shape of an example. Each goal also requires that the lifted function does
+not raise; ``lifter.demanded`` lists the conditions under which it would.
+"""
 
 from collections.abc import Iterator
 from functools import partial

@@ -2,6 +2,10 @@
 
 Let v be the generation of the last vote. Its two slots keep it until they go bad, and the other two hold v - 1 or
 v + 1. So a mount that is not in doubt sees v, or sees v + 1 and no older generation to fall back to.
+
+A disk ``d`` has four header slots. A flush writes a generation to its *first* slot, and confirms it in its *second*. A
+negative slot is bad, and a mount is *in doubt* if both slots of a generation are. A mount *settles* its choice by
+rewriting slots. The theorem says that no mount offers a generation below one with which the node has voted.
 """
 
 from itertools import product

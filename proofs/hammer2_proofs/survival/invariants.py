@@ -6,6 +6,10 @@ never store those, so none is committed, and every other version is contained in
 A lost disk breaks two steps of this: its master forgets versions, and promises. The record repairs both. A version
 that is proposed after the loss, but is older than something the master had or was bound to, is abandoned and cannot
 refill it. A promise in an open election can be forgotten, but then the election sees a record that voids a promise.
+
+``s`` is the state and ``h`` its history; ``c`` and ``d`` are clients, ``n`` and ``k`` masters, and ``t`` and ``u``
+tids. The *record* is the write that admits a replacement disk. A master is *bound* to the highest epoch that was won
+with its promise. A tid is *passed* once it, or a later one of its epoch, was proposed.
 """
 
 from collections.abc import Callable

@@ -2,6 +2,9 @@
 
 Slaves, reachability, eligibility and the order of work have no abstract counterpart. Neither has an idle client:
 its counterpart has simply stopped.
+
+The refinement proof shows that each action keeps ``RELATION``. ``m`` and ``s`` are the setup and state of the detailed
+protocol, and ``p`` is the abstract state. A *record* is the write that admits a replacement disk.
 """
 
 from hammer2_spec import survival as abstract

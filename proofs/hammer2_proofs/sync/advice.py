@@ -2,6 +2,10 @@
 
 A step makes an input worse if a property fails that held before, with the same schedule and the same events. A panic
 counts as a failure of every property: it is the worst result, and the run has no later behaviour to compare with.
+
+The subject is upstream's resynchronization thread. A *step* is a group of repairs that are applied together, and
+``GROUPS`` has the three patches as one step each. A ``Case`` is one input: a cluster, a schedule and events. The
+*property table* says that a property fails upstream only if a finding names it, and that none fails with all repairs.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,9 @@
-"""A Hypothesis state machine that checks the three patches and the property table on large random cases."""
+"""A Hypothesis state machine that checks the three patches and the property table on large random cases.
+
+A *case* is one input of upstream's resynchronization thread. The patches are applied in three *steps*, none of which
+may break a property that held before. The *property table* says that a property fails upstream only if a finding names
+it, and that none fails with all repairs.
+"""
 
 from random import Random
 

@@ -2,6 +2,9 @@
 
 Every interleaving of each caller is explored on small clusters. A wrong result belongs to a finding if its repair alone
 puts that run right, and the other repairs together do not give the same answer.
+
+A *caller* is a kind of kernel operation that uses upstream's vote: a scan, a lookup or a write. Its *backend* runs on
+each node, feeds entries, and then *leaves*. ``xop`` is the reference's feed and collect.
 """
 
 from collections import Counter, deque

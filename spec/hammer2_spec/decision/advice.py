@@ -1,6 +1,9 @@
 """The steps in which the repairs of the 2015 code make nothing worse in the model.
 
 ``python -m hammer2_proofs.operations.advice`` derives the groups of resolve, and fails if a group does harm.
+
+A repair can do harm without certain others. A *step* applies one group, in the order of ``GROUPS``. It makes nothing
+worse if no property then fails on an input where it held before, so a port may stop after any step.
 """
 
 from typing import Final

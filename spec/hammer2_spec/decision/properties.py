@@ -1,4 +1,8 @@
-"""The properties that claims C33-C43 require of resolve.
+"""The properties of resolve. Each cites the claims that it formalizes, which ``hammer2_spec.claims`` lists.
+
+A *configuration* is the input of resolve, and a *verdict* its output. A *view* is the configuration that one client
+sees; two clients of one PFS may reach different nodes. A *sound* member has no error. The C macros *rdok* and *wrok*
+test for read and write access, hard or soft.
 
 A ``Property`` relates one configuration to its verdict. A ``PairProperty`` relates two configurations and their
 verdicts. Both are plain functions in the dialect that is lifted to z3, and neither calls the decision. The docstring of
@@ -25,6 +29,7 @@ class Property:
     lines: str
     """The lines of the original that promise it."""
     given: Callable[[Configuration, Verdict], bool]
+    """The hypothesis."""
     holds: Callable[[Configuration, Verdict], bool]
 
 
@@ -37,6 +42,7 @@ class PairProperty:
     claims: tuple[str, ...]
     lines: str
     cases: Sequence[int]
+    """The numbers that select a variant of ``second``, such as the slot to fill."""
     second: Callable[[Configuration, Verdict, Configuration, int], Configuration]
     """Builds the second configuration from the first, its verdict, an arbitrary one of equal size, and the case."""
     given: Callable[[Configuration, Verdict, Configuration, Verdict], bool]

@@ -2,6 +2,10 @@
 
 ``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. An action returns the next
 state, or None if it is not enabled.
+
+A node is ``eligible`` unless it is write-disabled. Its ``volatile`` version is in memory, and its ``durable`` one on
+disk. ``cut`` and ``replies`` have a bit for each client. A test such as ``m.disable_on_disconnect`` is a switch, which
+``model`` describes.
 """
 
 from hammer2_spec.protocol.state import (

@@ -1,6 +1,9 @@
 """Liveness goals: states that must be reached once faults stop.
 
 ``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node.
+
+A client's *view* is the bit set of nodes that it can ever reach. A node is ``eligible`` unless it is write-disabled,
+and ``usable`` if its disk has a complete version. Its ``volatile_tid`` is in memory, and its ``durable_tid`` on disk.
 """
 
 from collections.abc import Callable

@@ -7,6 +7,9 @@ The argument is that each tid is assigned once. A master promises an epoch to on
 so an epoch has at most one session. That session holds the highest tid of its epoch, so its next tid is new.
 
 ``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node. ``d`` is a second client.
+
+*Evidence* is the version that a master reports with its promise. A *torn* copy, or *mixture*, has parts of two
+versions. A node's ``snapshot`` is the version that a pass is copying to it, for the client ``owner``.
 """
 
 from collections.abc import Callable

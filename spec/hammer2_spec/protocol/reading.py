@@ -4,6 +4,9 @@ A read counts flushed versions only. A version in memory could be lost in a cras
 
 ``m`` is the setup, ``s`` the state, and ``i`` the index of a node. An action returns the next state, or None if it is
 not enabled.
+
+A content is a bit set of writes, in which the bit ``mixture`` marks a half-copied version. A write is *known* once it
+was acknowledged or read. A test such as ``m.read_flushed`` is a switch, which ``model`` describes.
 """
 
 from hammer2_spec.protocol.state import Node, Setup, State, majority, mixture, usable

@@ -193,7 +193,7 @@ class Setup(NamedTuple):
     history: bool = False
     faithful_clients: bool = False
     steady_nodes: bool = False
-    # Alternatives to the mechanisms. The repaired protocol uses none of them.
+    # Alternatives to the mechanisms, explained in model.ALTERNATIVE_DESCRIPTIONS. The repaired protocol uses none.
     settle_at_promise: bool = False
     admit_between_writes: bool = False
     void_lost_promises: bool = False
@@ -203,7 +203,7 @@ class Setup(NamedTuple):
     unmarked_copies: bool = False
     eligible_votes: bool = False
     session_reads: bool = False
-    # The mechanisms. The repaired protocol uses all of them.
+    # The mechanisms, explained in model.DESCRIPTIONS. The repaired protocol uses all of them.
     promise: bool = True
     restamp: bool = True
     refuse_lower_epochs: bool = True

@@ -79,7 +79,7 @@ class TreeSetup(NamedTuple):
     elements: int
     first_leaf: int
     most_tids: int
-    # The mechanisms.
+    # The mechanisms, explained in tree_model.DESCRIPTIONS.
     durable_mark: bool = True
     compare_equal: bool = True
     children_first: bool = True

@@ -1,4 +1,8 @@
-"""Resynchronization below the root as a model: actions, invariants and bounds."""
+"""Resynchronization below the root as a model: actions, invariants and bounds.
+
+``tree`` defines the actions. An *element* is the root, a directory or a leaf, and a *mask* the set of leaves that one
+write changes. An equal tid *certifies* a subtree, so that a pass skips it, unless a *mark* says that it is half copied.
+"""
 
 from hammer2_spec.protocol import tree
 from hammer2_spec.protocol.notation import SHOWN_OF_TREES

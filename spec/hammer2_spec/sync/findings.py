@@ -3,6 +3,13 @@
 ``python -m hammer2_proofs.sync`` checks that the properties named here are exactly those that upstream violates.
 ``hammer2_oracle.findings.real`` has the evidence from the real code, and the defects that lie outside the model.
 data/findings/sync.jsonl has a smallest run for each finding and property.
+
+Upstream resynchronizes each node with a kernel thread. The *own node* is the one that this thread brings up to date. A
+*visit* of an inode compares it with the quorum's, and inserts, replaces and destroys its children to match.
+
+A *switch* turns on one repair in the model. Some repairs do harm alone, so they are applied in *steps*: groups of
+switches that make no input worse. ``PATCHES`` are the candidates for a step, and ``GROUPS`` the three steps that were
+found, also called the *three patches*. So "step 3" is ``avoid_panics``.
 """
 
 from collections.abc import Collection
@@ -12,7 +19,7 @@ from hammer2_spec.sync.properties import BY_NAME
 from hammer2_spec.sync.repairs import OF_THE_THREAD, OF_THE_VOTE, Repairs, applying
 
 VOTE: Final = "vote"
-"""In a step: all repairs of the vote together."""
+"""In a list of switches, this name stands for all repairs of the vote together."""
 GROUPS: Final[tuple[tuple[str, ...], ...]] = (
     ("resize",),
     ("scan_inodes_only",),
@@ -20,6 +27,7 @@ GROUPS: Final[tuple[tuple[str, ...], ...]] = (
 )
 """The three patches. None makes an input of the model worse, but they do not give a correct replica."""
 THREE_PATCHES: Final = applying([switch for group in GROUPS for switch in group])
+"""The ``Repairs`` in which exactly the switches of ``GROUPS`` are on."""
 REMAINING: Final = {"R01": "copies_reach_the_disk", "S19": "the_thread_never_panics"}
 """Failures of the real code with the three patches, and the properties by which the explorer must find them."""
 GUARANTEED: Final = ("the_thread_never_panics", "no_worker_is_stranded")
@@ -43,16 +51,18 @@ class Finding(NamedTuple):
     breaks: tuple[str, ...]
     """Properties that it violates. The run of the first is the example."""
     place: str
+    """Its location in upstream's C source."""
     needs: str
     """The circumstances in which it occurs."""
     cause: str
     example: str
     """The stored run of the first property, in words."""
     loss: str
+    """The damage that it does."""
     remedy: str
     """The patch, or what a change of design would have to provide."""
     recorded: int | None
-    """The id of a public recording that violates the first property through this defect."""
+    """The id of a C run in data/golden/sync-public.jsonl.xz that violates the first property through this defect."""
     linux_port: str = ""
     """The report of the Linux port, which runs the thread in a real kernel."""
     masked: bool = False
@@ -399,7 +409,7 @@ FINDINGS: Final = {
 
 
 class Row(NamedTuple):
-    """One line of the property table."""
+    """A property, its verdicts with no repairs, the vote's and all, and the findings that violate it."""
 
     name: str
     upstream: str

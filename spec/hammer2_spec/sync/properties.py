@@ -2,6 +2,9 @@
 
 They hold for every history that ``assumptions.assumed`` accepts. A property of all moments also covers an interruption
 at any point.
+
+A ``History`` is one run, with the trees of all nodes at each *moment*. A *visit* of an inode makes up to three
+*requests* of the other nodes. A *signal* tells the thread to stop, freeze or remaster.
 """
 
 from collections.abc import Iterator

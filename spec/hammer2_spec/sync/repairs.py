@@ -1,4 +1,7 @@
-"""Switches between the upstream thread and the repaired one. The findings describe each repair."""
+"""Switches between the upstream thread and the repaired one. The findings describe each repair.
+
+The thread is the one that resynchronizes a node. The comment at each switch names its entries in ``findings``.
+"""
 
 from collections.abc import Collection
 from typing import Final, NamedTuple
@@ -11,19 +14,19 @@ class Repairs(NamedTuple):
     """The repairs that are applied. The findings say which of them were tried on the real code."""
 
     vote: of_vote.Repairs = of_vote.UPSTREAM
-    resize: bool = False
-    check_changes: bool = False
-    stamp_last: bool = False
-    report_no_quorum: bool = False
-    replace_damaged: bool = False
-    complete_handles: bool = False
-    drop_stack: bool = False
-    quiet_flush: bool = False
-    skip_stale: bool = False
-    scan_inodes_only: bool = False
-    avoid_panics: bool = False
-    hold_writes: bool = False
-    deep_flush: bool = False
+    resize: bool = False  # S02
+    check_changes: bool = False  # S06
+    stamp_last: bool = False  # S07, S17
+    report_no_quorum: bool = False  # S10
+    replace_damaged: bool = False  # S09
+    complete_handles: bool = False  # S13
+    drop_stack: bool = False  # S14
+    quiet_flush: bool = False  # S04
+    skip_stale: bool = False  # S03
+    scan_inodes_only: bool = False  # S18
+    avoid_panics: bool = False  # S19
+    hold_writes: bool = False  # S16
+    deep_flush: bool = False  # R01
 
 
 OF_THE_VOTE: Final = of_vote.Repairs._fields

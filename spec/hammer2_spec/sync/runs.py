@@ -1,4 +1,8 @@
-"""Inputs and outputs of a resynchronization thread."""
+"""Inputs and outputs of a resynchronization thread.
+
+The thread brings one node, the *own* node, up to date. A *request* asks the other nodes for an inode, or scans its
+children. docs/reference/sync.md describes each event and log entry.
+"""
 
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple, TypeAlias
@@ -18,6 +22,7 @@ DIRECT_CHILDREN: Final = 4
 Path: TypeAlias = tuple[int, ...]
 """The keys that lead from the root to a chain."""
 End: TypeAlias = Literal["done", "hang", "limit", "panic", "crash"]
+"""A run ends normally, waits forever, reaches its limit of requests, fails an assertion, or follows a null pointer."""
 LogEntry: TypeAlias = tuple[str, *tuple[int, ...]]
 
 
@@ -27,6 +32,7 @@ class Tree(NamedTuple):
     type: int = INODE
     key: int = 0
     keybits: int = 0
+    """The chain covers 2**keybits keys."""
     tid: int = 0
     bytes: int = 1024
     error: int = 0
@@ -34,12 +40,15 @@ class Tree(NamedTuple):
     """Stands for the contents of a data block."""
     name: int = 0
     target: int = 0
+    """The inode to which a directory entry's ``name`` leads."""
     attr: int = 0
     """Stands for an inode's mode, owner, times and quotas."""
     rest: int = 0
     """Stands for its other metadata, which in a root includes the identity of the PFS."""
     snap: int = 0
+    """Stands for its last snapshot."""
     embedded: int | None = None
+    """Stands for the data of a small file, which the inode holds in place of children."""
     children: tuple["Tree", ...] = ()
 
     def walk(self, path: Path = ()) -> Iterator[tuple[Path, "Tree"]]:
@@ -63,11 +72,13 @@ class Event(NamedTuple):
 
     kind: Literal["stop", "freeze", "remaster", "flush", "fail", "write", "deliver"]
     request: int
+    """The number of the request that follows it, from 0."""
     slots: tuple[int, ...] = ()
     """The slot whose scan fails, or the slots that are written or flushed. A flush of none is of the own node."""
     after: int = 0
     """The number of chains that a failing scan delivers."""
     code: int = 0
+    """The error with which that scan ends."""
     path: Path = ()
     """The inode in which a write replaces the child with ``key`` by ``chain``."""
     key: int = 0
@@ -85,6 +96,7 @@ class Case(NamedTuple):
 
     nmasters: int
     types: tuple[int, ...]
+    """The PFS type of each slot."""
     own: int
     nodes: tuple[Tree | None, ...]
     turns: tuple[tuple[int, ...], ...]

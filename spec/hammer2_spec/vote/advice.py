@@ -1,6 +1,9 @@
 """The steps in which the repairs of the vote make nothing worse in the model. The real code needs more changes.
 
 ``python -m hammer2_proofs.vote advice`` derives the groups, and fails if one makes any input worse.
+
+A *step* applies one group of ``GROUPS``. An input gets *worse* if a property fails on it that held before. The inputs
+in ``HARMED`` are given by pfs_nmasters and a text that ``notation`` explains.
 """
 
 from typing import Final

@@ -2,6 +2,9 @@
 
 The callers reach check only through collect, and never test the access flags. The model assumes ordinary keys and tids,
 that equal tids imply equal layout, and that the cluster was mounted (``mounted_count``).
+
+A *backend* is the part of an operation that runs on one node. It feeds its results, and then *leaves*. An *end mark* is
+an entry without a chain.
 """
 
 from enum import Enum

@@ -1,4 +1,9 @@
-"""Inputs and outputs of check and collect."""
+"""Inputs and outputs of check and collect.
+
+*Check* is ``hammer2_cluster_check``, which votes on one key. *Collect* is ``hammer2_xop_collect``, which takes the next
+key from the nodes' queues and calls check. Most fields are those of the C structures: a chain covers ``2**keybits``
+keys, and ``ddflag`` is nonzero if the members are inodes.
+"""
 
 from typing import Final, Literal, NamedTuple
 
@@ -97,3 +102,4 @@ class Collected(NamedTuple):
     flags: int
     ddflag: int
     cursor: int
+    """The lowest key that the next collect may return."""

@@ -5,6 +5,10 @@ They follow from the purpose of a quorum and from the claims, not from the code.
 
 A set of slots is a tuple with one bool for each slot. Most properties are implications: ``result.code != OK or X`` says
 that X holds after success.
+
+The *voters* are the masters and super-roots. The key ``TOP`` is a wildcard. With CHECK_NULL (``call.end``), the vote is
+on the end of a scan. The codes in ``NO_AGREEMENT`` mean: wait for more answers (EINPROGRESS), skip this key (ESRCH),
+and the copies conflict (EDEADLK).
 """
 
 from typing import Final

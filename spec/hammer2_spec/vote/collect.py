@@ -2,6 +2,9 @@
 
 The caller collects until it gets ENOENT or a failure. Each property holds after every event of a run that ``assumed``
 accepts, so an entry that was skipped too early becomes a violation when the late node delivers it.
+
+Each node feeds its chains in key order, then an *end mark*, which is an entry without a chain, and then *leaves*. The
+*voters* are the masters and super-roots. ENOENT is the normal end of a scan, and EINPROGRESS tells the caller to wait.
 """
 
 from collections.abc import Iterable
@@ -23,6 +26,7 @@ class History(NamedTuple):
     nmasters: int
     feeds: tuple[tuple[Entry, ...], ...]
     done: frozenset[int] = frozenset()
+    """The slots whose nodes have left."""
     returned: tuple[Chain, ...] = ()
     ending: int | None = None
     """ENOENT, or the failure that stopped the caller."""

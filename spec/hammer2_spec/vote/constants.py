@@ -17,16 +17,22 @@ VOTERS: Final = (MASTER, SUPROOT)
 OK: Final = 0
 EIO: Final = 0x1
 ECHECK: Final = 0x2
+"""A block does not match its check code."""
 ENOENT: Final = 0x40
+"""The normal end of a scan."""
 EINPROGRESS: Final = 0x800
+"""The vote needs more answers."""
 EDEADLK: Final = 0x10000
+"""The masters disagree on the version of the key."""
 ESRCH: Final = 0x20000
+"""The key has no quorum, and is skipped."""
 NO_AGREEMENT: Final = (EINPROGRESS, EDEADLK, ESRCH)
 
 # Slot flags
 INVALID: Final = 1
 FEMOD: Final = 2
 NULL: Final = 4
+"""The node's scan has ended. A slot with neither a chain nor this flag has yet to answer."""
 
 # Cluster flags
 LOCKED: Final = 0x4
@@ -43,6 +49,7 @@ ZFLAGS: Final = HARD | WRSOFT | RDSOFT | MSYNCED | SSYNCED
 # Chains
 INODE: Final = 1
 PFSBOUNDARY: Final = 0x400000
+"""The flag of a chain that is the root of a PFS."""
 
 # Modes of collect
 NOWAIT: Final = 1

@@ -1,6 +1,9 @@
 """The defects of the upstream vote. ``reach`` ranks them, and docs/reference/current-findings.md discusses each one.
 
 ``python -m hammer2_proofs.vote`` checks that the properties named here are exactly those that upstream violates.
+
+An example is pfs_nmasters and a text in the words of ``notation``. In a call of check, ``master:1`` is a master at tid
+1. A run of collect lists the nodes and then the events; in ``0:1``, node 0 feeds a chain at tid 1.
 """
 
 from typing import Final, NamedTuple

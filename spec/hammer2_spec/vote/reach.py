@@ -1,4 +1,8 @@
-"""The findings that the real callers reach. ``python -m hammer2_proofs.vote callers`` computes this table."""
+"""The findings that the real callers reach. ``python -m hammer2_proofs.vote callers`` computes this table.
+
+A *caller* is a kind of kernel operation that uses the vote. A run lists the nodes and then the events, in the words of
+``notation``: node 0 feeds a chain at tid 2 (``0:2``), feeds its end mark (``0:ended``), and leaves (``0:done``).
+"""
 
 from itertools import groupby
 from typing import Final, NamedTuple

@@ -1,4 +1,7 @@
-"""Switches between the upstream vote and the repaired one. The findings describe each repair."""
+"""Switches between the upstream vote and the repaired one. The findings describe each repair.
+
+The comment at each switch names its entries in ``findings``.
+"""
 
 from typing import Final, NamedTuple
 
@@ -10,18 +13,18 @@ __all__ = ["REPAIRED", "UPSTREAM", "Repairs", "describe", "parse"]
 class Repairs(NamedTuple):
     """The repairs that are applied. The last three change collect, the others check."""
 
-    wait_for_pending: bool = False
-    missing_masters: bool = False
-    failed_masters: bool = False
-    sound_copies: bool = False
-    whole_version: bool = False
-    counted_masters: bool = False
-    clear_flags: bool = False
-    wildcard_match: bool = False
-    top_tid: bool = False
-    report_conflict: bool = False
-    done_ends: bool = False
-    top_key: bool = False
+    wait_for_pending: bool = False  # Q01
+    missing_masters: bool = False  # Q03
+    failed_masters: bool = False  # Q04
+    sound_copies: bool = False  # Q05, Q08
+    whole_version: bool = False  # Q07
+    counted_masters: bool = False  # Q09
+    clear_flags: bool = False  # Q10
+    wildcard_match: bool = False  # Q12
+    top_tid: bool = False  # Q13
+    report_conflict: bool = False  # Q02
+    done_ends: bool = False  # Q06
+    top_key: bool = False  # Q11
 
 
 UPSTREAM: Final = Repairs()

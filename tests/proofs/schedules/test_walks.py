@@ -1,4 +1,4 @@
-"""Random runs of the real code, far beyond the exhaustive bounds, checked after every step."""
+"""Random runs of the store, far beyond the exhaustive bounds, checked after every step."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""The packaged state machine passes on the real code, and fails usefully on broken code."""
+"""The packaged state machine passes on the store, and fails usefully on broken code."""
 
 import inspect
 import re

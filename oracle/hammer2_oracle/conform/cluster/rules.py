@@ -1,4 +1,8 @@
-"""The invariants and claims that scenarios are checked against."""
+"""The invariants and claims that scenarios are checked against.
+
+A *scenario* is a sequence of requests and faults that ``conform`` sends to a port's cluster. A rule holds only the text
+that a report cites for a violation; ``scenario_checker`` does the checking.
+"""
 
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple

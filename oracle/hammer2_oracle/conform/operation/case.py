@@ -1,4 +1,8 @@
-"""A test case for one operation: its initial state, expected calls and expected result."""
+"""A test case for one operation: its initial state, expected calls and expected result.
+
+The *question* is the request to the port: an operation, and the *world* of chains, clusters and inodes in which it
+starts. The *calls* are those that the operation makes of the chain layer, and their *effects* are changes to the world.
+"""
 
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple

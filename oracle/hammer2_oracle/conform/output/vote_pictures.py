@@ -1,4 +1,8 @@
-"""The tables of a wrong call or scan on the HTML page."""
+"""The tables of a wrong call or scan on the HTML page.
+
+A *call* is one input of ``cluster_check``, and a *scan*, or ``Run``, a sequence of feeds and collects. ``got`` holds
+the port's answers. The ``profile`` says which answers are right for this kind of port.
+"""
 
 from pathlib import Path
 

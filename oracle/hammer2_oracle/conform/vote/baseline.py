@@ -1,4 +1,7 @@
-"""The baseline file: a JSON object with the known verdict of each property that a port violates."""
+"""The baseline file: a JSON object with the known verdict of each property that a port violates.
+
+It lets ``conform`` tell a port's known violations from new ones.
+"""
 
 import json
 from pathlib import Path

@@ -1,4 +1,9 @@
-"""The evidence from the real code for the modelled findings of upstream, and for their repairs."""
+"""The evidence from the real code for the modelled findings of upstream, and for their repairs.
+
+The *slave set* and the *master set* are sets of edits of the C code, which ``changes`` lists. The *three patches*
+repair S02, S18 and S19; "step 3" is the last. ``filled`` replaces a name in braces by a figure from the recorded runs,
+such as "46 of 100".
+"""
 
 from typing import Final
 
@@ -7,6 +12,7 @@ from hammer2_oracle.findings.real.defects import INDEPENDENT_OF_STAND_INS
 from hammer2_oracle.findings.real.figures import filled
 from hammer2_spec.sync.repairs import OF_THE_VOTE
 
+# The findings that were reproduced, and need no further remark.
 _PLAIN: Final = ("S01", "S03", "S06", "S08", "S09", "S11", "S18", "Q01", "Q02", "Q03", "Q05")
 IN_USERLAND: Final = dict.fromkeys(_PLAIN, "Reproduced.") | {
     "R01": "Reproduced. With the patches of S02, S18 and S19, "
@@ -27,6 +33,7 @@ VOTE_RESULT: Final = (
 )
 _STOP_ON_ERROR: Final = "On the real code in userland, the slave set has it as a part of `stop_on_error`."
 _THREAD_ONLY: Final = "The slave set, which ran on the real code, instead keeps writes from a slave (`thread_only`)."
+# For each switch of the model, how it was tried on the real code.
 OF_REPAIRS: Final = dict.fromkeys(OF_THE_VOTE, VOTE_RESULT) | {
     "deep_flush": "On the real code in userland, it is a part of the slave set, which was exact in {slave_set} "
     "histories. The master set has `queue` instead, which can hang an unmount.",

@@ -4,6 +4,9 @@ A port that differs from the reference must never be proved, with either preproc
 with the compiler's, and a counterexample must fail on the compiled port too.
 """
 
+# Each port is the example ``cluster_check`` in C, rewritten at random. An *ordinary* port has only harmless rewrites.
+# The prover can preprocess with ``cc`` or with its built-in preprocessor. A *hazard* is undefined behaviour.
+
 import os
 import shutil
 import subprocess
@@ -49,6 +52,7 @@ class Verdict(NamedTuple):
     """The prover's answer for a port."""
 
     word: str
+    """proved, refuted, undecided, or refused if the port is outside the supported subset of C."""
     detail: str = ""
     counterexample: Call | None = None
 

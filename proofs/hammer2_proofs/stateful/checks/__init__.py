@@ -1,4 +1,8 @@
-"""The checkers of the simulation. Each one judges one promise of the store, by its disks and its messages."""
+"""The checkers of the simulation. Each one judges one promise of the store, by its disks and its messages.
+
+The ``World`` is the simulated deployment with the model of its contents. The ``FaultHistory`` says which failures the
+injected faults permit. *Rules* are the steps of the state machine. ``Page`` checks against the abstract protocol.
+"""
 
 from typing import Final
 

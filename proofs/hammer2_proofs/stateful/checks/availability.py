@@ -2,6 +2,11 @@
 
 Whether a call must succeed follows from the faults and the disks alone, not from the error that it has raised. The
 damage that a read may meet depends on the version that it reads, so the model asks ``may_be_unreadable`` for that.
+
+The fault history gives three sets of nodes for a call. A *faulty* node had a fault that may have failed the call. An
+*impaired* node was faulty or merely slow. A node is *in doubt* if it was impaired, or if it is served over the network
+and a request from before the call may yet fail there. A *rival* is an overlapping change or replacement by another
+client. A file's ``key`` is the label of its snapshot, or "" for a live file, and its name.
 """
 
 import math
@@ -127,6 +132,7 @@ class Availability:
         if request is None or request.kind not in ("put", "put_many", "write", "move"):
             return False
         names = (request.name, request.new_name, *dict(request.others))
+        # TWINS maps a name to the other name with the same hash.
         needed = {("", TWINS[name]) for name in names if name in TWINS}
         if request.kind in ("write", "move"):
             needed.add(("", request.name))

@@ -1,4 +1,9 @@
-"""The promises of the freemap: it counts exactly the references of its tree, and no block in use is overwritten."""
+"""The promises of the freemap: it counts exactly the references of its tree, and no block in use is overwritten.
+
+An *undercount* is a block in use whose space could be handed out again, and is never permitted. A *leak* is space that
+is counted but not in use. It is permitted on a ``leaky`` node, which may have freed a table that it could not read. An
+overwrite is permitted on a ``worn`` node, which has corruption in arbitrary blocks.
+"""
 
 from typing import Final
 

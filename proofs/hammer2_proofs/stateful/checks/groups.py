@@ -1,6 +1,9 @@
 """The promise of group commit: small puts that wait together share a commit.
 
 That each of them is durable when it returns, and fails only for its own reasons, is checked as for any other put.
+
+Files of one commit have the same ``mirror_tid``. Sharing is required only of puts with different names and no timeout,
+and only if the run ``is_calm``: all masters had space, and there was no fault.
 """
 
 from collections.abc import Sequence

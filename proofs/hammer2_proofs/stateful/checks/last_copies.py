@@ -1,4 +1,9 @@
-"""The promise of repairs: with a sound majority, nothing readable becomes unreadable unless it is deleted."""
+"""The promise of repairs: with a sound majority, nothing readable becomes unreadable unless it is deleted.
+
+Here a master is *sound* if no damage was injected into its blocks. Each block of a test file starts with a *marker*,
+which identifies it on any disk. While the outcome of a change is open, the model allows several contents; a file is
+protected only if all of them agree on it.
+"""
 
 from collections.abc import Iterable
 from typing import Final

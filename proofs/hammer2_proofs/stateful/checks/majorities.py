@@ -1,4 +1,8 @@
-"""The promise of the store: every majority of the masters' disks, alone, yields each known file and each snapshot."""
+"""The promise of the store: every majority of the masters' disks, alone, yields each known file and each snapshot.
+
+A file is *known* once it was acknowledged or read. ``Seen`` holds the files that a mount reads, by snapshot label and
+name, with None for a damaged one. A ``Version`` lists in ``missing_snapshots`` those of which its node has no copy.
+"""
 
 from collections import Counter
 from collections.abc import Hashable

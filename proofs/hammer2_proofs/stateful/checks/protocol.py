@@ -2,6 +2,8 @@
 
 Promises and headers are taken from the masters' disks, and the steps of the clients are inferred from them. Unlike in
 the abstract protocol, several versions may be on their way to one master, so each version has its own client.
+
+In the names below, *page* means the abstract protocol. A *record* is the write that admits a replacement disk.
 """
 
 from collections.abc import Callable, Collection

@@ -1,6 +1,6 @@
 """The rules that look at the store as its operator does, from a further process.
 
-Each rule runs the store's real code in the simulation, and checks the output against the simulated disks or the model.
+Each rule runs the store's own code in the simulation, and checks the output against the simulated disks or the model.
 ``checks.reports`` has the comparisons for status and fsck. *Rescue* reads the files of a single node, without a quorum.
 """
 

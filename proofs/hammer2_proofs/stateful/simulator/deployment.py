@@ -1,7 +1,7 @@
 """A store as users deploy it: directories, node processes and client processes, all simulated.
 
 ``Deployment`` connects the scheduler, the network and the drives, and starts and kills the processes that run the
-store's real code on them. The rules know it as ``site``. A *served* node has a process that answers requests; any other
+store's own code on them. The rules know it as ``site``. A *served* node has a process that answers requests; any other
 node is an image that the client opens itself. The directories are real temporary ones, but the images' contents are in
 ``drives``, and the addresses are only names in the simulated network.
 """
