@@ -124,8 +124,7 @@ class System(Inspection, Traffic, Outages):
         self.world.end_calls()
         self._await_end_of(healing.lag, Rare.HEALED_LAG)
         if healing.damage():
-            self.world.wait(timing.SLOW_VERDICT_SECONDS)  # until then, reads may avoid a node that was slow
-            self.read()
+            self._read_from_all_nodes()
             self.world.wait(0.1)  # the client tells the nodes of their damage after its answer
             if not (self.site.auto_resync or history.worn) and (status := self._status(0)):
                 require(not status.healthy, f"status misses the damage that a read has met: {status}")
@@ -136,6 +135,15 @@ class System(Inspection, Traffic, Outages):
         if history.suspects and not history.has_damage:
             self._await_end_of(self._status_problem)
         self.checks.majorities.check()
+
+    def _read_from_all_nodes(self) -> None:
+        """Read while no node is slow. A read leaves out slow nodes, and so does not meet their damage."""
+        drives = self.site.drives
+        usual_seconds = drives.access_seconds
+        drives.access_seconds = 0
+        self.world.wait(timing.SLOW_VERDICT_SECONDS)  # until then, reads may avoid a node that was slow
+        self.read()
+        drives.access_seconds = usual_seconds
 
     def _await_end_of(self, problem: Callable[[], str], event: Rare | None = None) -> None:
         """Let the open clusters heal the store, or else ``resync --watch``."""
