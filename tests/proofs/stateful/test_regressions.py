@@ -506,6 +506,25 @@ REGRESSIONS = {
             ("recover", ()),
         ),
     ),
+    "a put needs a lagging master in place of one with a bad directory block": Program(
+        Setup(4, 0, 33732, "local", "slow"),
+        (
+            ("change", ("put", "bb", 700, 0, "bytes")),
+            ("put_many", (0, 70, 700, 30, 0.3)),
+            ("look", (0, "get", "", "aa")),
+            ("only_without", (2,)),
+            ("put_many", (1, 7, 70000, 30, None)),
+            ("only_without", (1,)),
+            ("change", ("put", "bb", 700, 1, "bytes")),
+            ("rot_block", (2, "directory", 56)),
+            ("only_without", (0,)),
+            ("change", ("put", "cc", 700, 1, "bytes")),
+            ("recover", ()),
+            ("burst", (0, 65536, 0.002, 0.02, "aa")),
+            ("aim", (0, "commit", "sync of the second header", "stall", 0, 0)),
+            ("put_many", (0, 2, 65537, 30, None)),
+        ),
+    ),
 }
 
 

@@ -57,6 +57,8 @@ class _Remedy(Enum):
     SCRUB = auto()
     OUTVOTE = auto()
     """Every session adopts the newest version, even if only damaged masters have it and it cannot be copied."""
+    CATCH_UP = auto()
+    """Copy the last version to the lagging masters, which can then take the place of a damaged one."""
     REPEAT = auto()
     """The recovery after a failed commit may have brought other nodes up to date."""
 
@@ -222,11 +224,10 @@ class Connection:
 
     def open_session(self) -> None:
         """Settle the last version on a majority, and record any new media. Raises UnavailableError."""
+        self._with_quorum(self._record_replacements)
 
-        def run() -> None:
-            self.engine.run(0, self.engine.clients[0].session.record_replacements, self.patience)
-
-        self._with_quorum(run)
+    def _record_replacements(self) -> None:
+        self.engine.run(0, self.engine.clients[0].session.record_replacements, self.patience)
 
     def base(self) -> int:
         """During a change: return the tid of the version that it builds on."""
@@ -343,6 +344,8 @@ class Connection:
                 self.diagnosis.take_notes()
                 may_be_damage = self.nodes.engine is None or self.diagnosis.damaged_volumes()
                 damaged_leaders = self.diagnosis.damaged_leaders()
+                health = self.diagnosis.health()
+                has_substitute = health.nodes_with(Problem.DAMAGED) and health.nodes_with(Problem.BEHIND)
                 if _Remedy.REPEAT in untried and was_recovered:
                     untried.remove(_Remedy.REPEAT)
                 elif _Remedy.WAIT_FOR_ALL in untried and self.nodes.readmit_all():
@@ -352,6 +355,8 @@ class Connection:
                     untried.remove(_Remedy.SCRUB)
                 elif _Remedy.OUTVOTE in untried and damaged_leaders and self._outvote(damaged_leaders):
                     untried.remove(_Remedy.OUTVOTE)
+                elif _Remedy.CATCH_UP in untried and has_substitute and self._catch_up():
+                    untried.remove(_Remedy.CATCH_UP)
                 else:
                     raise refusal
         finally:
@@ -367,6 +372,18 @@ class Connection:
             return False
         finally:
             self.nodes.unmount()
+        return True
+
+    def _catch_up(self) -> bool:
+        """Open a session, and let its resyncs finish. Return False if none can be opened."""
+        self.nodes.unmount()
+        self.nodes.set_mode(Mode.PATIENT)  # until the end of ``_with_quorum``
+        try:
+            self._record_replacements()
+        except QuorumLostError:
+            check_deadline()
+            return False
+        self.engine.runner.catch_up()
         return True
 
     def scrub(
