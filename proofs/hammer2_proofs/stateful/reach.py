@@ -17,7 +17,7 @@ import click
 
 import hammer2_cluster
 from hammer2_proofs.stateful import workload
-from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, drawn
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, Program, drawn
 from hammer2_proofs.stateful.simulator.events import Rare
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -26,6 +26,8 @@ Line = tuple[str, int, str]
 """A file of the package, a line number, and the function."""
 
 LEAST_PERCENT: Final = 95
+MAX_RUNS_FACTOR: Final = 4
+"""The rarest situation occurs in about one program of 200, so it needs a larger sample than the lines do."""
 _ROOT: Final = f"{Path(hammer2_cluster.__file__).parent}/"
 REASONS: Final = {
     "core/host.py": "the real clock, threads and disks, which the simulation replaces",
@@ -70,12 +72,27 @@ def lines_run_by(work: Callable[[], object], among: set[Line] | None = None) -> 
     return lines if among is None else lines & among
 
 
+def _run(program: Program, counts: Counter[str]) -> None:
+    if (error := program.outcome(counts=counts).error) is not None:
+        raise click.ClickException(f"{error!r}\nReproduce with:\n{program}")
+
+
 def _simulate(runs: int, counts: Counter[str]) -> None:
     with progress_display("programs", 1 + runs) as update:
         for program in (RESYNC_WITHOUT_SPACE, *map(drawn, range(runs))):
-            if (error := program.outcome(counts=counts).error) is not None:
-                raise click.ClickException(f"{error!r}\nReproduce with:\n{program}")
+            _run(program, counts)
             update(1)
+
+
+def _simulate_until_all_are_met(runs: int, counts: Counter[str]) -> int:
+    """Go on after so many programs while a rare situation is missing, and return the number of programs in all."""
+    limit = MAX_RUNS_FACTOR * runs
+    with progress_display("further programs", limit - runs) as update:
+        while runs < limit and not all(counts[situation.value] for situation in Rare):
+            _run(drawn(runs), counts)
+            runs += 1
+            update(1)
+    return runs
 
 
 @click.command(help=__doc__)
@@ -93,12 +110,13 @@ def main(runs: int) -> None:
         noun = "lines" if len(lines) > 1 else "line"
         print(f"{place}, {noun} {', '.join(map(str, lines))}: {reason}")
     percent = 100 - 100 * sum(map(len, missed.values())) / len(real)
+    all_runs = _simulate_until_all_are_met(runs, counts)
     for situation in Rare:
         print(f"{counts[situation.value]:>7,} times: {situation.value}")
     met = sum(counts[situation.value] > 0 for situation in Rare)
     print(
-        f"reach: {runs} random programs meet {met} of {len(Rare)} rare situations, "
-        f"and run {percent:.1f}% of the {len(real):,} lines that real use runs"
+        f"reach: {all_runs} random programs meet {met} of {len(Rare)} rare situations, "
+        f"and the first {runs} run {percent:.1f}% of the {len(real):,} lines that real use runs"
     )
     sys.exit(ExitStatus.AGREE if percent >= LEAST_PERCENT and met == len(Rare) else ExitStatus.DIFFER)
 

@@ -290,7 +290,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     _extended("findings", 170, _module("protocol.ablations", "--again")),
     _larger(
         "state-machine",
-        550,
+        750,
         joined(_module("stateful", "--runs", "50", "--bugs", "--seed", DAILY_SEED), _module("stateful.reach")),
     )._replace(about="The simulated store survives faults; injected bugs are caught"),
     _larger(
@@ -357,7 +357,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step(
         "injected-bugs",
         joined(_tool("find_injected_bugs"), _tool("mutate_claims")),
-        350,
+        150,
         about="Fuzzing or a test finds each bug that we inject into the store",
     ),
     Step(
