@@ -36,7 +36,7 @@ def stopped_at_a_wait(answers: Answers) -> Answers:
     """
     for index, answer in enumerate(answers):
         if isinstance(answer, Collected) and answer.code == EINPROGRESS:
-            wait = Collected._make(answer._replace(cursor=0))
+            wait = Collected._make(answer._replace(cursor=0))  # a plain Collected has no reference counts
             return [*answers[:index], *[wait] * (len(answers) - index)]
     return answers
 

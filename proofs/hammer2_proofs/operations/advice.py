@@ -27,11 +27,13 @@ def broken_runs(groups: Sequence[Group]) -> Iterator[str]:
 
     @cache
     def violated(index: int, switches: Switches) -> set[str]:
+        # The third result of a run is its violation.
         return set() if every[index].run(with_repairs(switches))[2] is None else {"the rules of the operations"}
 
     def show(index: int, switches: Switches) -> str:
         return f"{every[index].program_name} on {every[index].world_name}, {describe(with_repairs(switches))}"
 
+    # The planner's inputs are the indices of the cases. Every case is tried before and after each group.
     return Planner(Checker(violated, lambda _before, _after: range(len(every)))).unsafe(groups, show)
 
 

@@ -27,7 +27,10 @@ class Phase(IntEnum):
 
 
 class Sync(IntEnum):
-    """A node's resync state: none, a pass, an exclusive pass that blocks new writes, or a request for one."""
+    """A node's resync state: none, a pass, or an exclusive pass that blocks new writes.
+
+    OVERTAKEN means that a write has outdated the last pass, so the node asks for an exclusive one.
+    """
 
     NONE = 0
     PASS = 1
@@ -48,7 +51,7 @@ class Node(NamedTuple):
         eligible: whether it takes new writes; a write-disabled node does not (L1397-1401).
         blank: its disk is new and empty.
         incomplete: a copy was begun over its only version and not finished (only where the old one is not kept).
-        media_lost: ghost: the number of the loss that took this master's disk, from 1; 0: it has its first.
+        media_lost: ghost: which loss of the run, counted from 1, took this master's disk; 0 if none did.
         sync: its resynchronization.
         owner: the client that runs it.
         snapshot_tid: the version that is being copied to it (L1440-1443).
@@ -97,6 +100,9 @@ class Soft(NamedTuple):
 
 class Client(NamedTuple):
     """A front end's session; all of it is lost when it ends.
+
+    To open a session, a client holds an election: it collects promises from the masters. Each promise reports that
+    master's version, which is called evidence. The best evidence is the newest.
 
     Attributes:
         phase: its phase.
