@@ -134,14 +134,14 @@ class TreeCopy:
 
     async def _copy_one(self, path: Path, copies: Copies, found: Found | None) -> bool:
         """Copy one element without those below it. Return False if no source has a good copy."""
-        if self._has_space and self._schedule.is_due:
-            # Before a copy, so that its ancestors are written again once they are complete and have their tids.
-            await self._save_checkpoint(path)
         entry = leading(copies)
         content = await self._sources.replicas((*path, entry.key)).content(copies)
         if content is None:
             self._sources.require_no_outage()
             return False
+        if self._has_space and self._schedule.is_due:
+            # Only before a certain copy: it makes the flush write the ancestors again, then with their final tids.
+            await self._save_checkpoint(path)
         await self._steps.at_target(partial(tree_diff.replace, self._steps.root, path, entry, content, found))
         self._progress.copied += 1
         self._schedule.unsaved += 1

@@ -525,6 +525,27 @@ REGRESSIONS = {
             ("put_many", (0, 2, 65537, 30, None)),
         ),
     ),
+    "a checkpoint is due at a last block that has no good copy": Program(
+        Setup(3, 0, 24931, "local", "equal"),
+        (
+            ("change", ("put", "aa", 8, 0, "bytes")),
+            ("idle", (0.1,)),
+            ("replace", (1, 0, 1000000000.0, False, None)),
+            ("recover", ()),
+            ("change", ("put", "aa", 140000, 0, "bytes")),
+            ("idle", (0.1,)),
+            ("fail", (1, "gone", 0)),
+            ("rot", ("aa", 1, 0)),
+            ("write", (0, "aa", 131073, 700, 30, None)),
+            ("idle", (0.1,)),
+            ("write", (0, "aa", 131073, 700, 30, None)),
+            ("write", (0, "aa", 65536, 700, 30, None)),
+            ("rot", ("aa", 31, 2)),
+            ("write", (0, "aa", 131073, 8, 0.05, None)),
+            ("rename", (0, "bgdollijchebbgen", "cc", 0.002, 0.1)),
+            ("recover", ()),
+        ),
+    ),
 }
 
 
