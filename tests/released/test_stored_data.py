@@ -33,7 +33,7 @@ def contents(store, *options):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("modified", [False, True], ids=["as written", "after resync and a write"])
-@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c"])
+@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc"])
 def test_the_store_opens_whole(tmp_path, release, modified):
     unpack("store", tmp_path, release)
     store = tmp_path / "s"
