@@ -60,8 +60,8 @@ pages: environment
 
 ## make regenerate       recompute the list of contracts, the property table and the counterexamples; then the pages
 regenerate: environment
-	$(PY) -m hammer2_proofs.contracts.check --write
-	$(PY) -m hammer2_proofs.decision.matrix --renew
+	$(PY) -m hammer2_proofs.original.contracts.check --write
+	$(PY) -m hammer2_proofs.original.decision.matrix --renew
 	$(PY) tools/store_findings.py
 	@$(MAKE) --no-print-directory pages
 

@@ -7,7 +7,7 @@ from random import Random
 from typing import Final
 
 import hammer2_cluster
-from hammer2_cluster.filesystem.view import Listing
+from hammer2_cluster.store.files.view import Listing
 from hammer2_oracle.history.group import HOLE, Content, Outcome, Request, Result
 
 NAMES: Final = "abcd"

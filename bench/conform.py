@@ -22,7 +22,7 @@ from hammer2_oracle.conform.port.examination import BATCH, Examination
 from hammer2_oracle.conform.port.messages import ASKED, PROTOCOL, Answered, Introduction, RunResolve, Started, question
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.run import Plan, run_conformance
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.original.semantics import REPAIRED
 
 DECISIONS_PER_SECOND = 20_000
 PLAN = Plan(slots=3, lives=0)

@@ -9,12 +9,12 @@ from itertools import islice
 from pathlib import Path
 
 from bench import ROOT, Figure, cost_of
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.decision.kind import KIND
-from hammer2_proofs.decision.enumeration import compare
-from hammer2_proofs.decision.kernel import decide_all
-from hammer2_spec.decision.configuration import Configuration
-from hammer2_spec.semantics import REPAIRED, SEED, Semantics
+from hammer2_proofs.original.decision.enumeration import compare
+from hammer2_proofs.original.decision.kernel import decide_all
+from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 
 COMMAND = Path(sys.executable).with_name("hammer2-cluster")
 GOLDEN = "data/golden/resolve-public.jsonl.xz"

@@ -8,13 +8,13 @@ from itertools import count
 
 from bench import Figure
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.faults import FaultyDevice
-from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.local import Store
-from hammer2_cluster.replication.resync import CHECKPOINT_EVERY
-from hammer2_cluster.service import Service
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.device.faults import FaultyDevice
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication.resync import CHECKPOINT_EVERY
+from hammer2_cluster.store.service import Service
 from hammer2_spec.vocabulary import PfsType
 
 ENTRIES = 10_000

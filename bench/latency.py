@@ -25,7 +25,7 @@ from unittest.mock import patch
 import hammer2_cluster
 from bench import Figure, not_compared
 from bench._nodes import served
-from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.store.device.file import FileDevice
 
 VALUE = b"x" * 100
 OPERATIONS = 300

@@ -13,18 +13,18 @@ from typing import Any, NamedTuple
 
 import hammer2_cluster
 from bench import ROOT, Figure, cost_of
-from hammer2_cluster.core.objects import Blockref, ClusterItem
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.device.faults import FaultyDevice
-from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.deletion import delete
-from hammer2_cluster.store.flush import sync
-from hammer2_cluster.store.insertion import create
-from hammer2_cluster.store.lookup import lookup, stored
-from hammer2_cluster.store.making import format_volume, open_volume
-from hammer2_cluster.store.volume import Volume
+from hammer2_cluster.original.objects import Blockref, ClusterItem
+from hammer2_cluster.store.device.faults import FaultyDevice
+from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.tree.chains import at_once
+from hammer2_cluster.store.tree.deletion import delete
+from hammer2_cluster.store.tree.flush import sync
+from hammer2_cluster.store.tree.insertion import create
+from hammer2_cluster.store.tree.lookup import lookup, stored
+from hammer2_cluster.store.tree.making import format_volume, open_volume
+from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Lookup, Resolve
 
 SEED = 20150330

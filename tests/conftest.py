@@ -18,13 +18,13 @@ from hypothesis import HealthCheck, core, settings
 from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
-from hammer2_cluster import service
-from hammer2_cluster.api.client import connection
-from hammer2_cluster.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.core import host
-from hammer2_cluster.device import delays
-from hammer2_cluster.replication import soft
-from hammer2_cluster.runners import threaded
+from hammer2_cluster.store import service
+from hammer2_cluster.store.api.client import connection
+from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
+from hammer2_cluster.store.device import delays
+from hammer2_cluster.store.replication import soft
+from hammer2_cluster.store.runners import threaded
 from hammer2_oracle.selfcheck.claims import evidence, ledger
 from tests.support.clock_kit import CLOCK
 

@@ -11,8 +11,8 @@ from typing import Final
 import click
 
 from hammer2_oracle.selfcheck.claims.ledger import Check, Means, checks, findings_of
-from hammer2_spec.claims import CLAIMS, GAPS
-from hammer2_spec.findings import FINDINGS
+from hammer2_spec.original.claims import CLAIMS, GAPS
+from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.transition_system import for_display
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"

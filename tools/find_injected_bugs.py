@@ -23,9 +23,17 @@ import click
 
 from hammer2_oracle.selfcheck.fuzz.campaign import TURN_SECONDS
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
-from hammer2_proofs.stateful.injected_bugs import BUGS, Exposure, exposes, injected, is_still_exposed, store, stored
-from hammer2_proofs.stateful.programs import Program
-from hammer2_proofs.stateful.scenarios import Setup
+from hammer2_proofs.store.stateful.injected_bugs import (
+    BUGS,
+    Exposure,
+    exposes,
+    injected,
+    is_still_exposed,
+    store,
+    stored,
+)
+from hammer2_proofs.store.stateful.programs import Program
+from hammer2_proofs.store.stateful.scenarios import Setup
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.status import ExitStatus

@@ -19,7 +19,7 @@ from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.findings.entry import EFFORT, Entry, efforts
 from hammer2_oracle.findings.rendering import markdown
 from hammer2_oracle.findings.sections import links
-from hammer2_spec.decision.advice import GROUPS
+from hammer2_spec.original.decision.advice import GROUPS
 
 ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
@@ -56,7 +56,7 @@ TAIL: Final = """
 ## Suspicious code that is not a defect
 
 - `parent` relocks a shared child exclusively (L1232-1233). It unlocks the child first, so it cannot deadlock with
-  itself. The [model](../../../proofs/hammer2_proofs/operations/chain_model.py) checks that no client
+  itself. The [model](../../../proofs/hammer2_proofs/original/operations/chain_model.py) checks that no client
   upgrades a lock that it holds.
 - `parent` retries for as long as the child keeps moving (L1229-1238). Each retry means that another client made
   progress.

@@ -14,9 +14,9 @@ from typing import Final, NamedTuple
 
 import click
 
-from hammer2_proofs.mutation.injection import rewritten
-from hammer2_proofs.mutation.mutants import Mutant
-from hammer2_proofs.mutation.score import measure
+from hammer2_proofs.engines.mutation.injection import rewritten
+from hammer2_proofs.engines.mutation.mutants import Mutant
+from hammer2_proofs.engines.mutation.score import measure
 from hammer2_proofs.support.status import ExitStatus
 from mutate_store import function_of, judge, problem_without_mutants, unchanged
 

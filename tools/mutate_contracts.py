@@ -1,6 +1,6 @@
-"""The released path of `python -m hammer2_proofs.contracts.mutation`."""
+"""The released path of `python -m hammer2_proofs.original.contracts.mutation`."""
 
-from hammer2_proofs.contracts.mutation import main
+from hammer2_proofs.original.contracts.mutation import main
 
 if __name__ == "__main__":
     main()

@@ -25,11 +25,11 @@ import traces_by_reading
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.vectors.branches import Replayed
-from hammer2_proofs.mutation.mutants import Mutant
-from hammer2_proofs.mutation.runner import Draw, least_option, print_result, run_mutants, seconds_option
-from hammer2_proofs.mutation.score import MutantResult, MutationScore, Outcome
-from hammer2_proofs.mutation.survivors import KEPT, keep
-from hammer2_proofs.operations.mutation import (
+from hammer2_proofs.engines.mutation.mutants import Mutant
+from hammer2_proofs.engines.mutation.runner import Draw, least_option, print_result, run_mutants, seconds_option
+from hammer2_proofs.engines.mutation.score import MutantResult, MutationScore, Outcome
+from hammer2_proofs.engines.mutation.survivors import KEPT, keep
+from hammer2_proofs.original.operations.mutation import (
     Coverage,
     Judge,
     Trial,
@@ -40,11 +40,11 @@ from hammer2_proofs.operations.mutation import (
     run_all,
     ways_through,
 )
-from hammer2_proofs.operations.probes import STATEMENT_KIND, Place, modules
-from hammer2_proofs.operations.properties import Properties
+from hammer2_proofs.original.operations.probes import STATEMENT_KIND, Place, modules
+from hammer2_proofs.original.operations.properties import Properties
 from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_proofs.support.status import ExitStatus, worst
-from hammer2_spec.semantics import REPAIRED_2, SEED, describe
+from hammer2_spec.original.semantics import REPAIRED_2, SEED, describe
 
 GOLDEN: Final = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"
 FLOOR: Final = 95

@@ -21,9 +21,9 @@ from hammer2_oracle.cli.commands.harness import DIRECTORY
 from hammer2_oracle.cli.reports.conform_votes import CASES_PER_EXAMPLE
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of
-from hammer2_proofs.mutation.mutants import Mutant
-from hammer2_proofs.mutation.runner import exit_status
-from hammer2_proofs.mutation.score import MutantResult, Outcome, measure
+from hammer2_proofs.engines.mutation.mutants import Mutant
+from hammer2_proofs.engines.mutation.runner import exit_status
+from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 
 SOURCES: Final = {"example_cluster.c": ("check", "collect"), "example_xop.c": ("collect",)}
 """The mutated files, and the functions that run them."""

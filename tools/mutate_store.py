@@ -29,96 +29,96 @@ from unittest.mock import patch
 
 import pytest
 
-from hammer2_cluster.store import chain
-from hammer2_cluster.store.volume import Volume
-from hammer2_proofs.mutation.mutants import Mutant, mutate
-from hammer2_proofs.mutation.runner import Draw
-from hammer2_proofs.mutation.score import MutantResult, Outcome, measure
-from hammer2_proofs.mutation.survivors import KEPT, keep
+from hammer2_cluster.store.tree import chain
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
+from hammer2_proofs.engines.mutation.runner import Draw
+from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
+from hammer2_proofs.engines.mutation.survivors import KEPT, keep
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 
 ROOT = Path(__file__).parents[1]
 CLUSTER = ROOT / "impl" / "hammer2_cluster"
 NEAREST = {
-    "device": ("cluster/device/test_device.py", "cluster/device/test_device_waiting.py"),
-    "parts": ("cluster/store/test_parts.py", "cluster/store/test_media_layout.py"),
-    "chains": ("cluster/core/test_chain_layer.py", "stateful/test_stored_beside_model.py"),
+    "device": ("cluster/store/device/test_device.py", "cluster/store/device/test_device_waiting.py"),
+    "parts": ("cluster/store/tree/test_parts.py", "cluster/store/tree/test_media_layout.py"),
+    "chains": ("cluster/original/test_chain_layer.py", "stateful/test_stored_beside_model.py"),
     "failures": (
-        "proofs/stateful/test_random_runs.py",
-        "cluster/replication/test_tree_diff.py",
-        "cluster/replication/test_failures.py",
-        "cluster/store/test_write_digest.py",
-        "cluster/store/test_promises.py",
-        "cluster/replication/test_races.py",
-        "cluster/replication/test_replacements.py",
-        "cluster/replication/test_resync.py",
-        "cluster/replication/test_reclaim.py",
-        "cluster/test_service.py",
-        "cluster/replication/test_sessions.py",
-        "cluster/replication/test_retry.py",
-        "cluster/replication/test_stragglers.py",
+        "proofs/store/stateful/test_random_runs.py",
+        "cluster/store/replication/test_tree_diff.py",
+        "cluster/store/replication/test_failures.py",
+        "cluster/store/tree/test_write_digest.py",
+        "cluster/store/tree/test_promises.py",
+        "cluster/store/replication/test_races.py",
+        "cluster/store/replication/test_replacements.py",
+        "cluster/store/replication/test_resync.py",
+        "cluster/store/replication/test_reclaim.py",
+        "cluster/store/test_service.py",
+        "cluster/store/replication/test_sessions.py",
+        "cluster/store/replication/test_retry.py",
+        "cluster/store/replication/test_stragglers.py",
         "oracle/cli/store/test_failures.py",
-        "cluster/replication/test_checkpoint.py",
+        "cluster/store/replication/test_checkpoint.py",
     ),
     "front-end": (
-        "cluster/runners/test_front_end.py",
-        "cluster/store/test_lock_order.py",
-        "cluster/runners/test_threaded.py",
-        "cluster/replication/test_retry.py",
-        "cluster/replication/test_failures.py",
-        "cluster/replication/test_resync.py",
-        "cluster/replication/test_sessions.py",
-        "cluster/replication/test_checkpoint.py",
+        "cluster/store/runners/test_front_end.py",
+        "cluster/store/tree/test_lock_order.py",
+        "cluster/store/runners/test_threaded.py",
+        "cluster/store/replication/test_retry.py",
+        "cluster/store/replication/test_failures.py",
+        "cluster/store/replication/test_resync.py",
+        "cluster/store/replication/test_sessions.py",
+        "cluster/store/replication/test_checkpoint.py",
     ),
     "files": (
-        "cluster/store/test_members.py",
-        "cluster/filesystem/test_fsck.py",
+        "cluster/store/tree/test_members.py",
+        "cluster/store/files/test_fsck.py",
         "stateful/test_store_model.py",
         "oracle/cli/store/test_damaged_images.py",
-        "cluster/filesystem/test_damage.py",
+        "cluster/store/files/test_damage.py",
         "oracle/cli/store/test_command.py",
-        "cluster/filesystem/test_crash.py",
-        "cluster/store/test_interrupted_flush.py",
+        "cluster/store/files/test_crash.py",
+        "cluster/store/tree/test_interrupted_flush.py",
     ),
 }
 """The tests of each part, fastest first."""
 PARTS = ("block_table", "blockref", "check_codes", "freemap", "inode_data", "layout", "locks", "volume_header")
 FILES = ("directory", "file_data", "filesystem", "fsck", "local", "making", "members", "pfs")
 FAILURES = (
-    "replication.failures",
-    "replication.resync_worker",
-    "replication.resync",
-    "replication.tree_diff",
-    "replication.checkpoint",
-    "replication.reclaim",
-    "replication.node_steps",
-    "replication.sources",
-    "replication.tree_copy",
-    "replication.snapshot_staging",
-    "replication.sessions",
-    "replication.session_context",
-    "replication.turn_taking",
-    "replication.opening",
-    "replication.writing",
-    "replication.flushing",
-    "replication.reading",
-    "store.write_digest",
-    "store.promises",
-    "replication.replacements",
+    "store.replication.failures",
+    "store.replication.resync_worker",
+    "store.replication.resync",
+    "store.replication.tree_diff",
+    "store.replication.checkpoint",
+    "store.replication.reclaim",
+    "store.replication.node_steps",
+    "store.replication.sources",
+    "store.replication.tree_copy",
+    "store.replication.snapshot_staging",
+    "store.replication.sessions",
+    "store.replication.session_context",
+    "store.replication.turn_taking",
+    "store.replication.opening",
+    "store.replication.writing",
+    "store.replication.flushing",
+    "store.replication.reading",
+    "store.tree.write_digest",
+    "store.tree.promises",
+    "store.replication.replacements",
 )
 FRONT_END = (
-    "operations.as_of",
-    "runners.front_end",
-    "runners.loading",
-    "runners.nodes",
+    "original.as_of",
+    "store.runners.front_end",
+    "store.runners.loading",
+    "store.runners.nodes",
     "core.retry",
-    "runners.sequential",
-    "runners.threaded",
+    "original.sequential",
+    "store.runners.threaded",
     "core.waiting",
 )
 PARTS_OF_THEIR_OWN = {"failures": FAILURES, "front-end": FRONT_END}
 """Parts that run only their own tests."""
-LONG = ("tests/cluster/test_service.py::test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes",)
+LONG = ("tests/cluster/store/test_service.py::test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes",)
 """Prefixes of the tests that are too long to run for each mutant."""
 CPU_SECONDS = 20
 TIMES = 10
@@ -135,10 +135,10 @@ def modules() -> list[str]:
     """Return the modules of the store and the devices."""
     paths = sorted(
         [
-            *CLUSTER.glob("store/*.py"),
-            *CLUSTER.glob("device/*.py"),
-            *CLUSTER.glob("filesystem/*.py"),
-            CLUSTER / "local.py",
+            *CLUSTER.glob("store/tree/*.py"),
+            *CLUSTER.glob("store/device/*.py"),
+            *CLUSTER.glob("store/files/*.py"),
+            CLUSTER / "store/local.py",
         ]
     )
     return [".".join(path.relative_to(ROOT / "impl").with_suffix("").parts) for path in paths if path.stem[0] != "_"]

@@ -15,17 +15,17 @@ import click
 from hammer2_oracle.findings import protocol as protocol_report
 from hammer2_oracle.operations.counterexamples import evidence
 from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.explorer.report import traces
-from hammer2_proofs.explorer.search import search as explore
-from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.operations.search import Coverage, cases, search
-from hammer2_proofs.protocol import findings as protocol_findings
-from hammer2_spec.findings import FINDINGS
-from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.semantics import (
+from hammer2_proofs.engines.explorer.report import traces
+from hammer2_proofs.engines.explorer.search import search as explore
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Coverage, cases, search
+from hammer2_proofs.store.protocol import findings as protocol_findings
+from hammer2_spec.original.findings import FINDINGS
+from hammer2_spec.original.semantics import (
     RESOLVE_REPAIRS,
     all_but,
 )
+from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
 
 STORED: Final = Path(__file__).parent.parent / "data" / "findings" / "needs.json"
 MEMORY: Final = 64 * 1024 * 1024

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_spec.findings import FINDINGS
+from hammer2_spec.original.findings import FINDINGS
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "operations.md"
 HEAD: Final = """# The 33 operations

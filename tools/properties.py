@@ -4,9 +4,9 @@ import re
 from pathlib import Path
 from typing import Final
 
-from hammer2_proofs.decision import stored_matrix
-from hammer2_spec.decision.properties import PROPERTIES, hypothesis_of
-from hammer2_spec.vote.findings import property_table
+from hammer2_proofs.original.decision import stored_matrix
+from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.upstream.vote.findings import property_table
 
 ROOT: Final = Path(__file__).parent.parent
 PAGE: Final = ROOT / "docs" / "reference" / "properties.md"
@@ -16,8 +16,8 @@ z3 proves or refutes each property of the [2015 decision](../explanation/decisio
 eight slots. The last column gives the smallest sets of repairs that make it hold. A *view* is the cluster as one client
 sees it.
 
-The properties are defined in [properties.py](../../spec/hammer2_spec/decision/properties.py), and formalize the
-[claims](claims.md) in the first column. `make pages` writes this page. Upstream has
+The properties are defined in [properties.py](../../spec/hammer2_spec/original/decision/properties.py), and formalize
+the [claims](claims.md) in the first column. `make pages` writes this page. Upstream has
 [its own table](current-findings.md#properties). A set that suffices for one property can break another, so apply
 repairs in [the order that was checked in the model](findings/README.md#the-order-in-the-model).
 

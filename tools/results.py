@@ -10,7 +10,7 @@ from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS
-from hammer2_spec.findings import FINDINGS
+from hammer2_spec.original.findings import FINDINGS
 from properties import ROOT, replaced
 
 PAGE: Final = ROOT / "docs" / "reference" / "results.md"

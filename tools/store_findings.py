@@ -3,7 +3,7 @@
 import msgspec
 
 from hammer2_oracle.operations.counterexamples import STORED, evidence
-from hammer2_spec.semantics import RESOLVE_REPAIRS, Semantics
+from hammer2_spec.original.semantics import RESOLVE_REPAIRS, Semantics
 
 
 def main() -> None:

@@ -13,7 +13,7 @@ import click
 import msgspec
 
 import real_findings
-from hammer2_cluster.decision.sync.thread import synchronize
+from hammer2_cluster.upstream.sync.thread import synchronize
 from hammer2_oracle.findings.real.defects import DEFECTS
 from hammer2_oracle.findings.real.figures import filled
 from hammer2_oracle.findings.rendering import markdown
@@ -22,9 +22,9 @@ from hammer2_oracle.sync.examples import STORED, showing
 from hammer2_oracle.sync.records import decode, record_of
 from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.support.paths import DATA
-from hammer2_proofs.sync.examples import smallest
-from hammer2_spec.sync.findings import FINDINGS, property_table
-from hammer2_spec.sync.repairs import applying
+from hammer2_proofs.upstream.sync.examples import smallest
+from hammer2_spec.upstream.sync.findings import FINDINGS, property_table
+from hammer2_spec.upstream.sync.repairs import applying
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "sync-findings.md"
 HEAD: Final = """# Findings in the resynchronization thread

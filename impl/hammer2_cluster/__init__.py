@@ -30,8 +30,8 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
-    from hammer2_cluster.api.cluster import Cluster
-    from hammer2_cluster.api.errors import (
+    from hammer2_cluster.store.api.cluster import Cluster
+    from hammer2_cluster.store.api.errors import (
         ClusterError,
         DamagedError,
         DivergedError,
@@ -43,14 +43,14 @@ if TYPE_CHECKING:
         TimedOutError,
         UnknownOutcomeError,
     )
-    from hammer2_cluster.api.monitoring.health import Status
-    from hammer2_cluster.api.opening import attach, create, detach, open, rescue, status  # noqa: A004 - like gzip.open
+    from hammer2_cluster.store.api.monitoring.health import Status
+    from hammer2_cluster.store.api.opening import attach, create, detach, open, rescue, status  # noqa: A004 - like gzip.open
 else:
 
     def __getattr__(name: str) -> object:
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(f"{__name__}.api.{'errors' if name.endswith('Error') else 'opening'}"), name)
+        return getattr(import_module(f"{__name__}.store.api.{'errors' if name.endswith('Error') else 'opening'}"), name)
 
     def __dir__() -> list[str]:
         return sorted({*globals(), *__all__})

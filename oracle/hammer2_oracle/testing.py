@@ -10,12 +10,12 @@ from typing import ClassVar, TypeVar
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.decision.rules import rules
-from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.decision.notation import draw as draw_slots
-from hammer2_spec.decision.notation import format_flags, format_focus, format_nmasters
-from hammer2_spec.semantics import SEED, Semantics
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.original.decision.notation import draw as draw_slots
+from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters
+from hammer2_spec.original.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX, PfsType
 
 __all__ = ["DecisionMachine", "configurations", "errors", "members", "semantics"]

@@ -2,71 +2,84 @@
 
 MOVED = {
     "apart": "support.isolation",
-    "bulk": "decision.enumeration",
-    "comparisons": "decision.comparisons",
-    "compiled": "decision.compiled",
-    "completeness": "decision.completeness",
-    "counting": "decision.counting",
-    "equivalence": "decision.equivalence",
-    "examples": "decision.examples",
-    "exchange": "decision.symmetry",
-    "explorer.equivalents": "protocol.equivalents",
-    "explorer.folding": "protocol.folding",
-    "explorer.models": "protocol.models",
-    "explorer.teeth": "protocol.mutation",
-    "explorer.verification": "protocol.verification",
-    "expressions": "smt.expressions",
-    "induction": "decision.induction",
-    "inputs": "decision.inputs",
-    "kernel": "decision.kernel",
-    "killers": "decision.killers",
-    "lift": "smt.lift",
-    "matrix": "decision.matrix",
-    "mutant_proof": "decision.mutant_proof",
-    "mutants": "mutation.mutants",
-    "mutation_operators": "mutation.operators",
-    "obligations": "smt.obligations",
-    "operations.teeth": "operations.mutation",
-    "property_proofs": "decision.property_proofs",
-    "protocol_ablations": "protocol.ablations",
-    "protocol_decisions": "protocol.decisions",
-    "protocol_findings": "protocol.findings",
-    "protocol_induction": "protocol.induction",
+    "bulk": "original.decision.enumeration",
+    "comparisons": "original.decision.comparisons",
+    "compiled": "original.decision.compiled",
+    "completeness": "original.decision.completeness",
+    "contracts": "original.contracts",
+    "counting": "original.decision.counting",
+    "decision": "original.decision",
+    "engines.explorer.equivalents": "store.protocol.equivalents",
+    "engines.explorer.folding": "store.protocol.folding",
+    "engines.explorer.models": "store.protocol.models",
+    "engines.explorer.teeth": "store.protocol.mutation",
+    "engines.explorer.verification": "store.protocol.verification",
+    "equivalence": "original.decision.equivalence",
+    "examples": "original.decision.examples",
+    "exchange": "original.decision.symmetry",
+    "explorer": "engines.explorer",
+    "expressions": "engines.smt.expressions",
+    "induction": "original.decision.induction",
+    "inputs": "original.decision.inputs",
+    "interleavings": "original.interleavings",
+    "kernel": "original.decision.kernel",
+    "killers": "original.decision.killers",
+    "lift": "engines.smt.lift",
+    "matrix": "original.decision.matrix",
+    "mutant_proof": "original.decision.mutant_proof",
+    "mutants": "engines.mutation.mutants",
+    "mutation": "engines.mutation",
+    "mutation_operators": "engines.mutation.operators",
+    "obligations": "engines.smt.obligations",
+    "operations": "original.operations",
+    "original.operations.teeth": "original.operations.mutation",
+    "property_proofs": "original.decision.property_proofs",
+    "protocol": "store.protocol",
+    "protocol_ablations": "store.protocol.ablations",
+    "protocol_decisions": "store.protocol.decisions",
+    "protocol_findings": "store.protocol.findings",
+    "protocol_induction": "store.protocol.induction",
     "rebinding": "support.rebinding",
-    "schedules.planted": "schedules.injected_bugs",
-    "schedules.teeth": "schedules.ablation",
-    "sizes": "decision.sizes",
-    "source": "smt.source",
-    "stateful.audit": "stateful.simulator.audit",
-    "stateful.checks.page": "stateful.checks.protocol",
-    "stateful.clients": "stateful.rules.clients",
-    "stateful.contents": "stateful.simulator.contents",
-    "stateful.deployment": "stateful.simulator.deployment",
-    "stateful.disks": "stateful._released",
-    "stateful.drives": "stateful.simulator.drives",
-    "stateful.events": "stateful.simulator.events",
-    "stateful.faults": "stateful.rules.faults",
-    "stateful.history": "stateful.simulator.history",
-    "stateful.images": "stateful.simulator.images",
-    "stateful.inspection": "stateful.rules.inspection",
-    "stateful.network": "stateful.simulator.network",
-    "stateful.operations": "stateful.rules.operations",
-    "stateful.primitives": "stateful.simulator.primitives",
-    "stateful.process": "stateful.simulator.process",
-    "stateful.reads": "stateful.rules.reads",
-    "stateful.run": "stateful.rules.run",
-    "stateful.scheduler": "stateful.simulator.scheduler",
-    "stateful.situations": "stateful.scenarios",
-    "stateful.streams": "stateful.rules.streams",
-    "stateful.tampering": "stateful.rules.tampering",
-    "stateful.thresholds": "stateful.simulator.thresholds",
-    "stateful.traffic": "stateful.rules.traffic",
-    "stateful.world": "stateful.simulator.world",
-    "stored_matrix": "decision.stored_matrix",
-    "survivors": "mutation.survivors",
-    "teeth": "decision.mutation",
-    "twin": "decision.naive",
-    "values": "smt.values",
+    "schedules": "store.schedules",
+    "sizes": "original.decision.sizes",
+    "smt": "engines.smt",
+    "source": "engines.smt.source",
+    "stateful": "store.stateful",
+    "store.schedules.planted": "store.schedules.injected_bugs",
+    "store.schedules.teeth": "store.schedules.ablation",
+    "store.stateful.audit": "store.stateful.simulator.audit",
+    "store.stateful.checks.page": "store.stateful.checks.protocol",
+    "store.stateful.clients": "store.stateful.rules.clients",
+    "store.stateful.contents": "store.stateful.simulator.contents",
+    "store.stateful.deployment": "store.stateful.simulator.deployment",
+    "store.stateful.disks": "store.stateful._released",
+    "store.stateful.drives": "store.stateful.simulator.drives",
+    "store.stateful.events": "store.stateful.simulator.events",
+    "store.stateful.faults": "store.stateful.rules.faults",
+    "store.stateful.history": "store.stateful.simulator.history",
+    "store.stateful.images": "store.stateful.simulator.images",
+    "store.stateful.inspection": "store.stateful.rules.inspection",
+    "store.stateful.network": "store.stateful.simulator.network",
+    "store.stateful.operations": "store.stateful.rules.operations",
+    "store.stateful.primitives": "store.stateful.simulator.primitives",
+    "store.stateful.process": "store.stateful.simulator.process",
+    "store.stateful.reads": "store.stateful.rules.reads",
+    "store.stateful.run": "store.stateful.rules.run",
+    "store.stateful.scheduler": "store.stateful.simulator.scheduler",
+    "store.stateful.situations": "store.stateful.scenarios",
+    "store.stateful.streams": "store.stateful.rules.streams",
+    "store.stateful.tampering": "store.stateful.rules.tampering",
+    "store.stateful.thresholds": "store.stateful.simulator.thresholds",
+    "store.stateful.traffic": "store.stateful.rules.traffic",
+    "store.stateful.world": "store.stateful.simulator.world",
+    "stored_matrix": "original.decision.stored_matrix",
+    "survival": "store.survival",
+    "survivors": "engines.mutation.survivors",
+    "sync": "upstream.sync",
+    "teeth": "original.decision.mutation",
+    "twin": "original.decision.naive",
+    "values": "engines.smt.values",
+    "vote": "upstream.vote",
 }
 """The present name of each released module or package."""
 
@@ -103,78 +116,84 @@ RENAMED = {
     "c_prover.words": {
         "MOST_ALTERNATIVES": "MAX_ALTERNATIVES",
     },
-    "decision.examples": {
+    "engines.explorer.generate": {
+        "MOST_CLAIMS": "MAX_CLAIMS",
+        "MOST_STEP_INVARIANTS": "MAX_STEP_INVARIANTS",
+    },
+    "engines.explorer.machine": {
+        "kept": "cached_object",
+        "made": "compile_object",
+        "place": "cache_path",
+    },
+    "engines.explorer.search": {
+        "MOST_WORKERS": "MAX_WORKERS",
+    },
+    "engines.explorer.trace": {
+        "TwinsDisagree": "ReplayMismatch",
+    },
+    "engines.explorer.workers": {
+        "MOST_SPARE": "MAX_SPARE",
+    },
+    "engines.mutation.survivors": {
+        "kept": "load_survivors",
+    },
+    "engines.smt.values": {
+        "MOST_SHIFT_BIT": "MAX_SHIFT_BIT",
+    },
+    "hunt_survivors": {
+        "MOST_SECONDS": "MAX_SECONDS",
+    },
+    "original.decision.examples": {
         "Judged": "Evaluation",
     },
-    "decision.matrix": {
+    "original.decision.matrix": {
         "of_the_seed": "check_original",
         "sentence": "summary_line",
     },
-    "decision.mutation": {
+    "original.decision.mutation": {
         "Fate": "Classification",
         "MutantResult": "Classification",
         "Outcome": "ProofOutcome",
         "Teeth": "MutationTester",
     },
-    "decision.naive": {
+    "original.decision.naive": {
         "champion": "best_member",
         "spokesmen": "deciding_masters",
     },
-    "decision.property_proofs": {
+    "original.decision.property_proofs": {
         "Standing": "PropertyStatus",
     },
-    "explorer.generate": {
-        "MOST_CLAIMS": "MAX_CLAIMS",
-        "MOST_STEP_INVARIANTS": "MAX_STEP_INVARIANTS",
+    "original.operations.__main__": {
+        "MOST_QUESTIONS": "MAX_QUESTIONS",
     },
-    "explorer.machine": {
-        "kept": "cached_object",
-        "made": "compile_object",
-        "place": "cache_path",
-    },
-    "explorer.search": {
-        "MOST_WORKERS": "MAX_WORKERS",
-    },
-    "explorer.trace": {
-        "TwinsDisagree": "ReplayMismatch",
-    },
-    "explorer.workers": {
-        "MOST_SPARE": "MAX_SPARE",
-    },
-    "hunt_survivors": {
-        "MOST_SECONDS": "MAX_SECONDS",
-    },
-    "mutation.survivors": {
-        "kept": "load_survivors",
-    },
-    "operations.chain_model": {
+    "original.operations.chain_model": {
         "MOST_MOVES": "MAX_MOVES",
     },
-    "operations.judge": {
+    "original.operations.judge": {
         "Heard": "LoggingRunner",
         "Nobody": "NullObserver",
     },
-    "operations.mutation": {
+    "original.operations.mutation": {
         "Fate": "Trial",
         "MutantResult": "Trial",
         "PATIENCE_SECONDS": "MUTANT_SECONDS",
         "fate_of": "run_mutant",
         "fates_of": "run_all",
     },
-    "operations.properties": {
+    "original.operations.properties": {
         "MOST_BAD": "MAX_BAD",
         "TellingRun": "CoveringRun",
         "telling_runs": "covering_runs",
     },
-    "operations.specialised": {
+    "original.operations.specialised": {
         "UNHEEDED": "IGNORED_KEYWORDS",
     },
-    "protocol.ablations": {
+    "store.protocol.ablations": {
         "SEED_STEPS": "ORIGINAL_DEPTH",
         "seed_rows": "original_rows",
         "take_away": "ablate",
     },
-    "protocol.decisions": {
+    "store.protocol.decisions": {
         "LETS": "ALLOWS",
         "SEED_ALLOWS": "ORIGINAL_ALLOWS",
         "SEED_DENIES": "ORIGINAL_DENIES",
@@ -188,59 +207,53 @@ RENAMED = {
         "the_focus_is_the_one_that_is_decided": "the_focus_agrees_with_resolve",
         "what_the_decision_lets_be_read_has_everything_acknowledged": "the_read_focus_has_all_acknowledged_writes",
     },
-    "protocol.findings": {
+    "store.protocol.findings": {
         "alone": "single_ablations",
         "asked": "describe_ablation",
         "complaints": "all_problems",
         "objections": "problems_of",
         "told": "format_row",
     },
-    "protocol.models": {
+    "store.protocol.models": {
         "INGREDIENTS_OF": "MECHANISMS_OF",
     },
-    "protocol.mutation": {
+    "store.protocol.mutation": {
         "Fate": "Trial",
         "MOST_STATES": "MAX_STATES",
         "MutantResult": "Trial",
     },
-    "schedules.ablation": {
+    "store.schedules.ablation": {
         "MOST_BAD": "MAX_BAD",
         "MOST_GUIDED_RUNS": "MAX_GUIDED_RUNS",
     },
-    "schedules.guided": {
+    "store.schedules.guided": {
         "MOST_MOVES": "MAX_MOVES",
     },
-    "schedules.injected_bugs": {
+    "store.schedules.injected_bugs": {
         "Plant": "InjectedBug",
     },
-    "schedules.judge": {
+    "store.schedules.judge": {
         "MOST_COUNTED": "MAX_COUNTED",
         "MOST_IN_A_STEP": "MAX_IN_A_STEP",
     },
-    "schedules.walks": {
+    "store.schedules.walks": {
         "MOST_CHOICES": "MAX_CHOICES",
         "MOST_STEPS": "MAX_STEPS",
         "MOST_TURNS": "MAX_TURNS",
     },
-    "schedules.world": {
+    "store.schedules.world": {
         "MOST_CALLS": "MAX_CALLS",
     },
-    "smt.values": {
-        "MOST_SHIFT_BIT": "MAX_SHIFT_BIT",
-    },
-    "operations.__main__": {
-        "MOST_QUESTIONS": "MAX_QUESTIONS",
-    },
-    "stateful.programs": {
+    "store.stateful.programs": {
         "SITUATIONS_PER_PROGRAM": "SCENARIOS_PER_PROGRAM",
     },
-    "stateful.scenarios": {
+    "store.stateful.scenarios": {
         "Situation": "Scenario",
     },
-    "stateful.simulator.history": {
+    "store.stateful.simulator.history": {
         "Trouble": "FaultKind",
     },
-    "stateful.simulator.scheduler": {
+    "store.stateful.simulator.scheduler": {
         "MOST_TURNS": "MAX_TURNS",
     },
     "support.isolation": {
@@ -250,9 +263,9 @@ RENAMED = {
 """For each module, the present name of each released function, class or constant."""
 
 SPLIT = {
-    "explorer.partition": ["explorer.pool"],
-    "stateful.programs": ["stateful._released"],
-    "stateful.reach": ["stateful._released"],
-    "stateful.system": ["stateful._released"],
+    "engines.explorer.partition": ["engines.explorer.pool"],
+    "store.stateful.programs": ["store.stateful._released"],
+    "store.stateful.reach": ["store.stateful._released"],
+    "store.stateful.system": ["store.stateful._released"],
 }
 """For each module, the modules that now define some of its released names."""

@@ -22,16 +22,16 @@ import click
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from hammer2_proofs.mutation.mutants import Mutant, load
-from hammer2_proofs.mutation.runner import Draw, exit_status, run_mutants
-from hammer2_proofs.mutation.score import Outcome, outcome_of
-from hammer2_proofs.mutation.survivors import KEPT, Place, load_survivors, made_again
-from hammer2_proofs.operations.mutation import StoppedError, outermost
-from hammer2_proofs.operations.probes import replace
-from hammer2_proofs.schedules.scenarios import EVERY, SHORT, STANDARD
-from hammer2_proofs.schedules.search import search
-from hammer2_proofs.schedules.walks import drawn_for, walk
-from hammer2_proofs.stateful.machine import ClusterMachine
+from hammer2_proofs.engines.mutation.mutants import Mutant, load
+from hammer2_proofs.engines.mutation.runner import Draw, exit_status, run_mutants
+from hammer2_proofs.engines.mutation.score import Outcome, outcome_of
+from hammer2_proofs.engines.mutation.survivors import KEPT, Place, load_survivors, made_again
+from hammer2_proofs.original.operations.mutation import StoppedError, outermost
+from hammer2_proofs.original.operations.probes import replace
+from hammer2_proofs.store.schedules.scenarios import EVERY, SHORT, STANDARD
+from hammer2_proofs.store.schedules.search import search
+from hammer2_proofs.store.schedules.walks import drawn_for, walk
+from hammer2_proofs.store.stateful.machine import ClusterMachine
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_proofs.support.options import seed_option

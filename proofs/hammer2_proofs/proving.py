@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from hammer2_proofs.decision import completeness, counting, equivalence, induction, master_count, sizes
-from hammer2_proofs.decision.property_proofs import all_properties
-from hammer2_proofs.protocol import induction as protocol_induction
-from hammer2_proofs.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
+from hammer2_proofs.original.decision import completeness, counting, equivalence, induction, master_count, sizes
+from hammer2_proofs.original.decision.property_proofs import all_properties
+from hammer2_proofs.store.protocol import induction as protocol_induction
+from hammer2_spec.original.semantics import REPAIRED, Semantics
 
 __all__ = ["FAMILIES", "LEAST", "NOT_PROVED", "Question", "Tally", "obligations", "questions"]
 

@@ -58,7 +58,8 @@ class _AliasImporter:
         if (name := present_name(fullname)) == fullname or (target := find_spec(name)) is None:
             return None
         loader: Any = self  # importlib.abc.Loader is slow to import
-        return ModuleSpec(fullname, loader, origin=target.origin)
+        is_package = target.submodule_search_locations is not None  # ``python -m`` then runs its __main__
+        return ModuleSpec(fullname, loader, origin=target.origin, is_package=is_package)
 
     def create_module(self, _spec: ModuleSpec) -> None:
         return None

@@ -17,9 +17,9 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.selfcheck.fuzz.machines import LEAST_RUNS
 from hammer2_oracle.selfcheck.verify.runner import run_steps
 from hammer2_oracle.selfcheck.verify.step import Step
-from hammer2_proofs.explorer import calibration
-from hammer2_proofs.explorer.dask_workers import DaskWorkers
-from hammer2_proofs.explorer.search import search
+from hammer2_proofs.engines.explorer import calibration
+from hammer2_proofs.engines.explorer.dask_workers import DaskWorkers
+from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.support import dask_cluster
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
@@ -111,7 +111,7 @@ def test_a_step_is_retried_on_another_worker_and_undecided_without_one(dask):
 
 def test_a_worker_with_other_code_is_named(dask, tmp_path):
     other = shutil.copytree(ROOT / "spec", tmp_path / "other")
-    (other / "hammer2_spec" / "decision" / "resolve.py").write_text("")
+    (other / "hammer2_spec" / "original" / "decision" / "resolve.py").write_text("")
     dask.add_worker(PYTHONPATH=str(other))
     done = dask.run("explore calibration")
     [line] = done.stderr.splitlines()

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.conform.port.messages import (
     PROTOCOL,
     Answered,
@@ -23,8 +23,8 @@ from hammer2_oracle.conform.port.messages import (
     Started,
     answer,
 )
-from hammer2_spec.decision.configuration import FOREIGN, Outcome
-from hammer2_spec.semantics import parse
+from hammer2_spec.original.decision.configuration import FOREIGN, Outcome
+from hammer2_spec.original.semantics import parse
 
 semantics_text, claimed, how, after = [*sys.argv[1:], *["seed", "", "", "0"][len(sys.argv) - 1 :]]
 SEMANTICS = parse(semantics_text)

@@ -23,7 +23,7 @@ from hammer2_oracle.conform.port.messages import GivenWorld
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
-from hammer2_spec.semantics import parse
+from hammer2_spec.original.semantics import parse
 
 semantics_text, claimed, how = [*sys.argv[1:], *["seed", "", ""][len(sys.argv) - 1 :]]
 SEMANTICS = Watched(*parse(semantics_text))  # without contracts, as any port

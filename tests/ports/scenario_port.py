@@ -20,14 +20,14 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 import hammer2_conform as conform
 
 from hammer2_cluster.core.retry import RetryPolicy
-from hammer2_cluster.device.device import DisconnectedError
-from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
-from hammer2_cluster.replication.failures import Failures
-from hammer2_cluster.replication.resync import is_out_of_sync
-from hammer2_cluster.replication.sessions import Unwritten
-from hammer2_cluster.store.chains import at_once
-from hammer2_spec.protocol.state import syncing
+from hammer2_cluster.store.device.device import DisconnectedError
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.files.directory import NotFoundError, UnavailableError
+from hammer2_cluster.store.replication.failures import Failures
+from hammer2_cluster.store.replication.resync import is_out_of_sync
+from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.tree.chains import at_once
+from hammer2_spec.store.protocol.state import syncing
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import devices_with
 

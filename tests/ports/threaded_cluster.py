@@ -19,14 +19,14 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 import hammer2_conform as conform
 
 from hammer2_cluster.core.retry import RetryPolicy
-from hammer2_cluster.device.device import DisconnectedError
-from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
-from hammer2_cluster.local import Store
-from hammer2_cluster.operations import locking
-from hammer2_cluster.replication.sessions import Unwritten
-from hammer2_cluster.service import Service
-from hammer2_spec.protocol import state
+from hammer2_cluster.original import locking
+from hammer2_cluster.store.device.device import DisconnectedError
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.files.directory import NotFoundError, UnavailableError
+from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.service import Service
+from hammer2_spec.store.protocol import state
 from hammer2_spec.vocabulary import PfsType
 
 CLIENTS = 8

@@ -6,8 +6,8 @@ import sys
 import msgspec
 
 from hammer2_oracle.vote.records import CheckInput, CollectInput, output_of
-from hammer2_proofs.vote.evaluation import answer
-from hammer2_spec.vote.repairs import parse
+from hammer2_proofs.upstream.vote.evaluation import answer
+from hammer2_spec.upstream.vote.repairs import parse
 
 
 def outputs(question, kind):

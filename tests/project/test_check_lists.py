@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from hammer2_oracle.selfcheck.verify.steps import DEEP_STEPS, STEPS
-from hammer2_proofs.decision import (
+from hammer2_proofs.engines.smt.obligations import SOLVERS, Obligation, Wanted
+from hammer2_proofs.original.decision import (
     completeness,
     counting,
     equivalence,
@@ -18,18 +19,18 @@ from hammer2_proofs.decision import (
     property_proofs,
     sizes,
 )
-from hammer2_proofs.decision.induction import specification as induction_specification
-from hammer2_proofs.decision.mutation import LEAST_ASKED, LEAST_MUTANTS, SAMPLE
-from hammer2_proofs.protocol import induction as protocol_induction
-from hammer2_proofs.protocol import verification
-from hammer2_proofs.protocol.models import build
-from hammer2_proofs.protocol.mutation import EXPLORATIONS, TREES
+from hammer2_proofs.original.decision.induction import specification as induction_specification
+from hammer2_proofs.original.decision.mutation import LEAST_ASKED, LEAST_MUTANTS, SAMPLE
 from hammer2_proofs.proving import FAMILIES
-from hammer2_proofs.schedules.scenarios import COMPLETE
-from hammer2_proofs.smt.obligations import SOLVERS, Obligation, Wanted
-from hammer2_spec.decision.properties import PROPERTIES, hypothesis_of
-from hammer2_spec.protocol.inductive import CONSEQUENCES, INDUCTIVE
-from hammer2_spec.protocol.model import (
+from hammer2_proofs.store.protocol import induction as protocol_induction
+from hammer2_proofs.store.protocol import verification
+from hammer2_proofs.store.protocol.models import build
+from hammer2_proofs.store.protocol.mutation import EXPLORATIONS, TREES
+from hammer2_proofs.store.schedules.scenarios import COMPLETE
+from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.store.protocol.inductive import CONSEQUENCES, INDUCTIVE
+from hammer2_spec.store.protocol.model import (
     ACTIONS,
     BEGIN_AGAIN,
     ELECT_FREELY,
@@ -42,29 +43,28 @@ from hammer2_spec.protocol.model import (
     STEPS_OF_SOFT_MASTERS,
     TWO_CLIENTS,
 )
-from hammer2_spec.semantics import REPAIRED
 from tests.support.paths import ROOT
 
 COMMANDS = {
     "recorded-current": "hammer2-cluster check --records 172007 data/golden/check-public.jsonl.xz "
     "data/golden/collect-public.jsonl.xz data/golden/sync-public.jsonl.xz",
-    "check-proofs": "python -m hammer2_proofs.vote prove",
+    "check-proofs": "python -m hammer2_proofs.upstream.vote prove",
     "c-example": "hammer2-cluster prove --source harnesses/example_cluster.c --decision check --semantics upstream",
-    "collect-interleavings": "python -m hammer2_proofs.vote explore",
-    "advice": "python -m hammer2_proofs.vote advice",
-    "callers": "python -m hammer2_proofs.vote callers",
-    "collect-random": "python -m hammer2_proofs.vote random",
+    "collect-interleavings": "python -m hammer2_proofs.upstream.vote explore",
+    "advice": "python -m hammer2_proofs.upstream.vote advice",
+    "callers": "python -m hammer2_proofs.upstream.vote callers",
+    "collect-random": "python -m hammer2_proofs.upstream.vote random",
     "recorded-original": "hammer2-cluster check --records 94112 data/golden/resolve-public.jsonl.xz "
     "data/golden/traces-public.jsonl.xz",
-    "every-small-configuration": "python -m hammer2_proofs.decision.enumeration",
+    "every-small-configuration": "python -m hammer2_proofs.original.decision.enumeration",
     "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness master-count",
-    "properties": "python -m hammer2_proofs.decision.matrix",
+    "properties": "python -m hammer2_proofs.original.decision.matrix",
     "mutation": "hammer2-cluster prove --mutation --sample 100",
-    "operations": "python -m hammer2_proofs.operations 1 8 --quick",
-    "contracts": "python -m hammer2_proofs.contracts.check --confirmed",
-    "calibration": "python -m hammer2_proofs.protocol.verification calibration",
-    "protocol": "python -m hammer2_proofs.protocol.verification protocol tree",
-    "schedules": "python -m hammer2_proofs.schedules",
+    "operations": "python -m hammer2_proofs.original.operations 1 8 --quick",
+    "contracts": "python -m hammer2_proofs.original.contracts.check --confirmed",
+    "calibration": "python -m hammer2_proofs.store.protocol.verification calibration",
+    "protocol": "python -m hammer2_proofs.store.protocol.verification protocol tree",
+    "schedules": "python -m hammer2_proofs.store.schedules",
     "findings": "python -m hammer2_oracle.selfcheck.verify.defects",
 }
 DEEP_CHECKS = [
@@ -290,7 +290,7 @@ def test_the_naive_reference_imports_only_data_definitions() -> None:
     tree = ast.parse(Path(str(naive.__file__)).read_text())
     modules = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
     assert {module for module in modules if module and module.startswith("hammer2")} == {
-        "hammer2_spec.decision.configuration", "hammer2_spec.semantics", "hammer2_spec.vocabulary",
+        "hammer2_spec.original.decision.configuration", "hammer2_spec.original.semantics", "hammer2_spec.vocabulary",
     }  # fmt: skip
     assert not any(isinstance(node, ast.Import) for node in ast.walk(tree))
 

@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 
 from hammer2_cluster.reference import operations
 from hammer2_oracle.selfcheck.verify import steps as verify
-from hammer2_proofs.contracts import symbolic_clusters
+from hammer2_proofs.original.contracts import symbolic_clusters
 from tests.support.paths import ROOT
 
 LIST = ROOT / "proofs" / "hammer2_proofs" / "results" / "contracts.toml"
@@ -78,14 +78,15 @@ def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:
     coroutines = {
         name for name in others if inspect.iscoroutinefunction(inspect.unwrap(resolve_name(f"hammer2_cluster.{name}")))
     }
-    of_whole_trees = {"decision.sync.thread.insert", "decision.sync.thread.replace"}  # their paths have no bound
-    of_the_client = {name for name in others if name.startswith(("api.", "device.queued."))}  # they need threads
+    of_whole_trees = {"upstream.sync.thread.insert", "upstream.sync.thread.replace"}  # their paths have no bound
+    # These need threads.
+    of_the_client = {name for name in others if name.startswith(("store.api.", "store.device.queued."))}
     assert len(others - coroutines - of_whole_trees - of_the_client) < len(listed().keys() - others) / 2
     assert {name for name in others - coroutines if name.startswith(("operations.", "store.", "filesystem."))} == {
-        "filesystem.voted.source_of",  # its collections have no bound
-        "operations.accessors.setmethod_check",
-        "operations.data.load_async",
-        "operations.locking.resolve",
+        "store.files.voted.source_of",  # its collections have no bound
+        "original.accessors.setmethod_check",
+        "original.data.load_async",
+        "original.locking.resolve",
     }
 
 
@@ -108,7 +109,7 @@ def test_flag_words_compute_as_integers_do(a: int, b: int, n: int) -> None:
 
 
 WITH_SHORT_TIMEOUT = (
-    "from hammer2_proofs.contracts import check; check.CONFIRM_SECONDS = check.EASY_SECONDS; check.main()"
+    "from hammer2_proofs.original.contracts import check; check.CONFIRM_SECONDS = check.EASY_SECONDS; check.main()"
 )
 
 
@@ -127,7 +128,7 @@ def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[
 
 @pytest.mark.slow
 def test_the_store_satisfies_the_slow_contracts() -> None:
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/store/test_parts.py"]
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/store/tree/test_parts.py"]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}
     done = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
@@ -145,9 +146,9 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
 )
 def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):
     shutil.copytree(ROOT / "impl", tmp_path, dirs_exist_ok=True)
-    file = tmp_path / "hammer2_cluster" / "operations" / f"{name.partition('.')[0]}.py"
+    file = tmp_path / "hammer2_cluster" / "original" / f"{name.partition('.')[0]}.py"
     file.write_text(file.read_text().replace(before, after))
-    assert f"{name}: refuted: post_fail" in run(f"operations.{name}", directory=tmp_path).stdout
+    assert f"{name}: refuted: post_fail" in run(f"original.{name}", directory=tmp_path).stdout
 
 
 class SamplePackage:

@@ -9,8 +9,8 @@ import pytest
 
 from tests.support.paths import ROOT
 
-EXPLORE = "protocol/invariants.py", "the_focus_is_valid", "hammer2_oracle explore protocol"
-RESOLVE = "decision/properties.py", "the_past_plays_no_part"
+EXPLORE = "store/protocol/invariants.py", "the_focus_is_valid", "hammer2_oracle explore protocol"
+RESOLVE = "original/decision/properties.py", "the_past_plays_no_part"
 
 
 @pytest.mark.slow
@@ -21,8 +21,13 @@ RESOLVE = "decision/properties.py", "the_past_plays_no_part"
         (*EXPLORE, "some = len({it.tid for it in s.clients})"),
         (*EXPLORE, "some = s.clients[0].no_such_field"),
         (*RESOLVE, "hammer2_oracle prove properties:_the_past", "some = [1]"),
-        (*RESOLVE, "hammer2_proofs.decision.matrix --write", "some = [1]"),
-        ("vote/check.py", "quorums_overlap", "hammer2_oracle prove --decision check quorums_overlap", "some = [1]"),
+        (*RESOLVE, "hammer2_proofs.original.decision.matrix --write", "some = [1]"),
+        (
+            "upstream/vote/check.py",
+            "quorums_overlap",
+            "hammer2_oracle prove --decision check quorums_overlap",
+            "some = [1]",
+        ),
     ],
 )
 def test_the_error_names_the_line(tmp_path, file, function, command, statement):

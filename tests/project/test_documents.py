@@ -18,14 +18,14 @@ import operations_table
 import properties
 import results
 from hammer2_oracle.cli import COMMANDS
-from hammer2_proofs.protocol import findings
-from hammer2_proofs.protocol.verification import recorded
-from hammer2_spec.decision.properties import PROPERTIES
+from hammer2_proofs.store.protocol import findings
+from hammer2_proofs.store.protocol.verification import recorded
+from hammer2_spec.original.decision.properties import PROPERTIES
 from tests.support.paths import ROOT
 
 DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("data/**/*.md")])
 LINK = re.compile(r"\]\((?!https?://)([^)\s#]*)(?:#([^)\s]*))?\)")
-SOURCE_PAGE = "repository/spec/hammer2_spec/decision/resolve.py/index.html"
+SOURCE_PAGE = "repository/spec/hammer2_spec/original/decision/resolve.py/index.html"
 
 
 def anchors(text: str) -> set[str]:
@@ -119,7 +119,7 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
     page = "docs/how-to/add-a-property.md"
     [code] = re.findall(r"(?s)```python\n(.*?)```", (ROOT / page).read_text())
     shutil.copytree(ROOT / "spec", tmp_path / "spec")
-    with (tmp_path / "spec/hammer2_spec/decision/properties.py").open("a") as file:
+    with (tmp_path / "spec/hammer2_spec/original/decision/properties.py").open("a") as file:
         file.write(code)
     check_shell_examples(page, tmp_path, PYTHONPATH=str(tmp_path / "spec"))
 
@@ -131,15 +131,17 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
         environment = os.environ | {"PYTHONPATH": f"{tmp_path}/spec:{tmp_path}/proofs"}
         return subprocess.check_output([sys.executable, *words], cwd=tmp_path, env=environment, text=True).splitlines()
 
-    [computed, _summary] = run("-m", "hammer2_proofs.decision.matrix", "--write")
+    [computed, _summary] = run("-m", "hammer2_proofs.original.decision.matrix", "--write")
     assert "a_slave_is_never_the_focus" in computed
     run("tools/properties.py")
     assert f"[{len(PROPERTIES) + 1} properties]" in (tmp_path / "README.md").read_text()
 
     # Changing a helper invalidates the rows that use it, and no others.
-    file = tmp_path / "spec/hammer2_spec/decision/properties.py"
+    file = tmp_path / "spec/hammer2_spec/original/decision/properties.py"
     file.write_text(file.read_text().replace("or second.prior < 0", "or second.prior < 1"))
-    kept = run("-c", "from hammer2_proofs.decision.stored_matrix import *; print(*unchanged_rows(), sep='\\n')")
+    kept = run(
+        "-c", "from hammer2_proofs.original.decision.stored_matrix import *; print(*unchanged_rows(), sep='\\n')"
+    )
     assert {prop.name for prop in PROPERTIES} - {*kept} == {"the_past_plays_no_part"}
 
 

@@ -85,7 +85,7 @@ def test_the_sdist_and_a_git_url_install_the_same_files_as_the_wheel(built, tmp_
 def test_released_import_paths_work_and_have_stubs(built, python):
     done = python("-c 'import hammer2_cluster.resolve as a, hammer2_proofs.induction.rule; print(a.__file__)'")
     assert Path(done.stdout.strip()).is_relative_to(built[0])
-    assert built[1][Path("hammer2_cluster/resolve.pyi")] == b"from hammer2_cluster.decision.resolve import *\n"
+    assert built[1][Path("hammer2_cluster/resolve.pyi")] == b"from hammer2_cluster.original.resolve import *\n"
 
 
 def test_every_stub_imports_a_module_of_the_wheel(built):

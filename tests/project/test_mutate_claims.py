@@ -9,7 +9,7 @@ import pytest
 
 import mutate_claims
 from hammer2_oracle.selfcheck.claims.ledger import checks
-from hammer2_spec.claims import CLAIMS
+from hammer2_spec.original.claims import CLAIMS
 from mutate_claims import removals
 
 

@@ -96,9 +96,9 @@ def test_imports_point_one_way(package: str) -> None:
     ("package", "source", "expected"),
     [
         ("hammer2_spec", "import icontract", ["icontract"]),
-        ("hammer2_spec", "def f():\n    from hammer2_cluster.decision.resolve import resolve", ["hammer2_cluster"]),
+        ("hammer2_spec", "def f():\n    from hammer2_cluster.original.resolve import resolve", ["hammer2_cluster"]),
         ("hammer2_spec", "from . import vocabulary\nimport dataclasses", []),
-        ("hammer2_cluster", "if TYPE_CHECKING:\n    import hammer2_proofs.smt.lift", ["hammer2_proofs"]),
+        ("hammer2_cluster", "if TYPE_CHECKING:\n    import hammer2_proofs.engines.smt.lift", ["hammer2_proofs"]),
         ("hammer2_proofs", "import hammer2_oracle", ["hammer2_oracle"]),
         ("hammer2_oracle", "class C:\n    import rich.table, hammer2_proofs", []),
         ("hammer2_oracle", "def f():\n    import pytest", ["pytest"]),

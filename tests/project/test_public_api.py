@@ -5,6 +5,7 @@ from importlib import import_module
 
 import pytest
 
+from hammer2_spec._compat import ALIASES
 from tests.support.paths import ROOT
 
 PAGE = (ROOT / "docs/reference/api.md").read_text()
@@ -23,9 +24,8 @@ def test_a_public_module_exports_what_the_reference_lists(name):
 
 @pytest.mark.parametrize("package", ["hammer2_proofs", "hammer2_oracle"])
 def test_a_package_names_its_public_modules(package):
-    assert {*import_module(package).__all__} == {
-        module.split(".")[1] for module in LISTED if module.startswith(f"{package}.")
-    }
+    present = {name for name in import_module(package).__all__ if f"{package}.{name}" not in ALIASES}
+    assert present == {module.split(".")[1] for module in LISTED if module.startswith(f"{package}.")}
 
 
 def test_the_reference_opens_with_the_reference_cluster():

@@ -39,15 +39,15 @@ def narrowed(module: str, *statements: str) -> list[str]:
 
 def first_run(number: int) -> list[str]:
     """Return the arguments for one of the explorer's runs."""
-    return narrowed("hammer2_proofs.protocol.verification", f"m.STANDARD = m.STANDARD[{number}:{number + 1}]")
+    return narrowed("hammer2_proofs.store.protocol.verification", f"m.STANDARD = m.STANDARD[{number}:{number + 1}]")
 
 
-DECISION = "impl/hammer2_cluster/decision/resolve.py", "nmasters >= nquorum", "nmasters > nquorum"
-CREATE = "impl/hammer2_cluster/operations/topology.py", "cluster.refs = 1", "cluster.refs = 2"
-CHECK, XOP = "impl/hammer2_cluster/decision/cluster_check.py", "impl/hammer2_cluster/decision/xop.py"
+DECISION = "impl/hammer2_cluster/original/resolve.py", "nmasters >= nquorum", "nmasters > nquorum"
+CREATE = "impl/hammer2_cluster/original/topology.py", "cluster.refs = 1", "cluster.refs = 2"
+CHECK, XOP = "impl/hammer2_cluster/upstream/cluster_check.py", "impl/hammer2_cluster/upstream/xop.py"
 C_EXAMPLE = "oracle/hammer2_oracle/harnesses/example_cluster.c"
-VOTE = ["-m", "hammer2_proofs.vote"]
-THREAD, SYNC = "impl/hammer2_cluster/decision/sync/thread.py", ["-m", "hammer2_proofs.sync"]
+VOTE = ["-m", "hammer2_proofs.upstream.vote"]
+THREAD, SYNC = "impl/hammer2_cluster/upstream/sync/thread.py", ["-m", "hammer2_proofs.upstream.sync"]
 BUGS = {
     "recorded-votes": Bug(CHECK, "flags |= NOSOFT", "flags |= 0", program("check", "check.jsonl"), " diverged"),
     "check-proofs": Bug(CHECK, "return repairs.wait_for_pending or slot", "return slot", [*VOTE, "prove"], ": refuted"),
@@ -62,7 +62,7 @@ BUGS = {
         XOP, "if gone and not flags", "if gone and flags", [*VOTE, "explore"], "Reproduce with"
     ),
     "advice": Bug(
-        "spec/hammer2_spec/vote/advice.py",
+        "spec/hammer2_spec/upstream/vote/advice.py",
         '("clear_flags",),',
         '("clear_flags", "wait_for_pending"),',
         [*VOTE, "advice"],
@@ -74,7 +74,7 @@ BUGS = {
         THREAD, "max(mine.snap, theirs.snap)", "theirs.snap", program("check", "sync.jsonl"), "tree at /"
     ),
     "recorded-real": Bug(
-        "impl/hammer2_cluster/decision/sync/disk.py",
+        "impl/hammer2_cluster/upstream/sync/disk.py",
         "or child.is_queued",
         "or True",
         program("check", "data/real/records/real-disk-public.jsonl.xz"),
@@ -82,7 +82,7 @@ BUGS = {
     ),
     "sync-orders": Bug(THREAD, "tid=0, has_space", "tid=tid, has_space", [*SYNC, "explore"], "is refuted with"),
     "sync-advice": Bug(
-        "spec/hammer2_spec/sync/findings.py",
+        "spec/hammer2_spec/upstream/sync/findings.py",
         '    ("resize",),\n',
         '    ("vote",),\n',
         [*SYNC, "advice"],
@@ -94,7 +94,8 @@ BUGS = {
     "every-small-configuration": Bug(
         *DECISION,
         narrowed(
-            "hammer2_proofs.decision.enumeration", "m.CAMPAIGNS = (m.Campaign('tiny', 2, (0,), (m.SEED,), 7824),)"
+            "hammer2_proofs.original.decision.enumeration",
+            "m.CAMPAIGNS = (m.Campaign('tiny', 2, (0,), (m.SEED,), 7824),)",
         ),
         "Reproduce with: ",
     ),
@@ -102,7 +103,7 @@ BUGS = {
     "properties": Bug(
         *DECISION,
         narrowed(
-            "hammer2_proofs.decision.matrix",
+            "hammer2_proofs.original.decision.matrix",
             "stored = m.load()",
             "stored['rows'] = stored['rows'][3:4]",
             "m.load = lambda: stored",
@@ -111,7 +112,7 @@ BUGS = {
         "a_majority_of_sound_masters_at_one_tid_is_enough: ",
     ),
     "mutation": Bug(
-        "proofs/hammer2_proofs/mutation/mutants.py",
+        "proofs/hammer2_proofs/engines/mutation/mutants.py",
         "in _functions(statement):",
         "in list(_functions(statement))[1:]:",
         program("prove", "--mutation"),
@@ -120,8 +121,8 @@ BUGS = {
     "operations": Bug(
         *CREATE,
         narrowed(
-            "hammer2_proofs.operations.__main__",
-            "import hammer2_proofs.operations.search as s",
+            "hammer2_proofs.original.operations.__main__",
+            "import hammer2_proofs.original.operations.search as s",
             "s.QUESTIONS = {}",
             "m.PROGRAMS = {'create': m.PROGRAMS['create']}",
             "m.WORLDS = {'two masters': m.WORLDS['two masters']}",
@@ -129,71 +130,78 @@ BUGS = {
         "create on ",
     ),
     "original-advice": Bug(
-        "spec/hammer2_spec/decision/advice.py",
+        "spec/hammer2_spec/original/decision/advice.py",
         '("honest_access",),',
         '("ranked_soft",),',
-        narrowed("hammer2_proofs.operations.advice", "m.GROUPS = ()", "m.RESOLVE_GROUPS = m.RESOLVE_GROUPS[:1]"),
+        narrowed(
+            "hammer2_proofs.original.operations.advice", "m.GROUPS = ()", "m.RESOLVE_GROUPS = m.RESOLVE_GROUPS[:1]"
+        ),
         "ranked_soft breaks ",
     ),
     "contracts": Bug(
-        "impl/hammer2_cluster/operations/accessors.py",
+        "impl/hammer2_cluster/original/accessors.py",
         "chain.flags &= ~flags",
         "chain.flags &= ~flags | 1 << 10",
-        ["tools/contracts.py", "operations.accessors.clr_chainflags"],
+        ["tools/contracts.py", "original.accessors.clr_chainflags"],
         "refuted",
     ),
     "survival": Bug(
-        "spec/hammer2_spec/protocol/sessions.py",
+        "spec/hammer2_spec/store/protocol/sessions.py",
         "node.promised >= client.epoch:",
         "node.promised > client.epoch:",
         narrowed(
-            "hammer2_proofs.survival.__main__", "m.PARTS = {'link': lambda update: m.prove_link(update, [(1, 2, 2)])}"
+            "hammer2_proofs.store.survival.__main__",
+            "m.PARTS = {'link': lambda update: m.prove_link(update, [(1, 2, 2)])}",
         ),
         "refuted: 1 master: Promise",
     ),
     "calibration": Bug(
-        "proofs/hammer2_proofs/explorer/calibration.py", "m.masters // 2 + 1", "m.masters // 2", first_run(1), "broken"
+        "proofs/hammer2_proofs/engines/explorer/calibration.py",
+        "m.masters // 2 + 1",
+        "m.masters // 2",
+        first_run(1),
+        "broken",
     ),
     "protocol": Bug(
-        "spec/hammer2_spec/protocol/state.py", "m.masters // 2 + 1", "m.masters // 2", first_run(3), "broken"
+        "spec/hammer2_spec/store/protocol/state.py", "m.masters // 2 + 1", "m.masters // 2", first_run(3), "broken"
     ),
     "schedules": Bug(
-        "impl/hammer2_cluster/replication/numbering.py",
+        "impl/hammer2_cluster/store/replication/numbering.py",
         "tids[client.prior_tid] + 1",
         "tids[client.prior_tid]",
         narrowed(
-            "hammer2_proofs.schedules.__main__",
+            "hammer2_proofs.store.schedules.__main__",
             "m.trial = m.never_taken = lambda *_, **__: []",
             "m.STANDARD = [m.Scenario('tiny', (('write',),), masters=2)]",
         ),
         "Reproduce with: ",
     ),
     "interleavings": Bug(
-        "impl/hammer2_cluster/store/locks.py",
+        "impl/hammer2_cluster/store/tree/locks.py",
         "or (shared and not self.is_exclusive)",
         "or not self.is_exclusive",
         narrowed(
-            "hammer2_proofs.interleavings.__main__",
+            "hammer2_proofs.original.interleavings.__main__",
             "m.STANDARD = [m.Plan(m.Bounds(faults=0), 2)]",
         ),
         "an_exclusive_lock_excludes is violated",
     ),
     "locking": Bug(
-        "spec/hammer2_spec/locking.py",
+        "spec/hammer2_spec/store/locking.py",
         "return lock._replace(stamp=new_stamp)",
         "return lock",
-        ["-m", "hammer2_proofs.protocol.locking"],
+        ["-m", "hammer2_proofs.store.protocol.locking"],
         "violated: no client uses a node that changed behind its back",
     ),
     "state-machine": Bug(
-        "impl/hammer2_cluster/store/promises.py",
+        "impl/hammer2_cluster/store/tree/promises.py",
         "epoch.to_bytes",
         "(0).to_bytes",
-        ["-m", "hammer2_proofs.stateful", "--depth", "1", "--runs", "0"],
+        ["-m", "hammer2_proofs.store.stateful", "--depth", "1", "--runs", "0"],
         "Reproduce with:",
     ),
     "findings": Bug(
-        "impl/hammer2_cluster/operations/locking.py",
+        "impl/hammer2_cluster/original/locking.py",
         "if on.semantics.cleared_access:",
         "if False:",
         narrowed(
@@ -204,10 +212,10 @@ BUGS = {
         "still fails with the repair",
     ),
     "tests": Bug(
-        "impl/hammer2_cluster/replication/tree_diff.py",
+        "impl/hammer2_cluster/store/replication/tree_diff.py",
         "self.check == entry.check != NO_CHECK",
         "True",
-        ["-m", "pytest", "-q", "-m", "claims", "tests/cluster/replication/test_resync.py", "-k", "took_the_name"],
+        ["-m", "pytest", "-q", "-m", "claims", "tests/cluster/store/replication/test_resync.py", "-k", "took_the_name"],
         "Reproduce with: ",
     ),
 }

@@ -8,7 +8,7 @@ from importlib import import_module
 
 import pytest
 
-from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.original.objects import Cluster
 from hammer2_oracle.selfcheck.claims.evidence import every_source
 from hammer2_proofs.support.paths import PACKAGES
 from hammer2_proofs.support.source_hash import syntax_of
@@ -26,9 +26,10 @@ def test_an_old_pickle_loads():
     assert pickle.loads(b"chammer2_cluster.objects\nCluster\n.") is Cluster  # noqa: S301 - a literal
 
 
-def test_an_old_path_runs_as_a_script():
-    command = [sys.executable, "-m", "hammer2_proofs.matrix", "--help"]
-    assert "--write" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
+@pytest.mark.parametrize(("old", "offered"), [("matrix", "--write"), ("sync", "explore")], ids=["module", "package"])
+def test_an_old_path_runs_as_a_script(old, offered):
+    command = [sys.executable, "-m", f"hammer2_proofs.{old}", "--help"]
+    assert offered in subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
 @pytest.mark.slow

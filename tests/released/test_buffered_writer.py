@@ -5,9 +5,9 @@ from contextlib import suppress
 
 import pytest
 
-from hammer2_cluster.filesystem.directory import NoSpaceError
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.local import Store
+from hammer2_cluster.store.files.directory import NoSpaceError
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.local import Store
 from tests.support.crash_kit import THOROUGH, SharedJournal, checked
 from tests.support.store_kit import SIZE, Files, make, memory, put, reopen
 

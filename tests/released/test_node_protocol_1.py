@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.network.node import ServedNode
+from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.network.node import ServedNode
 from tests.support.network_kit import serving
 
 decode, encode = msgspec.msgpack.decode, msgspec.msgpack.encode

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from hammer2_proofs.stateful.programs import Program
-from hammer2_proofs.stateful.scenarios import Setup
+from hammer2_proofs.store.stateful.programs import Program
+from hammer2_proofs.store.stateful.scenarios import Setup
 
 STORED = json.loads((Path(__file__).parent / "169133c" / "programs.json").read_bytes())
 

@@ -13,10 +13,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
-from hammer2_cluster.api.storage.notes import How
-from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError
-from hammer2_cluster.replication.sessions import Unwritten
-from hammer2_cluster.service import Service
+from hammer2_cluster.store.api.storage.notes import How
+from hammer2_cluster.store.files.directory import FilesystemError, NotFoundError, UnavailableError
+from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.service import Service
 from hammer2_oracle.cli.store.directory import members_in
 from tests.support.sim_kit import read_all
 from tests.support.store_command_kit import good, run

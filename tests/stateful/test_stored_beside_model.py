@@ -15,11 +15,11 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from hypothesis.stateful import run_state_machine_as_test as run_machine
 
-from hammer2_cluster.core.chain_layer import ChainLayer
-from hammer2_cluster.core.objects import Blockref, Chain, ClusterItem, Iocb
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.store.chains import StoredChains, at_once
-from hammer2_proofs.operations.chain_model import Model, NodeSpec, inode_above
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem, Iocb
+from hammer2_cluster.store.tree.chains import StoredChains, at_once
+from hammer2_proofs.original.operations.chain_model import Model, NodeSpec, inode_above
 from hammer2_spec.vocabulary import (
     INODE_BYTES,
     KEY_MAX,
@@ -31,7 +31,7 @@ from hammer2_spec.vocabulary import (
     Modify,
     Resolve,
 )
-from tests.cluster.core.test_chain_layer import NoFaults
+from tests.cluster.original.test_chain_layer import NoFaults
 from tests.support.store_kit import make, memory, problems
 
 pytestmark = pytest.mark.hypothesis

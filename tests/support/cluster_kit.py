@@ -3,34 +3,34 @@
 from collections.abc import Coroutine, Hashable, Sequence
 from typing import Any, cast
 
-from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import RetryPolicy
-from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.faults import FaultyDevice
-from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.filesystem.pfs import assemble, find_root
-from hammer2_cluster.local import LABEL
-from hammer2_cluster.operations import life_cycle
-from hammer2_cluster.replication.control import Control
-from hammer2_cluster.replication.failures import Failures, Point
-from hammer2_cluster.replication.resync import CHECKPOINT_EVERY, Resync
-from hammer2_cluster.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.replication.session_context import RECOVERIES
-from hammer2_cluster.replication.sessions import Session
-from hammer2_cluster.replication.tree_diff import elements_at
-from hammer2_cluster.runners.front_end import FrontEnd
-from hammer2_cluster.runners.node import QUEUE_LIMIT
-from hammer2_cluster.runners.sequential import Sequential
-from hammer2_cluster.runners.simulated import Simulation
-from hammer2_cluster.store.chain import StoredChain
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.inode_data import InodeData
-from hammer2_cluster.store.making import format_volume
-from hammer2_cluster.store.write_digest import Journal
-from hammer2_proofs.schedules.judge import unaccounted
-from hammer2_spec.semantics import REPAIRED_2
+from hammer2_cluster.original import life_cycle
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.device.faults import FaultyDevice
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.files.pfs import assemble, find_root
+from hammer2_cluster.store.local import LABEL
+from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.failures import Failures, Point
+from hammer2_cluster.store.replication.resync import CHECKPOINT_EVERY, Resync
+from hammer2_cluster.store.replication.resync_worker import SynchronizationThread
+from hammer2_cluster.store.replication.session_context import RECOVERIES
+from hammer2_cluster.store.replication.sessions import Session
+from hammer2_cluster.store.replication.tree_diff import elements_at
+from hammer2_cluster.store.runners.front_end import FrontEnd
+from hammer2_cluster.store.runners.node import QUEUE_LIMIT
+from hammer2_cluster.store.runners.simulated import Simulation
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import at_once
+from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.store.tree.making import format_volume
+from hammer2_cluster.store.tree.write_digest import Journal
+from hammer2_proofs.support.references import unaccounted
+from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import BrefType
 from tests.support.sim_kit import devices_with, open_on, read_all
 from tests.support.store_kit import tree_of

@@ -5,24 +5,24 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import Any
 
-from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.faults import FaultyDevice
-from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.filesystem.pfs import assemble, find_root, root_chain
-from hammer2_cluster.local import LABEL
-from hammer2_cluster.operations import life_cycle
-from hammer2_cluster.runners.front_end import FrontEnd
-from hammer2_cluster.runners.node import QUEUE_LIMIT, Node
-from hammer2_cluster.runners.sequential import Sequential
-from hammer2_cluster.runners.simulated import Event, Pick, Simulation
-from hammer2_cluster.store import lock_order
-from hammer2_cluster.store.chain import StoredChain
-from hammer2_cluster.store.chains import StoredChains, at_once
-from hammer2_cluster.store.making import open_volume
-from hammer2_cluster.store.volume_header import confirmed_tid, generations
-from hammer2_proofs.schedules.judge import unaccounted
-from hammer2_spec.semantics import REPAIRED_2
+from hammer2_cluster.original import life_cycle
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.device.faults import FaultyDevice
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.files.pfs import assemble, find_root, root_chain
+from hammer2_cluster.store.local import LABEL
+from hammer2_cluster.store.runners.front_end import FrontEnd
+from hammer2_cluster.store.runners.node import QUEUE_LIMIT, Node
+from hammer2_cluster.store.runners.simulated import Event, Pick, Simulation
+from hammer2_cluster.store.tree import lock_order
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import StoredChains, at_once
+from hammer2_cluster.store.tree.making import open_volume
+from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+from hammer2_proofs.support.references import unaccounted
+from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_kit import make, memory, put
 

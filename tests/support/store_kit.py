@@ -4,19 +4,19 @@ import itertools
 import random
 from collections.abc import Sequence
 
-from hammer2_cluster.core.objects import ClusterItem
-from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.filesystem.fsck import Problem, problems_of
-from hammer2_cluster.local import LABEL, Store
-from hammer2_cluster.store.chain import StoredChain
-from hammer2_cluster.store.chains import at_once, own
-from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.lookup import lookup, next_entry, stored
-from hammer2_cluster.store.volume import Volume
-from hammer2_cluster.store.volume_header import confirmed_tid, generations
-from hammer2_spec.semantics import REPAIRED_2, Semantics
+from hammer2_cluster.original.objects import ClusterItem
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.files.fsck import Problem, problems_of
+from hammer2_cluster.store.local import LABEL, Store
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import at_once, own
+from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.store.tree.lookup import lookup, next_entry, stored
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType, Resolve
 
 Tree = tuple[tuple[int, int, int, bytes, "Tree"], ...]

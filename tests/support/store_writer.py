@@ -8,8 +8,8 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from hammer2_cluster.core.retry import RetryPolicy
-from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.service import Service
+from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.service import Service
 from tests.support.store_command_kit import run as run_command
 from tests.support.store_kit import reopen
 

@@ -10,16 +10,16 @@ from pathlib import Path
 from typing import Any
 
 from hammer2_cluster.core.retry import fail_after
-from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.faults import Fault, Kind
-from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.filesystem.fsck import Kind as ProblemKind
-from hammer2_cluster.local import Store
-from hammer2_cluster.replication.sessions import Unwritten
-from hammer2_cluster.runners.threaded import TICK_SECONDS
-from hammer2_cluster.service import Service
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.device.faults import Fault, Kind
+from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.files.directory import NotFoundError, UnavailableError
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.files.fsck import Kind as ProblemKind
+from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.runners.threaded import TICK_SECONDS
+from hammer2_cluster.store.service import Service
 from hammer2_spec.vocabulary import PfsType
 from tests.support.clock_kit import CLOCK
 from tests.support.store_kit import Ids, problems, reopen, tree_of

@@ -5,10 +5,10 @@ from collections.abc import Callable, Mapping, Sequence
 from types import UnionType
 from typing import Any, get_args, get_origin
 
-from hammer2_cluster.core.runner import Runner
+from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.operations import OPERATIONS
-from hammer2_cluster.store.layout import MAX_RADIX, MIN_RADIX
+from hammer2_cluster.store.tree.layout import MAX_RADIX, MIN_RADIX
 from hammer2_spec.vocabulary import ChainFlag
 
 

@@ -5,17 +5,17 @@ from contextlib import suppress
 from typing import Final, Self
 
 from hammer2_cluster.core.errors import NoQuorumError, UnavailableError
-from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL, Cancelled
+from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.reference.arguments import check_number, check_switches, phase_named
 from hammer2_cluster.reference.contents import new_disks, version_in
 from hammer2_cluster.reference.file import LockedFile
 from hammer2_cluster.reference.status import Decision, Node, NodeState, decision_of, describe
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, Transaction, WouldBlockError
-from hammer2_spec.protocol.state import syncing
-from hammer2_spec.semantics import Semantics, semantics_of
+from hammer2_spec.original.semantics import Semantics, semantics_of
+from hammer2_spec.store.protocol.state import syncing
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 MAX_CLIENTS: Final = 4

@@ -6,18 +6,18 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import NotFoundError
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.filesystem.filesystem import mount
-from hammer2_cluster.filesystem.pfs import LABEL
-from hammer2_cluster.filesystem.replicas import Block, Replicas
-from hammer2_cluster.local import Store
 from hammer2_cluster.reference.disk import Disk, Image
-from hammer2_cluster.store.blockref import Entry
-from hammer2_cluster.store.chain import table_in
-from hammer2_cluster.store.chains import UUID_BYTES, dirhash
-from hammer2_cluster.store.check_codes import matches
-from hammer2_cluster.store.inode_data import TABLE_AT, InodeData
-from hammer2_cluster.store.volume_header import confirmed_tid, generations
-from hammer2_spec.semantics import REPAIRED_2
+from hammer2_cluster.store.files.filesystem import mount
+from hammer2_cluster.store.files.pfs import LABEL
+from hammer2_cluster.store.files.replicas import Block, Replicas
+from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.chain import table_in
+from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
+from hammer2_cluster.store.tree.check_codes import matches
+from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData
+from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, PfsType
 
 FILE_NAME: Final = b"file"

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from hammer2_cluster.device.device import DisconnectedError, check_block
-from hammer2_cluster.store.layout import HEADER_COUNT, MIN_VOLUME_BYTES, PROMISE_OFFSET, UNIT_BYTES, header_offset
-from hammer2_cluster.store.volume_header import SECOND_COPIES
+from hammer2_cluster.store.device.device import DisconnectedError, check_block
+from hammer2_cluster.store.tree.layout import HEADER_COUNT, MIN_VOLUME_BYTES, PROMISE_OFFSET, UNIT_BYTES, header_offset
+from hammer2_cluster.store.tree.volume_header import SECOND_COPIES
 
 _ZEROS: Final = bytes(UNIT_BYTES)
 _HEADERS: Final = frozenset(header_offset(slot) for slot in range(HEADER_COUNT))

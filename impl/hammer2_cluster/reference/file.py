@@ -9,19 +9,19 @@ from typing import Any, Final, Self
 from icontract import ViolationError
 
 from hammer2_cluster.core.errors import NoQuorumError
-from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.filesystem.directory import edit_inode
-from hammer2_cluster.operations.locking import unlock
-from hammer2_cluster.operations.modifying import modify
+from hammer2_cluster.original.locking import unlock
+from hammer2_cluster.original.modifying import modify
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference.arguments import bind
 from hammer2_cluster.reference.contents import FILE_NAME, data_in
 from hammer2_cluster.reference.operations import WRITING
 from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.transaction import LockState, Transaction
-from hammer2_cluster.runners.sequential import Sequential
-from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
-from hammer2_spec.semantics import REPAIRED_2
+from hammer2_cluster.store.files.directory import edit_inode
+from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
+from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, OpFlag
 
 

@@ -7,8 +7,7 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from hammer2_cluster.core.objects import Chain, Cluster, Inode
-from hammer2_cluster.operations.accessors import (
+from hammer2_cluster.original.accessors import (
     bref,
     clr_chainflags,
     isunlinked,
@@ -19,13 +18,14 @@ from hammer2_cluster.operations.accessors import (
     setmethod_check,
     type,
 )
-from hammer2_cluster.operations.data import load_async, rdata, wdata
-from hammer2_cluster.operations.life_cycle import copy, drop, from_chain, ref, wait
-from hammer2_cluster.operations.locking import lock, resolve, unlock
-from hammer2_cluster.operations.lookups import lookup, lookup_done, lookup_init, next, parent
-from hammer2_cluster.operations.modifying import modify, modify_ip, modsync, resize
-from hammer2_cluster.operations.snapshot import snapshot
-from hammer2_cluster.operations.topology import create, delete, rename
+from hammer2_cluster.original.data import load_async, rdata, wdata
+from hammer2_cluster.original.life_cycle import copy, drop, from_chain, ref, wait
+from hammer2_cluster.original.locking import lock, resolve, unlock
+from hammer2_cluster.original.lookups import lookup, lookup_done, lookup_init, next, parent
+from hammer2_cluster.original.modifying import modify, modify_ip, modsync, resize
+from hammer2_cluster.original.objects import Chain, Cluster, Inode
+from hammer2_cluster.original.snapshot import snapshot
+from hammer2_cluster.original.topology import create, delete, rename
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Delete, Insert, Lookup, Modify, Resolve
 
 __all__ = [

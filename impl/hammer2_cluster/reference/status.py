@@ -5,13 +5,13 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import NamedTuple
 
-from hammer2_cluster.core.objects import Cluster
-from hammer2_cluster.operations.locking import type_of
-from hammer2_cluster.operations.membership import believed, decide_anew
-from hammer2_cluster.runners.sequential import Sequential
-from hammer2_cluster.store.chains import StoredChains
-from hammer2_cluster.store.promises import EPOCH_BITS
-from hammer2_spec.semantics import Semantics
+from hammer2_cluster.original.locking import type_of
+from hammer2_cluster.original.membership import believed, decide_anew
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.store.tree.chains import StoredChains
+from hammer2_cluster.store.tree.promises import EPOCH_BITS
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
 

@@ -11,18 +11,18 @@ from functools import partial
 from itertools import count
 from typing import Any, Final
 
-from hammer2_cluster.filesystem.replicas import Copies
 from hammer2_cluster.reference.disk import Disk
-from hammer2_cluster.replication.actions import Action
-from hammer2_cluster.replication.engine import Client, Engine
-from hammer2_cluster.replication.resync import Resync, is_out_of_sync
-from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
-from hammer2_cluster.replication.sources import Sources
-from hammer2_cluster.replication.tree_copy import Progress
-from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.runners.simulated import Stuck
-from hammer2_cluster.store.chains import UUID_BYTES
-from hammer2_spec.semantics import Semantics
+from hammer2_cluster.store.files.replicas import Copies
+from hammer2_cluster.store.replication.actions import Action
+from hammer2_cluster.store.replication.engine import Client, Engine
+from hammer2_cluster.store.replication.resync import Resync, is_out_of_sync
+from hammer2_cluster.store.replication.snapshot_copy import SnapshotCopy
+from hammer2_cluster.store.replication.sources import Sources
+from hammer2_cluster.store.replication.tree_copy import Progress
+from hammer2_cluster.store.runners.inline import Inline
+from hammer2_cluster.store.runners.simulated import Stuck
+from hammer2_cluster.store.tree.chains import UUID_BYTES
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import Error
 
 MAX_ROUNDS: Final = 10_000

@@ -9,18 +9,18 @@ from collections.abc import Awaitable, Callable
 from enum import StrEnum
 from typing import Any, Final
 
-from hammer2_cluster.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.core.errors import UnavailableError
-from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.core.retry import FAIL, Cancelled
-from hammer2_cluster.filesystem.directory import lock_again, must_have_answered, trusted
-from hammer2_cluster.operations.locking import unlock
-from hammer2_cluster.operations.lookups import lookup, lookup_done
+from hammer2_cluster.original.locking import unlock
+from hammer2_cluster.original.lookups import lookup, lookup_done
+from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.contents import FILE_NAME
 from hammer2_cluster.reference.stepping import SteppedEngine
-from hammer2_cluster.replication.sessions import LOST, Unwritten
-from hammer2_cluster.store.chains import dirhash
+from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.store.files.directory import lock_again, must_have_answered, trusted
+from hammer2_cluster.store.replication.sessions import LOST, Unwritten
+from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_spec.vocabulary import Lookup
 
 Command = Callable[[], Awaitable[Any]]

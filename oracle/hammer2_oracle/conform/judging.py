@@ -11,13 +11,13 @@ from enum import Enum
 from itertools import product
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.conform.port.examination import Failed, Reply, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, answer
 from hammer2_oracle.decision.rules import broken, rules
-from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict
-from hammer2_spec.semantics import BASES, REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.original.semantics import BASES, REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
 
 DECISION_REPAIRS: Final = (*RESOLVE_REPAIRS, "counted_masters")
 

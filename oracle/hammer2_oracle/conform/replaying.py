@@ -28,7 +28,7 @@ from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_proofs.vote.evaluation import decision_of
+from hammer2_proofs.upstream.vote.evaluation import decision_of
 
 TRIES: Final = 20
 """The number of attempts for an intermittent failure."""

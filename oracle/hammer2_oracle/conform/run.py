@@ -24,8 +24,8 @@ from hammer2_oracle.conform.port.messages import Answer, Introduction
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.resolve.shrinking import smallest as smallest_decision
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.decision.configuration import Configuration
-from hammer2_spec.semantics import Semantics, parse
+from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.original.semantics import Semantics, parse
 
 __all__ = ["Plan", "Report", "run_conformance"]
 

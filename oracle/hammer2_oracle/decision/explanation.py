@@ -6,13 +6,13 @@ Rules of the original are cited by line, and rules of a repair by its name.
 import re
 from typing import Final, NamedTuple
 
-from hammer2_cluster.decision.resolve import pfs_type, quorum, resolve, votes_for
+from hammer2_cluster.original.resolve import pfs_type, quorum, resolve, votes_for
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.decision.configuration import Configuration, Outcome, Quorum, Slot, Verdict
-from hammer2_spec.decision.master_count import with_raised_count
-from hammer2_spec.decision.notation import format_focus
-from hammer2_spec.decision.resolve import majority
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.decision.configuration import Configuration, Outcome, Quorum, Slot, Verdict
+from hammer2_spec.original.decision.master_count import with_raised_count
+from hammer2_spec.original.decision.notation import format_focus
+from hammer2_spec.original.decision.resolve import majority
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, Error, PfsType
 
 KKASSERTS: Final = {

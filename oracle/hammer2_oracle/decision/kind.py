@@ -10,14 +10,14 @@ from typing import Final
 
 import msgspec
 
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decisions import Decision
 from hammer2_oracle.decision.record import OUTCOMES, Vector, path_name
 from hammer2_oracle.records.kinds import Contradiction, Difference, RecordKind
 from hammer2_proofs.support.optional import missing
-from hammer2_spec.decision.configuration import Verdict
-from hammer2_spec.decision.notation import draw as draw_slots
-from hammer2_spec.decision.notation import format_flags, format_focus, format_nmasters
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.decision.configuration import Verdict
+from hammer2_spec.original.decision.notation import draw as draw_slots
+from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters
+from hammer2_spec.original.semantics import Semantics
 
 FEW: Final = 500
 """Up to this many vectors, CPython finishes before numba would have loaded."""
@@ -56,7 +56,7 @@ def compiled_suspects(vectors: Sequence[Vector], decision: Decision, semantics: 
     """Return the compiled verdict for each vector that differs from it."""
     import numpy as np
 
-    from hammer2_proofs.decision import kernel
+    from hammer2_proofs.original.decision import kernel
 
     answers = kernel.decide_all([vector.configuration for vector in vectors], semantics, decision.implementation)
     recorded = np.array(

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.decision.registry import SYNC
+from hammer2_cluster.decisions import SYNC
 from hammer2_oracle.findings.advice import ONLY_IN_A_SET
 from hammer2_oracle.findings.entry import Again, Entry, Evidence, Kind, Section
 from hammer2_oracle.findings.real.changes import CHANGES

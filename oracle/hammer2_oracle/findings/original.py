@@ -1,9 +1,9 @@
 """The F findings: defects in resolve and the operations of the 2015 code.
 
-This module joins the texts in ``hammer2_spec.findings`` with their counterexamples, for the command ``findings`` and
-the manual. Those of ``resolve`` come from the *matrix*, the stored table of properties against repairs. Those of the
-operations are stored traces. Each defect is shown with all repairs but its own, so that no other defect can be the
-cause.
+This module joins the texts in ``hammer2_spec.original.findings`` with their counterexamples, for the command
+``findings`` and the manual. Those of ``resolve`` come from the *matrix*, the stored table of properties against
+repairs. Those of the operations are stored traces. Each defect is shown with all repairs but its own, so that no other
+defect can be the cause.
 """
 
 import shlex
@@ -20,15 +20,23 @@ from hammer2_oracle.findings.sections import affected_properties, introduction, 
 from hammer2_oracle.operations.counterexamples import MAX_BAD, STORED, evidence
 from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.decision import stored_matrix
-from hammer2_proofs.decision.examples import Example, drawn, judge
-from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.operations.search import Case
-from hammer2_spec.decision.advice import GROUPS
-from hammer2_spec.decision.configuration import FOREIGN
-from hammer2_spec.decision.properties import PROPERTIES, AnyProperty
-from hammer2_spec.findings import FINDINGS, Finding
-from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, VERSION_2_REPAIRS, Semantics, all_but, describe
+from hammer2_proofs.original.decision import stored_matrix
+from hammer2_proofs.original.decision.examples import Example, drawn, judge
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Case
+from hammer2_spec.original.decision.advice import GROUPS
+from hammer2_spec.original.decision.configuration import FOREIGN
+from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty
+from hammer2_spec.original.findings import FINDINGS, Finding
+from hammer2_spec.original.semantics import (
+    REPAIRED,
+    RESOLVE_REPAIRS,
+    SEED,
+    VERSION_2_REPAIRS,
+    Semantics,
+    all_but,
+    describe,
+)
 from hammer2_spec.vocabulary import PfsType
 
 
@@ -41,7 +49,7 @@ class Shown(NamedTuple):
 
 
 def _regenerate_command() -> str:
-    return f"{python()} -m hammer2_proofs.decision.matrix --write"
+    return f"{python()} -m hammer2_proofs.original.decision.matrix --write"
 
 
 def current_matrix() -> dict[str, Any]:
@@ -184,8 +192,8 @@ class _InResolve(_Original):
         return [*drawn(*(broken_in_the_original(stored, self.finding) or broken_without(stored, self.finding)[0]))]
 
     def search(self) -> Again:
-        from hammer2_proofs.decision.matrix import FEW
-        from hammer2_proofs.decision.property_proofs import Search
+        from hammer2_proofs.original.decision.matrix import FEW
+        from hammer2_proofs.original.decision.property_proofs import Search
 
         shown = broken_without(current_matrix(), self.finding)[0]
         if Search(shown.prop, shown.semantics).smallest(FEW) != shown.example:

@@ -17,14 +17,14 @@ from hammer2_cluster.core.program import program, python
 from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section
 from hammer2_oracle.findings.sections import affected_properties, findings_needed_by, introduction, links, reproduction
 from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.protocol import findings as protocol_findings
-from hammer2_proofs.protocol.findings import HOLDS, ORIGINAL_DEPTH
-from hammer2_proofs.protocol.models import MECHANISMS_OF
-from hammer2_spec.findings import Finding
-from hammer2_spec.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding
-from hammer2_spec.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
-from hammer2_spec.protocol.model import DESCRIPTIONS
-from hammer2_spec.protocol.tree_model import DESCRIPTIONS as TREE_WHY
+from hammer2_proofs.store.protocol import findings as protocol_findings
+from hammer2_proofs.store.protocol.findings import HOLDS, ORIGINAL_DEPTH
+from hammer2_proofs.store.protocol.models import MECHANISMS_OF
+from hammer2_spec.original.findings import Finding
+from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding
+from hammer2_spec.store.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
+from hammer2_spec.store.protocol.model import DESCRIPTIONS
+from hammer2_spec.store.protocol.tree_model import DESCRIPTIONS as TREE_WHY
 from hammer2_spec.transition_system import Model, for_display, stable_name
 
 COLUMN: Final = 25
@@ -116,8 +116,8 @@ def drawn(row: Row) -> Iterator[str]:
 
 
 def _changed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]], along: list[Any]) -> Iterator[str]:
-    from hammer2_proofs.explorer.table import RENUMBERED
-    from hammer2_proofs.explorer.trace import changes, shown, titled
+    from hammer2_proofs.engines.explorer.table import RENUMBERED
+    from hammer2_proofs.engines.explorer.trace import changes, shown, titled
 
     def describe_step(title: str, before: Any, after: Any) -> list[str]:  # noqa: ANN401 - states of any model
         what = ", ".join(
@@ -239,9 +239,9 @@ class _InTheProtocol(Entry):
         return {"decision": self.decision, "finding": as_object(self.number, self.row)}
 
     def search(self) -> Again:
-        from hammer2_proofs.explorer.progress import check
-        from hammer2_proofs.explorer.report import traces
-        from hammer2_proofs.explorer.search import search
+        from hammer2_proofs.engines.explorer.progress import check
+        from hammer2_proofs.engines.explorer.report import traces
+        from hammer2_proofs.engines.explorer.search import search
 
         row = self.row
         stuck = row["standing"] == protocol_findings.STUCK
@@ -265,7 +265,7 @@ def _entries() -> list[Entry]:
 
 
 def _staleness() -> str:
-    again = f"{python()} -m hammer2_proofs.protocol.ablations --write"
+    again = f"{python()} -m hammer2_proofs.store.protocol.ablations --write"
     warning = f"{protocol_findings.STORED.name} is out of date. Regenerate it with: {again}"
     return "" if protocol_findings.is_current() else warning
 

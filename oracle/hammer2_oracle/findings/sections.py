@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterator, Mapping
 
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle.findings.entry import Evidence, Section, efforts, needs
-from hammer2_spec.claims import CLAIMS
-from hammer2_spec.findings import Finding
-from hammer2_spec.literal_findings import LiteralFinding
+from hammer2_spec.original.claims import CLAIMS
+from hammer2_spec.original.findings import Finding
+from hammer2_spec.original.literal_findings import LiteralFinding
 from hammer2_spec.transition_system import for_display
 
 

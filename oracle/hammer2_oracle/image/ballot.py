@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.pfs import Entry
 from hammer2_oracle.image.tree import Node, Scope
-from hammer2_spec.vote import calls
-from hammer2_spec.vote.constants import ECHECK, EDEADLK, EINPROGRESS, EIO, ENOENT, INVALID, OK, PFSBOUNDARY
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_spec.upstream.vote import calls
+from hammer2_spec.upstream.vote.constants import ECHECK, EDEADLK, EINPROGRESS, EIO, ENOENT, INVALID, OK, PFSBOUNDARY
+from hammer2_spec.upstream.vote.repairs import Repairs
 
 CODES: Final = {
     OK: "OK",
@@ -49,7 +49,7 @@ class Answer(NamedTuple):
 
 def look_up(copies: Sequence[Copy], types: Sequence[int], nmasters: int, repairs: Repairs) -> Answer:
     """Collect the answers of all nodes, none of which is late. A bad block of a file counts against its inode."""
-    from hammer2_cluster.decision.vote import scan
+    from hammer2_cluster.upstream.vote import scan
 
     rounds = [[_feed(copy.entry.node if copy.entry else None, copy.damage) for copy in copies]]
     if any(copy.dirent for copy in copies):

@@ -17,8 +17,8 @@ from hammer2_oracle.image.membership import Membership, membership
 from hammer2_oracle.image.partitions import Location
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
 from hammer2_oracle.image.reader import Image
-from hammer2_spec.vote.constants import VOTERS
-from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM
+from hammer2_spec.upstream.vote.constants import VOTERS
+from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM
 
 KINDS: Final = {
     "conflict": "equal tids, different content",

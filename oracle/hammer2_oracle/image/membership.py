@@ -13,8 +13,8 @@ from hammer2_oracle.image.errors import ImageError
 from hammer2_oracle.image.pfs import Pfs
 from hammer2_oracle.image.reader import Image
 from hammer2_oracle.terminal.words import counted
+from hammer2_spec.upstream.vote.constants import MASTER, VOTERS
 from hammer2_spec.vocabulary import MAXCLUSTER
-from hammer2_spec.vote.constants import MASTER, VOTERS
 
 
 class Membership(NamedTuple):

@@ -31,7 +31,7 @@ from hammer2_oracle.image.layout import (
     Inode,
 )
 from hammer2_oracle.image.volume import Volume
-from hammer2_spec.vote.constants import EIO
+from hammer2_spec.upstream.vote.constants import EIO
 
 DEPTH_LIMIT: Final = 128
 CACHED_TABLES: Final = 128

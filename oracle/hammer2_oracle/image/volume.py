@@ -31,7 +31,7 @@ from hammer2_oracle.image.layout import (
     crc32c,
 )
 from hammer2_oracle.image.partitions import locate
-from hammer2_spec.vote.constants import ECHECK, EIO
+from hammer2_spec.upstream.vote.constants import ECHECK, EIO
 
 
 def _sha192(data: bytes) -> bytes:

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from msgspec import UNSET
 
-from hammer2_cluster.core.objects import Chain, Cluster, Inode
+from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_oracle.operations.record import CHAIN_FIELDS, ChainChange, ChainRecord, ClusterRecord, Runs, State
 from hammer2_oracle.operations.recorded import number, pack
 from hammer2_spec.vocabulary import INODE_BYTES

@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.operations.recorder import record_case
-from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.operations.search import Counterexample, Coverage, cases, search
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Counterexample, Coverage, cases, search
 from hammer2_proofs.support.paths import DATA
-from hammer2_spec.findings import FINDINGS
-from hammer2_spec.semantics import all_but
+from hammer2_spec.original.findings import FINDINGS
+from hammer2_spec.original.semantics import all_but
 
 STORED: Final = DATA / "findings" / "operations.jsonl"
 """One trace for each repair, recorded with all other repairs in force."""

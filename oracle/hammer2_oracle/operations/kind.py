@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decisions import Decision
 from hammer2_oracle.operations import record
 from hammer2_oracle.operations.picture import draw as draw_clusters
 from hammer2_oracle.operations.picture import draw_chain
@@ -19,7 +19,7 @@ from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.operations.trace_references import require_whole
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics
 
 
 def decode(line: bytes) -> Trace:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from hammer2_cluster.core.objects import Chain, Cluster
+from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, PfsType, names_of
 

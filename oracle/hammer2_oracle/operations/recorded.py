@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
+from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_oracle.operations.record import (
     Adjreadcounter,
     AnyCall,

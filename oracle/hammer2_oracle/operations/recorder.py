@@ -12,17 +12,17 @@ from typing import Any, Final, TypeAlias, cast
 
 from msgspec import UNSET, structs
 
-from hammer2_cluster.core.chain_layer import ChainLayer
-from hammer2_cluster.core.objects import Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.changes import Watch, cluster_record, look, written
 from hammer2_oracle.operations.recorded import VDIR, blockref_record, number
 from hammer2_oracle.operations.results import loaded, outcome_of, result_record
-from hammer2_proofs.operations.chain_model import Misuse
-from hammer2_proofs.operations.client import Client, Violation
-from hammer2_proofs.operations.judge import LoggingRunner
-from hammer2_proofs.operations.search import Case, Script
-from hammer2_spec.semantics import Semantics
+from hammer2_proofs.original.operations.chain_model import Misuse
+from hammer2_proofs.original.operations.client import Client, Violation
+from hammer2_proofs.original.operations.judge import LoggingRunner
+from hammer2_proofs.original.operations.search import Case, Script
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 Any_: TypeAlias = Any

@@ -11,11 +11,11 @@ from typing import Any, Final, TypeAlias
 from icontract import ViolationError
 from msgspec import UNSET, Struct
 
-from hammer2_cluster.core.objects import Cluster, Inode, Iocb
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, topology
-from hammer2_cluster.operations.snapshot import snapshot
-from hammer2_cluster.runners.sequential import Sequential
+from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original.objects import Cluster, Inode, Iocb
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.original.snapshot import snapshot
 from hammer2_oracle.operations.changes import Watch
 from hammer2_oracle.operations.record import (
     STEPS,
@@ -27,7 +27,7 @@ from hammer2_oracle.operations.record import (
 )
 from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
 from hammer2_oracle.operations.results import loaded, outcome_of, result_record
-from hammer2_spec.semantics import SEED, Semantics
+from hammer2_spec.original.semantics import SEED, Semantics
 
 Args: TypeAlias = Any
 """A strict record whose class depends on the operation."""

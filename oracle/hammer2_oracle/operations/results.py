@@ -11,7 +11,7 @@ from typing import Any, Final
 from icontract import ViolationError
 from msgspec import UNSET
 
-from hammer2_cluster.core.objects import Chain, Cluster, Iocb
+from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_oracle.operations.record import OPERATIONS, CreateResult, FoundResult, LoadResult
 from hammer2_oracle.operations.recorded import blockref_record, number
 

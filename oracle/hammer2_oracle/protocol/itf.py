@@ -26,7 +26,7 @@ from hammer2_oracle.protocol.record import (
     Value,
     require_whole,
 )
-from hammer2_spec.protocol.state import ALTERNATIVES, MECHANISMS, SEQUENCES, UNLIMITED, Phase, Setup, State
+from hammer2_spec.store.protocol.state import ALTERNATIVES, MECHANISMS, SEQUENCES, UNLIMITED, Phase, Setup, State
 
 ACTION: Final = "action"
 TITLE: Final = re.compile(r"([A-Za-z]+)(?:\(([0-9]{1,9}(?:, [0-9]{1,9})*)\))?")
@@ -176,8 +176,8 @@ def _paths(state: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
 
 def export(trace: ProtocolTrace) -> dict[str, Any]:
     """Convert a trace to an ITF object with all variables. Raise ValueError for an unspecified or disabled action."""
-    from hammer2_proofs.explorer import itf
-    from hammer2_proofs.explorer.trace import Step, Trace
+    from hammer2_proofs.engines.explorer import itf
+    from hammer2_proofs.engines.explorer.trace import Step, Trace
 
     rules = Rules(trace.cluster)
     steps = []

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from textwrap import wrap
 from typing import Final
 
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decisions import Decision
 from hammer2_oracle.protocol.following import MAX_STATES, Rules, Stop, follow
 from hammer2_oracle.protocol.notation import plain
 from hammer2_oracle.protocol.record import Event, ProtocolTrace, decode
@@ -24,7 +24,7 @@ from hammer2_oracle.protocol.verdict import (
 )
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics
 
 WIDTH: Final = 110
 INDENT: Final = "    "

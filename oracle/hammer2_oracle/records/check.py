@@ -10,14 +10,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, cast
 
-from hammer2_cluster.decision.registry import SYNC, VOTES, Decision, Vote
+from hammer2_cluster.decisions import SYNC, VOTES, Decision, Vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.status import ExitStatus, worst
-from hammer2_spec.semantics import SEED, Semantics, is_repaired
-from hammer2_spec.sync import repairs as of_sync
-from hammer2_spec.vote import repairs as of_vote
+from hammer2_spec.original.semantics import SEED, Semantics, is_repaired
+from hammer2_spec.upstream.sync import repairs as of_sync
+from hammer2_spec.upstream.vote import repairs as of_vote
 
 Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs
 

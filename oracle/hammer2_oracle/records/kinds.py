@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from hammer2_cluster.decision.registry import SEED_DECISION
+from hammer2_cluster.decisions import SEED_DECISION
 from hammer2_oracle.records.framing import LOG_LINE, json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable, key_twice
 

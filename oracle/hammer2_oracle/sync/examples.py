@@ -1,8 +1,8 @@
 """The stored runs of the findings, and their drawings.
 
-These are the counterexamples for the defects of upstream's resynchronization, which ``hammer2_proofs.sync.examples``
-finds. The *own* node is the one whose thread runs. A drawing reruns the case, and groups the thread's log by *request*:
-it asks the other nodes about an inode, or scans that inode's children.
+These are the counterexamples for the defects of upstream's resynchronization, which
+``hammer2_proofs.upstream.sync.examples`` finds. The *own* node is the one whose thread runs. A drawing reruns the case,
+and groups the thread's log by *request*: it asks the other nodes about an inode, or scans that inode's children.
 """
 
 import textwrap
@@ -10,16 +10,16 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Final
 
-from hammer2_cluster.decision.sync.thread import synchronize
+from hammer2_cluster.upstream.sync.thread import synchronize
 from hammer2_oracle.sync.records import DECODER, SyncRecord
 from hammer2_proofs.support.paths import DATA
-from hammer2_proofs.sync.examples import evidence
-from hammer2_proofs.sync.worlds import with_limit
-from hammer2_spec.sync.findings import Finding
-from hammer2_spec.sync.notation import code_name, entry_text, event_text, inode_name, tree_lines
-from hammer2_spec.sync.repairs import Repairs
-from hammer2_spec.sync.runs import Case, LogEntry
-from hammer2_spec.vote.constants import ENOENT, MASTER, OK
+from hammer2_proofs.upstream.sync.examples import evidence
+from hammer2_proofs.upstream.sync.worlds import with_limit
+from hammer2_spec.upstream.sync.findings import Finding
+from hammer2_spec.upstream.sync.notation import code_name, entry_text, event_text, inode_name, tree_lines
+from hammer2_spec.upstream.sync.repairs import Repairs
+from hammer2_spec.upstream.sync.runs import Case, LogEntry
+from hammer2_spec.upstream.vote.constants import ENOENT, MASTER, OK
 
 STORED: Final = DATA / "findings" / "sync.jsonl"
 SHOWN: Final = 12

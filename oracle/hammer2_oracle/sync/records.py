@@ -12,10 +12,10 @@ from msgspec.structs import astuple
 
 from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
 from hammer2_oracle.vote.records import Strict
-from hammer2_spec.sync.assumptions import enough_requests
-from hammer2_spec.sync.runs import DATA, DIRENT, QUEUE, Case, End, Event, LogEntry, Outcome, Tree
+from hammer2_spec.upstream.sync.assumptions import enough_requests
+from hammer2_spec.upstream.sync.runs import DATA, DIRENT, QUEUE, Case, End, Event, LogEntry, Outcome, Tree
+from hammer2_spec.upstream.vote.constants import INODE, TOP
 from hammer2_spec.vocabulary import MAXCLUSTER
-from hammer2_spec.vote.constants import INODE, TOP
 
 MAX_DEPTH: Final = 32
 """Levels below a root, or below a written chain."""

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from hammer2_cluster.core.streams import write_all
-from hammer2_cluster.device.file import copy_access, sync_directory, sync_file
+from hammer2_cluster.store.device.file import copy_access, sync_directory, sync_file
 
 _DESCRIPTOR: Final = re.compile(r"(?:/dev|/proc/(?P<process>[0-9]+)(?:/task/[0-9]+)?)/fd/(?P<number>[0-9]{1,9})")
 _MAX_LINKS: Final = 40

@@ -14,11 +14,11 @@ from typing import Any, Final, TypeAlias, TypeVar
 import click
 
 from hammer2_cluster.core.program import NAME, pasted
-from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, SYNC, VOTES, Decision, Vote
+from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, SYNC, VOTES, Decision, Vote
 from hammer2_oracle.terminal.words import escaped, shortened
-from hammer2_spec.semantics import Semantics, describe, parse
-from hammer2_spec.sync import repairs as of_sync
-from hammer2_spec.vote import repairs as of_vote
+from hammer2_spec.original.semantics import Semantics, describe, parse
+from hammer2_spec.upstream.sync import repairs as of_sync
+from hammer2_spec.upstream.vote import repairs as of_vote
 
 F = TypeVar("F", bound=Callable[..., Any])
 Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs

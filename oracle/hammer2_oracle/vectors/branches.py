@@ -12,16 +12,16 @@ from functools import cache
 from inspect import isfunction
 from typing import Any, Final
 
-import hammer2_spec.decision.resolve
+import hammer2_spec.original.decision.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.records.branch_coverage import HOOK, Conditions
-from hammer2_proofs.operations.mutation import code_of, coverage_of, ways_through
-from hammer2_proofs.operations.probes import Place, Way
-from hammer2_proofs.protocol.folding import called, folded
+from hammer2_proofs.original.operations.mutation import code_of, coverage_of, ways_through
+from hammer2_proofs.original.operations.probes import Place, Way
+from hammer2_proofs.store.protocol.folding import called, folded
 from hammer2_proofs.support.rebinding import rebound
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, Semantics
 
 NO_GOOD_SLAVE: Final = "sound_votes: where there is a quorum there is a master without error at its tid"
 UNREACHABLE: Final[Mapping[tuple[str, bool], Mapping[str, str]]] = {
@@ -73,7 +73,7 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
 def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[str, Any]:
     """Return the branch coverage of the specification of resolve under one semantics."""
     conditions = Conditions()
-    module = hammer2_spec.decision.resolve
+    module = hammer2_spec.original.decision.resolve
     switches = semantics._asdict()
     functions = {
         name: member
@@ -158,7 +158,7 @@ def operation_branches(traces: Sequence[Trace], semantics: Semantics) -> dict[st
 
 @cache
 def _lines(module: str) -> list[str]:
-    return inspect.getsource(importlib.import_module(f"hammer2_cluster.operations.{module}")).splitlines()
+    return inspect.getsource(importlib.import_module(f"hammer2_cluster.original.{module}")).splitlines()
 
 
 def _line(where: Place) -> str:

@@ -12,13 +12,13 @@ import click
 import msgspec
 
 from hammer2_cluster.core.program import NAME, from_here, pasted
-from hammer2_cluster.decision.registry import Decision, Vote
+from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.records.check import check
 from hammer2_oracle.terminal.progress import Silent
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
-from hammer2_spec.semantics import Semantics, parse
+from hammer2_spec.original.semantics import Semantics, parse
 
 
 def run(directory: Path, receipt_file: Path, decision: Decision | Vote) -> ExitStatus:

@@ -26,13 +26,13 @@ from hammer2_oracle.operations.recorder import record_case
 from hammer2_oracle.operations.replay import Replay, check_trace
 from hammer2_oracle.operations.results import CONTRACT
 from hammer2_oracle.vectors.branches import every_way, reasons
-from hammer2_proofs.operations.chain_model import NodeSpec
-from hammer2_proofs.operations.probes import Way, note_ways
-from hammer2_proofs.operations.programs import PROGRAMS
-from hammer2_proofs.operations.search import Case, Coverage, World, runs
+from hammer2_proofs.original.operations.chain_model import NodeSpec
+from hammer2_proofs.original.operations.probes import Way, note_ways
+from hammer2_proofs.original.operations.programs import PROGRAMS
+from hammer2_proofs.original.operations.search import Case, Coverage, World, runs
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_proofs.support.paths import DATA
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Error
 
 RARE: Final = [

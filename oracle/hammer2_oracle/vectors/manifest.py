@@ -17,7 +17,7 @@ from msgspec import Meta, Struct
 from hammer2_oracle.protocol.scenarios import Size
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
 from hammer2_oracle.vectors.sets import Kind, Part
-from hammer2_spec.semantics import Semantics, describe
+from hammer2_spec.original.semantics import Semantics, describe
 
 FILE: Final = "manifest.json"
 Count = Annotated[int, Meta(ge=0)]

@@ -30,8 +30,8 @@ from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
-from hammer2_spec.decision.configuration import Outcome, Verdict
-from hammer2_spec.semantics import Semantics, parse
+from hammer2_spec.original.decision.configuration import Outcome, Verdict
+from hammer2_spec.original.semantics import Semantics, parse
 
 UNDEFINED: Final = "undefined in the original, and done otherwise"
 PARTS: Final = {"resolve vector": "resolve", "operation trace": "operations"}

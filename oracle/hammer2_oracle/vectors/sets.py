@@ -16,7 +16,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeAlias
 import msgspec
 from msgspec import UNSET, structs
 
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.conform.operation.checker import performances
 from hammer2_oracle.conform.operation.generation import every_case
 from hammer2_oracle.conform.resolve import campaigns
@@ -28,8 +28,8 @@ from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.protocol.scenarios import Size, edited_scenarios, right_coverage, scenarios, wrong_coverage
 from hammer2_oracle.vectors.branches import decision_branches, operation_branches
 from hammer2_oracle.vectors.covering_traces import RARE, alone, covering_operations, covering_recordings, covering_runs
-from hammer2_spec.decision.configuration import FOREIGN, Configuration, Outcome
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome
+from hammer2_spec.original.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag
 
 Kind: TypeAlias = Literal["resolve vector", "operation trace", "protocol trace"]

@@ -10,17 +10,17 @@ from contextlib import AbstractContextManager
 from itertools import islice
 from typing import Final
 
-import hammer2_spec.decision.resolve
+import hammer2_spec.original.decision.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.decision.rules import broken
-from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.mutation.runner import run_mutants
-from hammer2_proofs.mutation.score import MutantResult, MutationScore, Outcome
-from hammer2_proofs.operations.probes import text_of
-from hammer2_proofs.operations.specialised import Code
+from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.engines.mutation.runner import run_mutants
+from hammer2_proofs.engines.mutation.score import MutantResult, MutationScore, Outcome
+from hammer2_proofs.original.operations.probes import text_of
+from hammer2_proofs.original.operations.specialised import Code
 from hammer2_proofs.support.cpu_timer import cpu_limit
-from hammer2_spec.decision.configuration import Configuration, Verdict
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.decision.configuration import Configuration, Verdict
+from hammer2_spec.original.semantics import Semantics
 
 CPU_SECONDS: Final = 2.0
 """The time limit for one mutant. A mutant that exceeds it is not killed."""
@@ -38,14 +38,14 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
     A survivor may be equivalent to the specification.
     """
     asked = [(vector.configuration, vector.answer) for vector in vectors]
-    code = Code({"resolve": text_of(hammer2_spec.decision.resolve)}, semantics, ["resolve"])
+    code = Code({"resolve": text_of(hammer2_spec.original.decision.resolve)}, semantics, ["resolve"])
 
     def check(mutant: Mutant) -> set[str] | None:
         with limited(CPU_SECONDS):
             wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
         return {name for answer in wrong for name in _violated_properties(*answer)} if wrong else None
 
-    mutants = mutate(hammer2_spec.decision.resolve).mutants[::every]
+    mutants = mutate(hammer2_spec.original.decision.resolve).mutants[::every]
     return score([mutant for mutant in mutants if code.is_changed_by("resolve", mutant.function, mutant.text)], check)
 
 
@@ -61,7 +61,7 @@ def _differing(
     mutant: Mutant, asked: Sequence[tuple[Configuration, tuple[object, ...]]], semantics: Semantics
 ) -> Iterator[tuple[Configuration, Verdict, Verdict | None]]:
     """Yield each input on which a mutant differs, with both results. Its result is None if it raises."""
-    right = hammer2_spec.decision.resolve.resolve
+    right = hammer2_spec.original.decision.resolve.resolve
     try:
         decide = load(mutant).resolve
     except Exception:  # noqa: BLE001 - a mutant may raise anything

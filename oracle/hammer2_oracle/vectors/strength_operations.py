@@ -1,8 +1,8 @@
 """The mutation score of operation traces.
 
 The score, called *strength* in the code, estimates how well these test vectors would detect a faulty port of the 2015
-operations. The traces take the place of the test suite in ``hammer2_proofs.operations.mutation``. A generated trace has
-an id such as ``PROGRAM on WORLD, [0, 1]``, from which ``case_of`` recovers its run.
+operations. The traces take the place of the test suite in ``hammer2_proofs.original.operations.mutation``. A generated
+trace has an id such as ``PROGRAM on WORLD, [0, 1]``, from which ``case_of`` recovers its run.
 """
 
 from collections.abc import Sequence
@@ -12,9 +12,9 @@ from hammer2_oracle.conform.operation.generation import every_case
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_oracle.vectors.strength import TimeLimitExceeded, score
-from hammer2_proofs.mutation.mutants import Mutant, load
-from hammer2_proofs.mutation.score import MutationScore, Outcome
-from hammer2_proofs.operations.mutation import (
+from hammer2_proofs.engines.mutation.mutants import Mutant, load
+from hammer2_proofs.engines.mutation.score import MutationScore, Outcome
+from hammer2_proofs.original.operations.mutation import (
     CASE_SECONDS,
     belongs_to,
     code_of,
@@ -23,10 +23,10 @@ from hammer2_proofs.operations.mutation import (
     outermost,
     run_all,
 )
-from hammer2_proofs.operations.probes import modules, replace
-from hammer2_proofs.operations.search import Case
+from hammer2_proofs.original.operations.probes import modules, replace
+from hammer2_proofs.original.operations.search import Case
 from hammer2_proofs.support.isolation import Died, in_subprocess
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics
 
 
 class Judged(Replayed):

@@ -9,18 +9,18 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from hammer2_cluster.core.program import pasted
-from hammer2_cluster.decision.cluster_check import may_vote
+from hammer2_cluster.upstream.cluster_check import may_vote
 from hammer2_oracle.records.kinds import Difference
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import record_of
-from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed, decision_of, violated
-from hammer2_spec.decision.notation import format_focus, type_name
-from hammer2_spec.vote.calls import Call, Collected, Run, Slot
-from hammer2_spec.vote.check import finished, holds, pending
-from hammer2_spec.vote.constants import EDEADLK, EINPROGRESS, ENOENT, ESRCH, FEMOD, INVALID, OK, TOP, VOTERS
-from hammer2_spec.vote.findings import FINDINGS
-from hammer2_spec.vote.notation import arguments, code_name, format_event, format_slot
-from hammer2_spec.vote.repairs import UPSTREAM, Repairs, describe
+from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed, decision_of, violated
+from hammer2_spec.original.decision.notation import format_focus, type_name
+from hammer2_spec.upstream.vote.calls import Call, Collected, Run, Slot
+from hammer2_spec.upstream.vote.check import finished, holds, pending
+from hammer2_spec.upstream.vote.constants import EDEADLK, EINPROGRESS, ENOENT, ESRCH, FEMOD, INVALID, OK, TOP, VOTERS
+from hammer2_spec.upstream.vote.findings import FINDINGS
+from hammer2_spec.upstream.vote.notation import arguments, code_name, format_event, format_slot
+from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs, describe
 
 MEANINGS: Final = {
     OK: "agreed",

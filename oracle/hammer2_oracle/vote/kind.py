@@ -12,9 +12,9 @@ import msgspec
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
 from hammer2_oracle.vote.explanation import command_line, differences, draw, draw_differences
 from hammer2_oracle.vote.records import CheckRecord, CollectedRow, CollectRecord, DoneRow, EndRow, FeedRow, SlotRow
-from hammer2_proofs.vote.evaluation import answer
-from hammer2_spec.vote.notation import code_name
-from hammer2_spec.vote.repairs import UPSTREAM, Repairs
+from hammer2_proofs.upstream.vote.evaluation import answer
+from hammer2_spec.upstream.vote.notation import code_name
+from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
 
 CONTEXT: Final = 12
 """The most events to show before a difference."""

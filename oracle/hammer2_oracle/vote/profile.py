@@ -17,8 +17,8 @@ from hammer2_oracle.records.kinds import Difference
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.explanation import differences_by_field
 from hammer2_oracle.vote.scans import as_synchronous, growing_scans, is_synchronous, stopped_at_a_wait
-from hammer2_proofs.vote.cases import cases, random_call, random_run
-from hammer2_proofs.vote.evaluation import (
+from hammer2_proofs.upstream.vote.cases import cases, random_call, random_run
+from hammer2_proofs.upstream.vote.evaluation import (
     PROPERTIES,
     Answers,
     Case,
@@ -29,12 +29,12 @@ from hammer2_proofs.vote.evaluation import (
     violated,
     violated_by,
 )
-from hammer2_proofs.vote.patterns import fits_the_rings, late_failures, patterns, until_it_ends
-from hammer2_spec.vote.calls import Call, Collected, Entry, Result, Run
-from hammer2_spec.vote.check import FLAG_PROPERTIES
-from hammer2_spec.vote.collect import in_one_batch
-from hammer2_spec.vote.constants import MASTER, NULL, SUPROOT, VOTERS
-from hammer2_spec.vote.repairs import UPSTREAM, Repairs
+from hammer2_proofs.upstream.vote.patterns import fits_the_rings, late_failures, patterns, until_it_ends
+from hammer2_spec.upstream.vote.calls import Call, Collected, Entry, Result, Run
+from hammer2_spec.upstream.vote.check import FLAG_PROPERTIES
+from hammer2_spec.upstream.vote.collect import in_one_batch
+from hammer2_spec.upstream.vote.constants import MASTER, NULL, SUPROOT, VOTERS
+from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
 
 ONE_NODE_FIELDS: Final = ("code", "error", "focus", "key")
 

@@ -12,10 +12,10 @@ from msgspec.structs import astuple
 
 from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
 from hammer2_oracle.vote.references import Counted
+from hammer2_spec.upstream.vote.calls import Call, Chain, Collected, Entry, Event, Result, Run, Slot
+from hammer2_spec.upstream.vote.constants import PFSBOUNDARY, TOP
+from hammer2_spec.upstream.vote.notation import code_name
 from hammer2_spec.vocabulary import MAXCLUSTER
-from hammer2_spec.vote.calls import Call, Chain, Collected, Entry, Event, Result, Run, Slot
-from hammer2_spec.vote.constants import PFSBOUNDARY, TOP
-from hammer2_spec.vote.notation import code_name
 
 Bit: TypeAlias = Annotated[int, Meta(ge=0, le=1)]
 

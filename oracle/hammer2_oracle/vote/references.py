@@ -8,12 +8,12 @@ properties below, which leave a port some freedom in when it releases a chain.
 from collections.abc import Iterator
 from typing import Final
 
-from hammer2_cluster.decision import xop
+from hammer2_cluster.upstream import xop
 from hammer2_oracle.records.kinds import Difference
-from hammer2_proofs.vote.evaluation import Answers
-from hammer2_spec.vote.calls import Collected, Run
-from hammer2_spec.vote.constants import EINPROGRESS, OK, TOP
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_proofs.upstream.vote.evaluation import Answers
+from hammer2_spec.upstream.vote.calls import Collected, Run
+from hammer2_spec.upstream.vote.constants import EINPROGRESS, OK, TOP
+from hammer2_spec.upstream.vote.repairs import Repairs
 
 RELEASED, HELD = "passed_chains_are_released", "chains_in_use_are_held"
 PROPERTIES: Final = {

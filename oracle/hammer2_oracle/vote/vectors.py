@@ -12,10 +12,10 @@ import msgspec
 
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import record_of
-from hammer2_proofs.vote.evaluation import Answers, Case
-from hammer2_spec.vote.calls import Call, Chain, Collected, Event, Slot
-from hammer2_spec.vote.constants import EINPROGRESS
-from hammer2_spec.vote.repairs import describe
+from hammer2_proofs.upstream.vote.evaluation import Answers, Case
+from hammer2_spec.upstream.vote.calls import Call, Chain, Collected, Event, Slot
+from hammer2_spec.upstream.vote.constants import EINPROGRESS
+from hammer2_spec.upstream.vote.repairs import describe
 
 RANDOM_CASES: Final = {"check": 2000, "collect": 200}
 

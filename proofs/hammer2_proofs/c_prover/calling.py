@@ -34,10 +34,10 @@ from hammer2_proofs.c_prover.program import (
 from hammer2_proofs.c_prover.statements import Translator
 from hammer2_proofs.c_prover.tokens import Sources
 from hammer2_proofs.c_prover.words import UNSET, Word
-from hammer2_proofs.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation, optional
-from hammer2_spec.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
-from hammer2_spec.vote.calls import Call, Result
-from hammer2_spec.vote.notation import RANGES
+from hammer2_proofs.engines.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation, optional
+from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
+from hammer2_spec.upstream.vote.calls import Call, Result
+from hammer2_spec.upstream.vote.notation import RANGES
 
 Case: TypeAlias = Call | Configuration
 """An input, with concrete or symbolic fields."""

@@ -9,22 +9,22 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
-from hammer2_cluster.decision.cluster_check import check
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
+from hammer2_cluster.upstream.cluster_check import check
 from hammer2_proofs.c_prover.calling import Case, Lifted
 from hammer2_proofs.c_prover.hypotheses import HYPOTHESES, OF_SEVERAL_NODES
-from hammer2_proofs.decision.inputs import any_configuration
-from hammer2_proofs.decision.property_proofs import cases
-from hammer2_proofs.smt.values import Truth, conjunction, disjunction, equal, negation
-from hammer2_proofs.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
-from hammer2_proofs.vote.obligations import any_call
-from hammer2_spec.decision.configuration import Outcome, Verdict
-from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, Property, sentence_of
-from hammer2_spec.semantics import Semantics
-from hammer2_spec.vote.calls import Call, Chain, Result, Slot
-from hammer2_spec.vote.check import FLAG_PROPERTIES, assumed, slot_order_is_irrelevant
-from hammer2_spec.vote.constants import NULL, VOTERS
-from hammer2_spec.vote.repairs import UPSTREAM, Repairs
+from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, equal, negation
+from hammer2_proofs.original.decision.inputs import any_configuration
+from hammer2_proofs.original.decision.property_proofs import cases
+from hammer2_proofs.upstream.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
+from hammer2_proofs.upstream.vote.obligations import any_call
+from hammer2_spec.original.decision.configuration import Outcome, Verdict
+from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, Property, sentence_of
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.upstream.vote.calls import Call, Chain, Result, Slot
+from hammer2_spec.upstream.vote.check import FLAG_PROPERTIES, assumed, slot_order_is_irrelevant
+from hammer2_spec.upstream.vote.constants import NULL, VOTERS
+from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
 
 DEFINED: Final = "defined_behaviour"
 EQUAL: Final = "equals_the_reference"

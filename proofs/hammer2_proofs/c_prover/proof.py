@@ -18,11 +18,11 @@ from hammer2_proofs.c_prover.claims import Claim, Goal, Hypothesis, Standard
 from hammer2_proofs.c_prover.machine import MAX_ROUNDS
 from hammer2_proofs.c_prover.program import Place
 from hammer2_proofs.c_prover.propositional import Abstraction
-from hammer2_proofs.smt.lift import Lifter
-from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
-from hammer2_proofs.smt.values import Truth, conjunction, disjunction, equal, negation
-from hammer2_proofs.vote.cases import random_call
-from hammer2_spec.vote.constants import MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
+from hammer2_proofs.engines.smt.lift import Lifter
+from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
+from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, equal, negation
+from hammer2_proofs.upstream.vote.cases import random_call
+from hammer2_spec.upstream.vote.constants import MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
 
 SAMPLED_FROM: Final = 7
 """From this number of slots on, check is tested on random calls before its proof is tried."""

@@ -21,7 +21,7 @@ from hypothesis import given
 from msgspec import structs
 
 from hammer2_cluster.core.program import program
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform import searching
 from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferred, judge
@@ -38,8 +38,8 @@ from hammer2_oracle.conform.resolve.shrinking import smallest
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations, semantics
-from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, parse
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, parse
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS, ROOT
 
@@ -605,7 +605,7 @@ def test_every_part_uses_the_given_seed(monkeypatch: pytest.MonkeyPatch, port: l
 @pytest.mark.slow
 def test_random_cases_depend_only_on_the_seed() -> None:
     """Loaded modules and memory addresses have no effect."""
-    loaded = ((), ("hammer2_oracle.cli.store.directory", "hammer2_spec.claims"))
+    loaded = ((), ("hammer2_oracle.cli.store.directory", "hammer2_spec.original.claims"))
     asked = [subprocess.check_output([sys.executable, "-c", PRINT_RANDOM_CASES, *modules]) for modules in loaded]
     assert asked[0].count(b"\n") >= 100
     assert asked[0] == asked[1]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-import hammer2_cluster.decision.resolve
+import hammer2_cluster.original.resolve
 from hammer2_oracle.cli.commands.harness import COMPANIONS, DIRECTORY, FILES
 from hammer2_oracle.conform.cluster.generation import smoke
 from hammer2_oracle.conform.judging import CaseResult
@@ -20,9 +20,9 @@ from hammer2_oracle.conform.port import examination
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
-from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_spec.decision.configuration import Configuration
-from hammer2_spec.semantics import REPAIRED, SEED
+from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
+from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.original.semantics import REPAIRED, SEED
 from tests.support import toolchain_kit
 from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs
@@ -229,7 +229,7 @@ def test_a_c_port_may_abort_where_the_original_asserts(c_port: str) -> None:
 def mutants() -> dict[str, list[Mutant]]:
     """The mutants of the decision by family."""
     families: dict[str, list[Mutant]] = {}
-    for mutant in mutate(hammer2_cluster.decision.resolve).mutants:
+    for mutant in mutate(hammer2_cluster.original.resolve).mutants:
         families.setdefault(mutant.operator, []).append(mutant)
     return families
 
@@ -237,7 +237,7 @@ def mutants() -> dict[str, list[Mutant]]:
 def differs(mutant: Mutant, asked: list[Configuration]) -> bool:
     """Return whether a mutant gives a different answer in some case, and raises in none."""
     wrong = load(mutant).resolve
-    right = hammer2_cluster.decision.resolve.resolve
+    right = hammer2_cluster.original.resolve.resolve
     try:
         return any([tuple(wrong(*case, REPAIRED)) != right(*case, REPAIRED) for case in asked])  # noqa: C419 - all of them
     except Exception:  # noqa: BLE001 - crashing mutants are tested elsewhere
@@ -272,7 +272,7 @@ LAST_MASTER_WINS = ("if focus is None or focus_type == PfsType.SLAVE:", "if True
 def test_choosing_the_last_of_equal_members_as_focus_is_detected(
     semantics: str, right: str, wrong: str, tmp_path: Path
 ) -> None:
-    text = inspect.getsource(hammer2_cluster.decision.resolve)
+    text = inspect.getsource(hammer2_cluster.original.resolve)
     assert text.count(f" {right}\n") == 1
     (tmp_path / "port.py").write_text(text.replace(f" {right}\n", f" {wrong}\n"))
     report = run_conformance([*PYTHON_PORT, semantics, str(tmp_path / "port.py")], QUICK._replace(lives=0))

@@ -13,14 +13,14 @@ import pytest
 from click.testing import CliRunner, Result
 from hypothesis import given
 
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.output.divergence import ENDING, Divergence, file_name
 from hammer2_oracle.decision.rules import broken, rules
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations
-from hammer2_spec.decision.configuration import Configuration, Outcome, Slot, Verdict
-from hammer2_spec.semantics import REPAIRED, SEED
+from hammer2_spec.original.decision.configuration import Configuration, Outcome, Slot, Verdict
+from hammer2_spec.original.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS, ROOT
 

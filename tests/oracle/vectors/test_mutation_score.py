@@ -9,8 +9,8 @@ from pathlib import Path
 import itf_py
 import pytest
 
-import hammer2_spec.decision.resolve
-from hammer2_cluster.operations import locking
+import hammer2_spec.original.decision.resolve
+from hammer2_cluster.original import locking
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.protocol import scenarios
 from hammer2_oracle.protocol.scenarios import Scenarios
@@ -19,13 +19,13 @@ from hammer2_oracle.vectors import strength as module
 from hammer2_oracle.vectors import strength_operations, strength_protocol
 from hammer2_oracle.vectors.sets import resolve_vectors
 from hammer2_oracle.vectors.strength import MutationScore, strength
-from hammer2_proofs.mutation.mutants import Mutant, Mutation, mutate
-from hammer2_spec.protocol import reading, writing
-from hammer2_spec.semantics import REPAIRED, SEED
+from hammer2_proofs.engines.mutation.mutants import Mutant, Mutation, mutate
+from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.store.protocol import reading, writing
 
 EVERY = 60
 VECTORS = resolve_vectors(REPAIRED, "quick")
-TEXT = Path(hammer2_spec.decision.resolve.__file__).read_text()
+TEXT = Path(hammer2_spec.original.decision.resolve.__file__).read_text()
 EQUIVALENT = TEXT.replace("prior, flags, quorum(", "prior, flags | 0, quorum(")
 """An equivalent mutant."""
 

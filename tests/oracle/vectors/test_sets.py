@@ -17,8 +17,8 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
-from hammer2_cluster.decision.registry import DECISIONS
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.decisions import DECISIONS
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.operation.generation import every_case
 from hammer2_oracle.conform.resolve import campaigns
@@ -35,9 +35,9 @@ from hammer2_oracle.vectors import checking, sets
 from hammer2_oracle.vectors.branches import decision_branches, every_way, reasons
 from hammer2_oracle.vectors.covering_traces import covering_operations
 from hammer2_oracle.vectors.manifest import Executed, Receipt, differences
-from hammer2_spec.decision import resolve as resolve_specification
-from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
-from hammer2_spec.semantics import REPAIRED, SEED, Semantics, parse
+from hammer2_spec.original.decision import resolve as resolve_specification
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, parse
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS
 

@@ -13,9 +13,9 @@ from click.testing import CliRunner
 from hammer2_oracle.cli import main
 from hammer2_oracle.vote.kind import CHECK, COLLECT
 from hammer2_proofs.support.paths import DATA
-from hammer2_proofs.vote.evaluation import violated
-from hammer2_spec.vote.findings import FINDINGS, property_table
-from hammer2_spec.vote.repairs import UPSTREAM, parse
+from hammer2_proofs.upstream.vote.evaluation import violated
+from hammer2_spec.upstream.vote.findings import FINDINGS, property_table
+from hammer2_spec.upstream.vote.repairs import UPSTREAM, parse
 from tests.support.paths import ROOT
 
 FILES = {name: DATA / "golden" / f"{name}-public.jsonl.xz" for name in ("check", "collect")}
@@ -119,7 +119,7 @@ def test_the_page_shows_the_real_table_and_counterexamples():
 @pytest.mark.slow
 def test_the_cited_recordings_show_the_findings(monkeypatch):
     monkeypatch.setattr(
-        "hammer2_proofs.vote.evaluation.assumed", lambda _: True
+        "hammer2_proofs.upstream.vote.evaluation.assumed", lambda _: True
     )  # nmasters is too low in the run for Q11
     texts = {name: lzma.decompress(path.read_bytes()) for name, path in FILES.items()}
     for finding, section in zip(FINDINGS.values(), sorted(PAGE.read_text().split("\n### Q")[1:]), strict=True):

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.decision.registry import SYNC, Decision
+from hammer2_cluster.decisions import SYNC, Decision
 from hammer2_oracle.terminal.options import (
     SECONDS,
     decision_or_sync_option,
@@ -22,7 +22,7 @@ from hammer2_oracle.terminal.options import (
     semantics_option,
 )
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_spec.semantics import SEED, Semantics
+from hammer2_spec.original.semantics import SEED, Semantics
 
 
 def _initial_value(_context: click.Context, _option: click.Parameter, text: str | None) -> int | str | None:

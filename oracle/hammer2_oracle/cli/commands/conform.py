@@ -13,7 +13,7 @@ from typing import Final
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_cluster.decision.registry import SEED_DECISION, VOTES
+from hammer2_cluster.decisions import SEED_DECISION, VOTES
 from hammer2_oracle.conform import DIRECTORY
 from hammer2_oracle.terminal.options import (
     KNOWN,
@@ -26,7 +26,7 @@ from hammer2_oracle.terminal.options import (
 )
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
-from hammer2_spec.semantics import parse
+from hammer2_spec.original.semantics import parse
 
 FILE: Final = click.Path(path_type=Path, dir_okay=False)
 

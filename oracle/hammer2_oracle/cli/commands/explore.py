@@ -1,8 +1,8 @@
 """``hammer2-cluster explore``: model-check a model within its bounds.
 
-``hammer2_proofs.protocol.models`` builds the model from the options, and the explorer checks its invariants in every
-reachable state. *Progress*, or liveness, means that the model reaches its goal once faults stop. It needs the whole
-graph of states, so it is checked only after a complete search without violations.
+``hammer2_proofs.store.protocol.models`` builds the model from the options, and the explorer checks its invariants in
+every reachable state. *Progress*, or liveness, means that the model reaches its goal once faults stop. It needs the
+whole graph of states, so it is checked only after a complete search without violations.
 """
 
 import json
@@ -25,9 +25,9 @@ from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.transition_system import Model
 
 if TYPE_CHECKING:
-    from hammer2_proofs.explorer.progress import Stuck
-    from hammer2_proofs.explorer.search import Found, Progress
-    from hammer2_proofs.explorer.trace import Trace
+    from hammer2_proofs.engines.explorer.progress import Stuck
+    from hammer2_proofs.engines.explorer.search import Found, Progress
+    from hammer2_proofs.engines.explorer.trace import Trace
 
 BOUNDS = (
     *("masters", "slaves", "clients", "tids", "writes", "elections", "faults", "losses"),
@@ -42,7 +42,7 @@ class Bounded(click.Option):
 
     def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
         """Return the option's line of help."""
-        from hammer2_proofs.protocol.models import MODELS
+        from hammer2_proofs.store.protocol.models import MODELS
 
         bound = next(model.bounds[self.name] for model in MODELS.values() if self.name in model.bounds)
         self.help = f"{bound.meaning.capitalize()}: {bound.values}."
@@ -104,10 +104,10 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
 
 
 def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -> ExitStatus:
-    from hammer2_proofs.explorer.dask_workers import DaskWorkers
-    from hammer2_proofs.explorer.report import as_object, traces
-    from hammer2_proofs.explorer.search import search
-    from hammer2_proofs.protocol.models import build, switches_of
+    from hammer2_proofs.engines.explorer.dask_workers import DaskWorkers
+    from hammer2_proofs.engines.explorer.report import as_object, traces
+    from hammer2_proofs.engines.explorer.search import search
+    from hammer2_proofs.store.protocol.models import build, switches_of
 
     if options["itf"] and not options["itf"].absolute().parent.is_dir():
         raise click.UsageError(f"{options['itf']}: there is no such directory")  # fail before a long search
@@ -147,7 +147,7 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
         result |= {"complete": False, "stopped": unjudged}
     again = f"Reproduce with: {pasted('explore', *_arguments(model, options))}"
     if options["itf"]:
-        from hammer2_proofs.explorer.itf import export
+        from hammer2_proofs.engines.explorer.itf import export
 
         to_write: list[tuple[str, Trace, Trace | None]] = [(name, trace, None) for name, trace in broken.items()]
         to_write += [(failure.what, failure.trace, failure.cycle) for failure in stuck]
@@ -174,7 +174,7 @@ def _status(broken: dict[str, "Trace"], result: dict[str, Any]) -> ExitStatus:
 
 def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
     """Return the liveness violations, and the reason if liveness was not checked."""
-    from hammer2_proofs.explorer.progress import check
+    from hammer2_proofs.engines.explorer.progress import check
 
     if not asked:
         return [], ""
@@ -188,7 +188,7 @@ def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
 
 def _progress_can_be_checked(model: Model[Any, Any]) -> None:
     """Raise ValueError if a liveness check would be meaningless for this model."""
-    from hammer2_spec.protocol.state import UNLIMITED
+    from hammer2_spec.store.protocol.state import UNLIMITED
 
     if model.goal is None:
         raise ValueError(f"{model.name} has no goal to make progress to")

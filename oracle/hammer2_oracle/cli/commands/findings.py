@@ -4,7 +4,7 @@ import re
 
 import click
 
-from hammer2_cluster.decision.registry import Decision, Vote
+from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.terminal.options import decision_filter_option, json_option
 from hammer2_oracle.terminal.status import ExitStatus
 

@@ -31,12 +31,12 @@ def node() -> None:
 @keys_option
 def serve(image: Path, listen: str | None, keys: Path | None) -> ExitStatus:
     """Serve an image from 'store init' until Ctrl-C. Prints the address, and logs faults on standard error."""
-    from hammer2_cluster.device.device import DeviceError
-    from hammer2_cluster.device.file import FileDevice
-    from hammer2_cluster.network import sockets
-    from hammer2_cluster.network.address import Address, load_keys
-    from hammer2_cluster.network.node import ServedNode
-    from hammer2_cluster.store.volume_header import BadVolumeError
+    from hammer2_cluster.store.device.device import DeviceError
+    from hammer2_cluster.store.device.file import FileDevice
+    from hammer2_cluster.store.network import sockets
+    from hammer2_cluster.store.network.address import Address, load_keys
+    from hammer2_cluster.store.network.node import ServedNode
+    from hammer2_cluster.store.tree.volume_header import BadVolumeError
     from hammer2_oracle.cli.store.log import logged
 
     try:
@@ -69,7 +69,7 @@ def make_keys(directory: Path) -> ExitStatus:
 
     A node needs node.secret and both public keys. A client needs client.secret and both public keys.
     """
-    from hammer2_cluster.network import address
+    from hammer2_cluster.store.network import address
 
     address.make_keys(directory)
     return ExitStatus.AGREE

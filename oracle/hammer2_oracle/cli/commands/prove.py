@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.decision.registry import Decision, Vote
+from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.conform import DIRECTORY
 from hammer2_oracle.terminal.options import (
     SECONDS,
@@ -24,9 +24,9 @@ from hammer2_oracle.terminal.options import (
     semantics_option,
 )
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.upstream.vote.repairs import Repairs
 from hammer2_spec.vocabulary import MAXCLUSTER
-from hammer2_spec.vote.repairs import Repairs
 
 FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 REQUESTED: Final = ("headers", "defines", "include_dirs", "function", "slots", "directory", "compiler", "assumed")
@@ -144,9 +144,9 @@ def prove(  # noqa: PLR0913 - one parameter per option
     if listing and smt2:
         raise click.UsageError("expected --list or --smt2, not both")
     from hammer2_oracle.cli.reports import prove as prove_report
+    from hammer2_proofs.engines.smt.obligations import SOLVERS, TIMEOUT_SECONDS
     from hammer2_proofs.proving import obligations
-    from hammer2_proofs.smt.obligations import SOLVERS, TIMEOUT_SECONDS
-    from hammer2_proofs.vote.obligations import named
+    from hammer2_proofs.upstream.vote.obligations import named
 
     try:
         with prove_report.lifting():

@@ -16,7 +16,7 @@ from hammer2_oracle.cli.commands.node import keys_option
 from hammer2_oracle.cli.commands.store_options import Size, a_store_command, directory_argument, node_argument
 from hammer2_oracle.terminal.options import complain, json_option, semantics_option
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
 snapshot_option = click.option("--snapshot", "label", metavar="LABEL", help="Read from this snapshot.")
@@ -98,7 +98,7 @@ def detach(directory: Path, node: int) -> ExitStatus:
 @a_store_command
 def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> ExitStatus:
     """Store a file (- for standard input), replacing any of that name. It is durable on a majority at the end."""
-    from hammer2_cluster.filesystem.file_data import WrongSizeError
+    from hammer2_cluster.store.files.file_data import WrongSizeError
     from hammer2_oracle.cli.store.directory import StoreError, byte_progress, cluster_in, name_of, source
 
     if name is None and file == "-":
@@ -169,8 +169,8 @@ def rescue(
     directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
 ) -> ExitStatus:
     """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
-    from hammer2_cluster.api.reader import encoded
-    from hammer2_cluster.store.images import OLD
+    from hammer2_cluster.store.api.reader import encoded
+    from hammer2_cluster.store.tree.images import OLD
     from hammer2_oracle.cli.store.directory import TimedRescue, name_in_json, named_errors
     from hammer2_oracle.cli.store.files import copy_out, show_listing
 
@@ -239,7 +239,7 @@ def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) ->
 @a_store_command
 def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) -> ExitStatus:
     """Show the nodes, the quorum, the focus and the resync queue. Works beside another command."""
-    from hammer2_cluster.api.errors import TimedOutError
+    from hammer2_cluster.store.api.errors import TimedOutError
     from hammer2_oracle.cli.store.directory import StoreError, within_timeout
     from hammer2_oracle.cli.store.status import show
 

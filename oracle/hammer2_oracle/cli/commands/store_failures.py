@@ -9,14 +9,14 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.api.storage.notes import How, change
+from hammer2_cluster.store.api.storage.notes import How, change
 from hammer2_oracle.cli.commands.store_options import Size, a_store_command, directory_argument, node_argument
 from hammer2_oracle.terminal.options import json_option
 from hammer2_oracle.terminal.status import ExitStatus
 
 
 def _change(directory: Path, node: int, how: How | None) -> None:
-    from hammer2_cluster.device.device import ShortageError
+    from hammer2_cluster.store.device.device import ShortageError
     from hammer2_oracle.cli.store.directory import StoreError, images
 
     if node >= len(images(directory)):

@@ -13,7 +13,7 @@ from typing import Literal
 
 import click
 
-from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, Decision, Vote
+from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, Decision, Vote
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import (
     decision_option,
@@ -24,8 +24,8 @@ from hammer2_oracle.terminal.options import (
 )
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
-from hammer2_spec.semantics import Semantics
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.upstream.vote.repairs import Repairs
 
 
 @click.command("vectors")

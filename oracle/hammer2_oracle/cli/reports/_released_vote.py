@@ -1,6 +1,6 @@
 """Former entry points of ``findings`` for the vote. No command uses them; they remain for released programs."""
 
-from hammer2_cluster.decision.registry import VOTES, Vote
+from hammer2_cluster.decisions import VOTES, Vote
 from hammer2_oracle.cli.reports import findings
 
 

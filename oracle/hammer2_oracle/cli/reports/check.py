@@ -13,12 +13,12 @@ from typing import Any
 import click
 
 from hammer2_cluster.core.program import pasted, quoted
-from hammer2_cluster.decision.registry import SEED_DECISION, Decision, Vote
+from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
 from hammer2_oracle.records.check import Repairs, Row, Tally
 from hammer2_oracle.terminal.options import complain, reproduce, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted, listed
-from hammer2_spec.semantics import SEED, Semantics
+from hammer2_spec.original.semantics import SEED, Semantics
 
 
 def report(

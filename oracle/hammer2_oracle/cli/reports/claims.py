@@ -18,7 +18,7 @@ from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outco
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.claims import CLAIMS, GAPS, Claim
+from hammer2_spec.original.claims import CLAIMS, GAPS, Claim
 from hammer2_spec.transition_system import for_display
 
 WIDTH: Final = 110

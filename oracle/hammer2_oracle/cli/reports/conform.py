@@ -29,7 +29,7 @@ from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.semantics import describe
+from hammer2_spec.original.semantics import describe
 
 
 class Outputs(NamedTuple):

@@ -31,7 +31,7 @@ from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.vote.repairs import parse
+from hammer2_spec.upstream.vote.repairs import parse
 
 CASES_PER_EXAMPLE: Final = {"check": 50, "collect": 5}
 

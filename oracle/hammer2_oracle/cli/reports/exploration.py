@@ -16,9 +16,9 @@ from hammer2_spec.transition_system import Model, for_display, stable_name
 if TYPE_CHECKING:
     from rich.console import Console
 
-    from hammer2_proofs.explorer.progress import Stuck
-    from hammer2_proofs.explorer.search import Found
-    from hammer2_proofs.explorer.trace import Trace
+    from hammer2_proofs.engines.explorer.progress import Stuck
+    from hammer2_proofs.engines.explorer.search import Found
+    from hammer2_proofs.engines.explorer.trace import Trace
 
 WIDE = 1000
 """The line width in a pipe, chosen so that no line wraps."""
@@ -28,7 +28,7 @@ Way = TypeVar("Way")
 
 def listing() -> None:
     """Print the models, their bounds and switches."""
-    from hammer2_proofs.protocol.models import MODELS, option
+    from hammer2_proofs.store.protocol.models import MODELS, option
 
     for name, entry in MODELS.items():
         click.echo(f"{name}: {entry.about}")
@@ -51,7 +51,7 @@ def printed(
     """
     from rich.console import Console
 
-    from hammer2_proofs.protocol.models import parameters
+    from hammer2_proofs.store.protocol.models import parameters
 
     console = Console(highlight=False, markup=False, width=None if sys.stdout.isatty() else WIDE)
     console.print(f"{found.model.name}: {', '.join(parameters(found.model))}")
@@ -123,7 +123,7 @@ def _invariants(found: "Found") -> list[Callable[..., bool]]:
 
 
 def _print_violation(console: "Console", found: "Found", names: Sequence[str], trace: "Trace") -> None:
-    from hammer2_proofs.explorer.table import whole
+    from hammer2_proofs.engines.explorer.table import whole
 
     console.print(f"\nviolated after {len(trace.steps)} steps: {for_display('; '.join(names))}")
     for invariant in _invariants(found):
@@ -135,7 +135,7 @@ def _print_violation(console: "Console", found: "Found", names: Sequence[str], t
 def _print_stuck(
     console: "Console", found: "Found", what: Sequence[str], trace: "Trace", cycle: "Trace | None"
 ) -> None:
-    from hammer2_proofs.explorer.table import whole
+    from hammer2_proofs.engines.explorer.table import whole
 
     for name in what:
         console.print(f"\n{for_display(name)}: the trace that leads there")
@@ -169,7 +169,7 @@ def draw(console: "Console", model: Model[Any, Any], trace: "Trace", end: Sequen
     from rich.table import Table
     from rich.text import Text
 
-    from hammer2_proofs.explorer.table import RENUMBERED, columns, rows
+    from hammer2_proofs.engines.explorer.table import RENUMBERED, columns, rows
 
     heads = columns(trace)
     lines = [*rows(model, trace), *end]

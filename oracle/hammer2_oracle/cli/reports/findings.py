@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.decision.registry import Decision, Vote
+from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.findings import advice, rendering
 from hammer2_oracle.findings.catalogue import KINDS, entries
 from hammer2_oracle.findings.entry import Entry, Kind

@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decisions import Decision
 from hammer2_oracle.cli.reports.check import show, summary
 from hammer2_oracle.history import History, Verdict, check_history, read_history
 from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS
@@ -30,7 +30,7 @@ from hammer2_oracle.terminal.options import complain, reproduce
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics
 
 
 @dataclass

@@ -1,6 +1,6 @@
 """Run ``hammer2-cluster prove --mutation`` and print the result of each mutant of resolve.
 
-This measures whether the specification would notice a bug in ``resolve``. ``hammer2_proofs.decision.mutation``
+This measures whether the specification would notice a bug in ``resolve``. ``hammer2_proofs.original.decision.mutation``
 classifies each mutant as refuted, proved equivalent or undecided. ``teeth`` is that tester, a ``fate`` is one mutant's
 result, and ``asked_too`` counts the refuted mutants that were also given to the solver.
 """
@@ -14,8 +14,10 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_proofs.decision.killers import Kill
-from hammer2_proofs.decision.mutation import (
+from hammer2_proofs.engines.mutation.mutants import Mutation
+from hammer2_proofs.engines.mutation.runner import draw_sample, run_mutants
+from hammer2_proofs.original.decision.killers import Kill
+from hammer2_proofs.original.decision.mutation import (
     LEAST_MUTANTS,
     SEED_OF_CALLS,
     Classification,
@@ -24,10 +26,8 @@ from hammer2_proofs.decision.mutation import (
     Summary,
     mutants_of_resolve,
 )
-from hammer2_proofs.mutation.mutants import Mutation
-from hammer2_proofs.mutation.runner import draw_sample, run_mutants
-from hammer2_spec.decision.notation import arguments, format_slot
-from hammer2_spec.semantics import describe
+from hammer2_spec.original.decision.notation import arguments, format_slot
+from hammer2_spec.original.semantics import describe
 
 STYLES = {ProofOutcome.REFUTED: "", ProofOutcome.EQUIVALENT: "cyan", ProofOutcome.UNDECIDED: "bold red"}
 

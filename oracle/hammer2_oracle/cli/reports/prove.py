@@ -15,17 +15,17 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_cluster.decision.registry import SEED_DECISION, Decision, Vote
+from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script
+from hammer2_proofs.engines.smt.obligations import Status as Answer
+from hammer2_proofs.engines.smt.values import negation
 from hammer2_proofs.proving import NOT_PROVED, Tally, questions
-from hammer2_proofs.smt.obligations import Obligation, Result, Solver, script
-from hammer2_proofs.smt.obligations import Status as Answer
-from hammer2_proofs.smt.values import negation
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.semantics import REPAIRED, Semantics
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.upstream.vote.repairs import Repairs
 
 STATUS: Final = {
     Answer.PROVED: ExitStatus.AGREE,

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 import click
 
 from hammer2_cluster.core.program import from_here, pasted, quoted
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.conform.judging import Judgement, asserts, judge
 from hammer2_oracle.conform.output import divergence
 from hammer2_oracle.conform.output.divergence import Divergence, Stored, VoteDivergence
@@ -41,17 +41,17 @@ from hammer2_proofs.c_prover.preprocessing import describe_target
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Counterexample, Proof, Standing
 from hammer2_proofs.c_prover.tokens import Sources
-from hammer2_proofs.decision.examples import told
-from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Status
+from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Status
+from hammer2_proofs.original.decision.examples import told
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.vote.shrinking import shrink
-from hammer2_spec.decision import notation
-from hammer2_spec.decision.configuration import Configuration
-from hammer2_spec.semantics import Semantics
-from hammer2_spec.vote.calls import Call
-from hammer2_spec.vote.check import reorderings, slot_order_is_irrelevant
-from hammer2_spec.vote.findings import findings_of
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_proofs.upstream.vote.shrinking import shrink
+from hammer2_spec.original.decision import notation
+from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.upstream.vote.calls import Call
+from hammer2_spec.upstream.vote.check import reorderings, slot_order_is_irrelevant
+from hammer2_spec.upstream.vote.findings import findings_of
+from hammer2_spec.upstream.vote.repairs import Repairs
 
 DEFAULT_SLOTS: Final = {"resolve": 8, "check": 4}
 STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}

@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decisions import Decision
 from hammer2_oracle.decision.explanation import (
     KKASSERTS,
     Explanation,
@@ -20,9 +20,9 @@ from hammer2_oracle.decision.explanation import (
     quorum_tid,
 )
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_spec.decision.configuration import FOREIGN, Configuration
-from hammer2_spec.decision.notation import draw, format_flags, format_focus
-from hammer2_spec.semantics import REPAIRED, REPAIRED_2, Semantics, describe
+from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
+from hammer2_spec.original.decision.notation import draw, format_flags, format_focus
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 

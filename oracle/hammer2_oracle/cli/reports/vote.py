@@ -10,14 +10,14 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.decision.registry import Vote
+from hammer2_cluster.decisions import Vote
 from hammer2_oracle.terminal.options import reproduce
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
-from hammer2_proofs.vote.evaluation import PROPERTIES, Case
-from hammer2_proofs.vote.exploration import BOUNDS, explore
-from hammer2_spec.vote.repairs import Repairs, describe
+from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Case
+from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
+from hammer2_spec.upstream.vote.repairs import Repairs, describe
 
 
 def _print(lines: Iterable[str], summary: dict[str, Any], as_json: bool) -> None:

@@ -8,17 +8,17 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import IO, Final
 
-from hammer2_cluster.api.client.connection import Connection
-from hammer2_cluster.api.content import PIECE_BYTES
-from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.maintenance.repair import Repair
-from hammer2_cluster.api.storage import notes
-from hammer2_cluster.api.storage.directory import Directory, members_in
-from hammer2_cluster.api.storage.store_files import in_words
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.core.streams import pieces_from
-from hammer2_cluster.device.device import DeviceError
-from hammer2_cluster.filesystem.directory import (
+from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.content import PIECE_BYTES
+from hammer2_cluster.store.api.errors import StoreError
+from hammer2_cluster.store.api.maintenance.repair import Repair
+from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.api.storage.directory import Directory, members_in
+from hammer2_cluster.store.api.storage.store_files import in_words
+from hammer2_cluster.store.device.device import DeviceError
+from hammer2_cluster.store.files.directory import (
     FilesystemError,
     NotFoundError,
     UnavailableError,
@@ -26,17 +26,17 @@ from hammer2_cluster.filesystem.directory import (
     printable,
     shown,
 )
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.local import Store
-from hammer2_cluster.replication import replacements
-from hammer2_cluster.service import Service
-from hammer2_cluster.store.images import REPLACEMENT, unique_id
-from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication import replacements
+from hammer2_cluster.store.service import Service
+from hammer2_cluster.store.tree.images import REPLACEMENT, unique_id
+from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_oracle.cli.store.directory import _FileError, name_of, named_errors
 from hammer2_oracle.cli.store.resync import Node, _in_words
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
 

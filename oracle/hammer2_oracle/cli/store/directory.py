@@ -15,27 +15,27 @@ from typing import IO, Any, TypeVar
 
 import click
 
-from hammer2_cluster.api.client.connection import Connection
-from hammer2_cluster.api.cluster import Cluster
-from hammer2_cluster.api.content import as_sized_file
-from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
-from hammer2_cluster.api.reader import Rescue
-from hammer2_cluster.api.storage.addresses import NODE_FILE
-from hammer2_cluster.api.storage.directory import Directory, members_in
-from hammer2_cluster.api.storage.store_files import IMAGE, UNFINISHED, images, in_words
-from hammer2_cluster.api.storage.store_files import initialize as make_store
 from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.device.device import DeviceError
-from hammer2_cluster.device.file import real_path, sync_directory
-from hammer2_cluster.filesystem.directory import FilesystemError
-from hammer2_cluster.filesystem.view import View
-from hammer2_cluster.store.images import OLD, unique_id
-from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.cluster import Cluster
+from hammer2_cluster.store.api.content import as_sized_file
+from hammer2_cluster.store.api.errors import StoreError, UnknownOutcomeError
+from hammer2_cluster.store.api.reader import Rescue
+from hammer2_cluster.store.api.storage.addresses import NODE_FILE
+from hammer2_cluster.store.api.storage.directory import Directory, members_in
+from hammer2_cluster.store.api.storage.store_files import IMAGE, UNFINISHED, images, in_words
+from hammer2_cluster.store.api.storage.store_files import initialize as make_store
+from hammer2_cluster.store.device.device import DeviceError
+from hammer2_cluster.store.device.file import real_path, sync_directory
+from hammer2_cluster.store.files.directory import FilesystemError
+from hammer2_cluster.store.files.view import View
+from hammer2_cluster.store.tree.images import OLD, unique_id
+from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_oracle.terminal.files import output
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.semantics import REPAIRED_2, Semantics
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 
 __all__ = ["StoreError", "images", "members_in", "sync_directory", "unique_id"]  # released from here
 

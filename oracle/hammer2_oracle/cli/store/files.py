@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.api.reader import Reader
-from hammer2_cluster.filesystem.directory import printable, shown
+from hammer2_cluster.store.api.reader import Reader
+from hammer2_cluster.store.files.directory import printable, shown
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
 from hammer2_oracle.terminal.files import sync_output
 from hammer2_oracle.terminal.options import complain

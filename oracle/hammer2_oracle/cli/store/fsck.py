@@ -10,16 +10,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_cluster.api.opening import inspected
-from hammer2_cluster.api.storage import notes
 from hammer2_cluster.core.deadline import check_deadline
-from hammer2_cluster.device.device import Device, ReadError
-from hammer2_cluster.device.frozen_queue import lost_views
-from hammer2_cluster.filesystem.directory import shown
-from hammer2_cluster.filesystem.fsck import Kind, damaged_headers, fsck, used_bytes
-from hammer2_cluster.replication.comparison import Difference, differences, files_on
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_cluster.store.api.opening import inspected
+from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.device.device import Device, ReadError
+from hammer2_cluster.store.device.frozen_queue import lost_views
+from hammer2_cluster.store.files.directory import shown
+from hammer2_cluster.store.files.fsck import Kind, damaged_headers, fsck, used_bytes
+from hammer2_cluster.store.replication.comparison import Difference, differences, files_on
+from hammer2_cluster.store.tree.chains import at_once
+from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_oracle.cli.store.directory import Counter, byte_progress, media_in, name_in_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted

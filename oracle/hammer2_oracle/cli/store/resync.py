@@ -4,9 +4,9 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
-from hammer2_cluster.api.errors import TimedOutError, UnknownOutcomeError
-from hammer2_cluster.api.maintenance.repair import NodeReport
-from hammer2_cluster.api.opening import watch
+from hammer2_cluster.store.api.errors import TimedOutError, UnknownOutcomeError
+from hammer2_cluster.store.api.maintenance.repair import NodeReport
+from hammer2_cluster.store.api.opening import watch
 from hammer2_oracle.cli.store.directory import cluster_in, images, media_in
 from hammer2_oracle.cli.store.log import logged
 from hammer2_oracle.terminal.screen import Screen

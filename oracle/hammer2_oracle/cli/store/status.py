@@ -13,21 +13,21 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.monitoring.health import IS_FULL, Status, assess, look_at
-from hammer2_cluster.api.storage import notes
-from hammer2_cluster.api.storage.notes import How
 from hammer2_cluster.core import timing
-from hammer2_cluster.filesystem.directory import printable
-from hammer2_cluster.local import NodeStatus, Store
-from hammer2_cluster.store.members import in_one_line
+from hammer2_cluster.store.api.errors import StoreError
+from hammer2_cluster.store.api.monitoring.health import IS_FULL, Status, assess, look_at
+from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.api.storage.notes import How
+from hammer2_cluster.store.files.directory import printable
+from hammer2_cluster.store.local import NodeStatus, Store
+from hammer2_cluster.store.tree.members import in_one_line
 from hammer2_oracle.cli.store.directory import media_in, name_in_json
 from hammer2_oracle.decision.explanation import Explanation, access_in_words, explain, quorum_tid, without_source
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_spec.decision.configuration import ABSENT, Configuration, Slot
-from hammer2_spec.decision.notation import format_focus
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Slot
+from hammer2_spec.original.decision.notation import format_focus
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
 
 

@@ -17,10 +17,10 @@ from hammer2_oracle.conform.operation.case import OperationCase
 from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance, performances
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.operations.recorder import record_case
-from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.operations.search import Case, cases
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Case, cases
 from hammer2_proofs.support.isolation import ahead
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics
 
 MAX_ANSWERS: Final = 60
 """The maximum number of random chain-layer answers in a run. Later calls succeed."""

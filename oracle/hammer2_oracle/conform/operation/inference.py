@@ -31,8 +31,8 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.counterexamples import STORED
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.recorded import Diverged
-from hammer2_spec.decision.configuration import FOREIGN, Configuration
-from hammer2_spec.semantics import BASES, REPAIRED, SEED, Semantics
+from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
+from hammer2_spec.original.semantics import BASES, REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, ClusterFlag, Resolve
 
 PROGRAMS: Final = 400

@@ -32,9 +32,9 @@ from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply, answers_of
-from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, decision_of
-from hammer2_spec.semantics import Semantics, parse
-from hammer2_spec.vote import repairs
+from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Answers, Case, decision_of
+from hammer2_spec.original.semantics import Semantics, parse
+from hammer2_spec.upstream.vote import repairs
 
 ENDING: Final = ".divergence.json"
 

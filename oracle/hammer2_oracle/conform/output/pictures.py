@@ -22,8 +22,8 @@ from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.operations.picture import draw as draw_world
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.decision.configuration import Configuration
-from hammer2_spec.decision.notation import arguments, format_flags, format_nmasters, format_slot, type_name
+from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.original.decision.notation import arguments, format_flags, format_nmasters, format_slot, type_name
 
 FIELDS: Final = {"outcome": "o", "focus": "F", "error": "e", "flags": "g"}
 """The fields of an answer of resolve, each with its key in the port's messages."""

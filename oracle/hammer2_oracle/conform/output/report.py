@@ -40,8 +40,8 @@ from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.operations.picture import draw as draw_world
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.decision.notation import arguments, draw, format_flags, format_nmasters
-from hammer2_spec.semantics import Semantics, describe
+from hammer2_spec.original.decision.notation import arguments, draw, format_flags, format_nmasters
+from hammer2_spec.original.semantics import Semantics, describe
 
 AnyJudgement: TypeAlias = Judgement | OperationJudgement | ScenarioJudgement
 CAMPAIGN_TITLES: Final = {

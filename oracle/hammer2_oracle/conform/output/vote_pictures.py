@@ -11,11 +11,11 @@ from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.output.pictures import Picture, Step, Value
 from hammer2_oracle.vote.explanation import command_line, shown, statement
 from hammer2_oracle.vote.timeline import timeline
-from hammer2_proofs.vote.evaluation import Answers, decision_of
-from hammer2_spec.decision.notation import type_name
-from hammer2_spec.vote.calls import Call, Run
-from hammer2_spec.vote.constants import FEMOD, INVALID
-from hammer2_spec.vote.notation import code_name, format_slot
+from hammer2_proofs.upstream.vote.evaluation import Answers, decision_of
+from hammer2_spec.original.decision.notation import type_name
+from hammer2_spec.upstream.vote.calls import Call, Run
+from hammer2_spec.upstream.vote.constants import FEMOD, INVALID
+from hammer2_spec.upstream.vote.notation import code_name, format_slot
 
 
 def picture(divergence: VoteDivergence, path: str) -> Picture:

@@ -31,8 +31,8 @@ from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import input_of, output_of
-from hammer2_spec.vote.findings import findings_of
-from hammer2_spec.vote.repairs import describe
+from hammer2_spec.upstream.vote.findings import findings_of
+from hammer2_spec.upstream.vote.repairs import describe
 
 
 def results(

@@ -24,7 +24,7 @@ from hammer2_oracle.decision.record import (
 )
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply
-from hammer2_spec.decision.configuration import ABSENT, Configuration, Slot, Verdict
+from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Slot, Verdict
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 
 PROTOCOL: Final = 1

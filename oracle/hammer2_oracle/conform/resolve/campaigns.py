@@ -10,8 +10,8 @@ from itertools import product
 from typing import Final
 
 from hammer2_oracle.conform.judging import size
-from hammer2_proofs.decision import stored_matrix
-from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_proofs.original.decision import stored_matrix
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, NMASTERS_MAX, ClusterFlag, PfsType
 
 MEMBERS: Final = (

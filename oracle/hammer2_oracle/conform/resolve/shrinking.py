@@ -10,8 +10,8 @@ from itertools import islice
 
 from hammer2_oracle.conform.judging import Judgement, asserts, judge, size
 from hammer2_oracle.conform.port.examination import BATCH, Examination
-from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 

@@ -12,7 +12,7 @@ from hammer2_oracle.conform.vote.checker import HOLDS, VERDICTS
 from hammer2_oracle.records.reading import Lines, key_twice
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.vote import references
-from hammer2_proofs.vote.evaluation import PROPERTIES
+from hammer2_proofs.upstream.vote.evaluation import PROPERTIES
 
 NAMES = [*PROPERTIES["check"], *PROPERTIES["collect"], *references.PROPERTIES]
 

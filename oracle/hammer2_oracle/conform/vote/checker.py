@@ -17,12 +17,12 @@ from hammer2_oracle.vote import references
 from hammer2_oracle.vote.explanation import command_line, draw, draw_differences, statement
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.scans import as_synchronous, is_synchronous
-from hammer2_proofs.vote.evaluation import Answers, Case, assumed
-from hammer2_proofs.vote.shrinking import shrink
-from hammer2_spec.vote.calls import Run
-from hammer2_spec.vote.constants import HARD
-from hammer2_spec.vote.notation import parse_call, parse_run
-from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
+from hammer2_proofs.upstream.vote.evaluation import Answers, Case, assumed
+from hammer2_proofs.upstream.vote.shrinking import shrink
+from hammer2_spec.upstream.vote.calls import Run
+from hammer2_spec.upstream.vote.constants import HARD
+from hammer2_spec.upstream.vote.notation import parse_call, parse_run
+from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 HOLDS, AS_UPSTREAM, ONLY_HERE = VERDICTS = ("holds", "violated as upstream does", "violated only here")
 KINDS: Final = (

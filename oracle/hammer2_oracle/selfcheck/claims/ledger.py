@@ -24,14 +24,15 @@ from hammer2_oracle.selfcheck.claims.marked_tests import (
     marked_tests,
 )
 from hammer2_proofs.support import paths
-from hammer2_spec import cluster_rules, mounting_model, snapshots, survival
-from hammer2_spec.claims import CLAIMS, GAPS
-from hammer2_spec.decision.properties import PROPERTIES, sentence_of
-from hammer2_spec.findings import FINDINGS
-from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
-from hammer2_spec.semantics import RESOLVE_REPAIRS
-from hammer2_spec.sync import properties as sync_properties
+from hammer2_spec.original import cluster_rules
+from hammer2_spec.original.claims import CLAIMS, GAPS
+from hammer2_spec.original.decision.properties import PROPERTIES, sentence_of
+from hammer2_spec.original.findings import FINDINGS
+from hammer2_spec.original.semantics import RESOLVE_REPAIRS
+from hammer2_spec.store import mounting_model, snapshots, survival
+from hammer2_spec.store.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.transition_system import stable_name
+from hammer2_spec.upstream.sync import properties as sync_properties
 
 ROOT: Final = paths.ROOT
 CONTRACTS: Final = paths.RESULTS / "contracts.toml"
@@ -122,7 +123,7 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         if finding.repair not in RESOLVE_REPAIRS:  # its counterexample passes with all repairs
             check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
-    used = _used_attributes(CLUSTER, "rules") | _used_attributes(paths.RESULTS.with_name("operations"), "rules")
+    used = _used_attributes(CLUSTER, "rules") | _used_attributes(paths.RESULTS.parent / "original/operations", "rules")
     for function in (function for function in _functions(cluster_rules) if function.__name__ in used):
         yield (
             _claims_cited_by(function),
@@ -130,9 +131,9 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         )
     stored = tomllib.loads(CONTRACTS.read_text())
     for module in OPERATIONS:
-        tree_of = ast.parse((CLUSTER / f"operations/{module}.py").read_text())
+        tree_of = ast.parse((CLUSTER / f"original/{module}.py").read_text())
         for node in tree_of.body:
-            contract = stored.get(f"operations.{module}.{getattr(node, 'name', '')}")
+            contract = stored.get(f"original.{module}.{getattr(node, 'name', '')}")
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and contract is not None:
                 means = Means.EXPLORATION
                 by = "operations"
@@ -148,8 +149,8 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 def _explored() -> dict[object, str]:
     """Return the protocol's invariants, witnesses and goals that the explorer evaluates, with the step that does."""
-    from hammer2_proofs.protocol.models import build
-    from hammer2_proofs.protocol.verification import DEEP, STANDARD
+    from hammer2_proofs.store.protocol.models import build
+    from hammer2_proofs.store.protocol.verification import DEEP, STANDARD
 
     found: dict[object, str] = {}
     for step, runs in ("protocol-deep", DEEP), ("protocol", STANDARD):
@@ -188,7 +189,7 @@ def _sync_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
-    from hammer2_proofs.schedules.judge import SENTENCES
+    from hammer2_proofs.store.schedules.judge import SENTENCES
 
     for function in SENTENCES:
         yield (
@@ -198,8 +199,8 @@ def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
-    from hammer2_proofs.stateful.rules.clients import Clients
-    from hammer2_proofs.stateful.system import System
+    from hammer2_proofs.store.stateful.rules.clients import Clients
+    from hammer2_proofs.store.stateful.system import System
 
     for method in (member for owner in (*System.__mro__, Clients) for member in vars(owner).values()):
         if isinstance(method, FunctionType) and _claims_cited_by(method):
@@ -327,8 +328,8 @@ def mutants(check: Check, records: Mapping[str, Record]) -> dict[str, Sequence[s
 def _without_repairs() -> dict[str, dict[str, None]]:
     """Return, for each check, the ablations that it detects according to the stored counterexamples."""
     from hammer2_oracle.operations import counterexamples
-    from hammer2_proofs.decision import stored_matrix
-    from hammer2_proofs.protocol import findings as protocol_findings
+    from hammer2_proofs.original.decision import stored_matrix
+    from hammer2_proofs.store.protocol import findings as protocol_findings
 
     found: dict[str, dict[str, None]] = {}
     for row in stored_matrix.load()["rows"]:

@@ -31,11 +31,11 @@ from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.claims import Standard
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Proof
-from hammer2_proofs.smt.obligations import Status
+from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.vote.cases import TYPES, cases, random_call
-from hammer2_spec.vote.calls import Call
-from hammer2_spec.vote.repairs import UPSTREAM
+from hammer2_proofs.upstream.vote.cases import TYPES, cases, random_call
+from hammer2_spec.upstream.vote.calls import Call
+from hammer2_spec.upstream.vote.repairs import UPSTREAM
 
 HARNESSES: Final = Path(__file__).parents[2] / "harnesses"
 RANDOM_CALLS: Final = 400

@@ -3,12 +3,12 @@
 from typing import Final
 
 MACHINES: Final = {
-    "vote": "hammer2_proofs.vote.machine:VoteMachine",
-    "sync": "hammer2_proofs.sync.machine:SyncMachine",
+    "vote": "hammer2_proofs.upstream.vote.machine:VoteMachine",
+    "sync": "hammer2_proofs.upstream.sync.machine:SyncMachine",
     "resolve": "hammer2_oracle.selfcheck.fuzz.resolve_machine:ResolveMachine",
-    "operations": "hammer2_proofs.operations.machine:OperationsMachine",
-    "interleavings": "hammer2_proofs.interleavings:InterleavingMachine",
-    "cluster": "hammer2_proofs.stateful.machine:ClusterMachine",
+    "operations": "hammer2_proofs.original.operations.machine:OperationsMachine",
+    "interleavings": "hammer2_proofs.original.interleavings:InterleavingMachine",
+    "cluster": "hammer2_proofs.store.stateful.machine:ClusterMachine",
 }
 WEIGHTS: Final = dict.fromkeys(MACHINES, 1) | {"interleavings": 4, "cluster": 12}
 """The shares of a round's time. The store has the most code, and the least of it is proved."""

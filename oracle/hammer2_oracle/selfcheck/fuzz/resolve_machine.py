@@ -1,9 +1,9 @@
 """A state machine that compares resolve with its specification while members join, change and leave."""
 
 from hammer2_oracle.testing import DecisionMachine
-from hammer2_spec.decision.configuration import Configuration, Slot, Verdict
-from hammer2_spec.decision.resolve import resolve
-from hammer2_spec.semantics import REPAIRED_2
+from hammer2_spec.original.decision.configuration import Configuration, Slot, Verdict
+from hammer2_spec.original.decision.resolve import resolve
+from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 
 __all__ = ["Configuration", "PfsType", "ResolveMachine", "Slot"]  # the names in a printed failure

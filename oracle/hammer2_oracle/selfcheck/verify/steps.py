@@ -73,7 +73,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "survival",
-        _module("survival"),
+        _module("store.survival"),
         60,
         Kind.PROVED,
         "The protocol keeps acknowledged writes while a majority survives",
@@ -81,7 +81,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "check-proofs",
-        _module("vote", "prove"),
+        _module("upstream.vote", "prove"),
         75,
         Kind.PROVED,
         "In the model, the repaired cluster_check has all its properties",
@@ -105,50 +105,56 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "properties",
-        _module("decision.matrix"),
+        _module("original.decision.matrix"),
         45,
         Kind.PROVED,
         "The repaired resolve has all its quorum and focus properties",
     ),
     Step(
         "contracts",
-        _module("contracts.check", "--confirmed"),
+        _module("original.contracts.check", "--confirmed"),
         105,
         Kind.PROVED,
         "Contracts of lock, modify and small functions hold on all paths",
     ),
     Step(
         "interleavings",
-        _module("interleavings"),
+        _module("original.interleavings"),
         90,
         Kind.EXPLORED,
         "Lock, modify, fail and resync keep the invariants in any order",
     ),
     Step(
         "collect-interleavings",
-        _module("vote", "explore"),
+        _module("upstream.vote", "explore"),
         35,
         Kind.EXPLORED,
         "In the model, the repaired xop_collect is right in any order",
     ),
-    Step("advice", _module("vote", "advice"), 15, Kind.EXPLORED, "In the model, neither step makes the vote worse"),
+    Step(
+        "advice",
+        _module("upstream.vote", "advice"),
+        15,
+        Kind.EXPLORED,
+        "In the model, neither step makes the vote worse",
+    ),
     Step(
         "callers",
-        _module("vote", "callers"),
+        _module("upstream.vote", "callers"),
         2,
         Kind.EXPLORED,
         "A model of the vote's callers shows which defects they reach",
     ),
     Step(
         "sync-orders",
-        _module("sync", "explore"),
+        _module("upstream.sync", "explore"),
         25,
         Kind.EXPLORED,
         "In the model, an idealized resynchronization is right",
     ),
     Step(
         "every-small-configuration",
-        _module("decision.enumeration"),
+        _module("original.decision.enumeration"),
         25,
         Kind.EXPLORED,
         "resolve agrees with a naive version, for up to 3 nodes",
@@ -156,14 +162,14 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "operations",
-        _module("operations", "1", "8", "--quick"),
+        _module("original.operations", "1", "8", "--quick"),
         25,
         Kind.EXPLORED,
         "The repaired 2015 operations keep their contracts under faults",
     ),
     Step(
         "protocol",
-        _module("protocol.verification", "protocol", "tree"),
+        _module("store.protocol.verification", "protocol", "tree"),
         25,
         Kind.EXPLORED,
         "The protocol's invariants hold; nodes catch up once faults stop",
@@ -171,7 +177,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "schedules",
-        _module("schedules"),
+        _module("store.schedules"),
         55,
         Kind.EXPLORED,
         "The store's replication code follows the protocol under faults",
@@ -179,7 +185,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "locking",
-        _module("protocol.locking"),
+        _module("store.protocol.locking"),
         5,
         Kind.EXPLORED,
         "The node lock keeps two clients from using stale data",
@@ -195,18 +201,21 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "state-machine",
-        _module("stateful", "--depth", "1", "--runs", "10"),
+        _module("store.stateful", "--depth", "1", "--runs", "10"),
         30,
         about="The simulated store survives faults",
     ),
     Step(
         "collect-random",
-        _module("vote", "random"),
+        _module("upstream.vote", "random"),
         5,
         about="The results for the vote hold on random larger clusters",
     ),
     Step(
-        "sync-random", _module("sync", "random"), 10, about="The model's results for the thread hold on random clusters"
+        "sync-random",
+        _module("upstream.sync", "random"),
+        10,
+        about="The model's results for the thread hold on random clusters",
     ),
     Step(
         "mutation",
@@ -216,7 +225,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "calibration",
-        _module("protocol.verification", "calibration"),
+        _module("store.protocol.verification", "calibration"),
         5,
         about="The model checker finds the known number of states of a model",
         needs=LLVM,
@@ -250,32 +259,32 @@ def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
 
 
 DEEP_STEPS: tuple[Step, ...] = (
-    _extended("survival", 120, _module("survival", "--deep")),
+    _extended("survival", 120, _module("store.survival", "--deep")),
     _larger(
         "contracts",
         300,
         joined(
-            _module("contracts.check"),
-            _module("contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
+            _module("original.contracts.check"),
+            _module("original.contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
         ),
     ),
-    _extended("interleavings", 300, _module("interleavings", "--deep")),
-    _larger("collect-interleavings", 200, _module("vote", "explore", "--more-faults", "1")),
-    _extended("sync-orders", 150, _module("sync", "explore", "--deep")),
+    _extended("interleavings", 300, _module("original.interleavings", "--deep")),
+    _larger("collect-interleavings", 200, _module("upstream.vote", "explore", "--more-faults", "1")),
+    _extended("sync-orders", 150, _module("upstream.sync", "explore", "--deep")),
     Step(
         "sync-advice",
-        _module("sync", "advice", "--derive"),
+        _module("upstream.sync", "advice", "--derive"),
         90,
         Kind.EXPLORED,
         "In the model, none of three patches makes the thread worse",
     ),
-    _larger("every-small-configuration", 180, _module("decision.enumeration", "--deep"))._replace(
+    _larger("every-small-configuration", 180, _module("original.decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
-    _larger("operations", 140, _module("operations")),
+    _larger("operations", 140, _module("original.operations")),
     Step(
         "original-advice",
-        _module("operations.advice", "--slots", "6"),
+        _module("original.operations.advice", "--slots", "6"),
         60,
         Kind.EXPLORED,
         "In the model, no step of repairs makes the 2015 code worse",
@@ -283,23 +292,25 @@ DEEP_STEPS: tuple[Step, ...] = (
     _extended(
         "schedules",
         600,
-        _module("schedules", "--complete"),
-        _module("schedules", "--deep", "--seconds", "3"),
-        _module("schedules.ablation", "--seconds", "1"),
+        _module("store.schedules", "--complete"),
+        _module("store.schedules", "--deep", "--seconds", "3"),
+        _module("store.schedules.ablation", "--seconds", "1"),
     ),
-    _extended("findings", 170, _module("protocol.ablations", "--again")),
+    _extended("findings", 170, _module("store.protocol.ablations", "--again")),
     _larger(
         "state-machine",
         750,
-        joined(_module("stateful", "--runs", "50", "--bugs", "--seed", DAILY_SEED), _module("stateful.reach")),
+        joined(
+            _module("store.stateful", "--runs", "50", "--bugs", "--seed", DAILY_SEED), _module("store.stateful.reach")
+        ),
     )._replace(about="The simulated store survives faults; injected bugs are caught"),
     _larger(
         "mutation",
         400,
         joined(
             (*PROVE, "--mutation"),
-            _module("vote", "mutate", *_sampled(300, 91)),
-            _module("protocol.mutation", *_sampled(150, 65)),
+            _module("upstream.vote", "mutate", *_sampled(300, 91)),
+            _module("store.protocol.mutation", *_sampled(150, 65)),
             ("hammer2-cluster", "vectors", "--out", "build/vectors", "--mutation", "--least", "75", "--every", "10"),
         ),
     )._replace(about="The proofs, explorers and vectors detect most random bugs", needs=LLVM),
@@ -312,7 +323,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     Step(
         "protocol-deep",
-        joined(_module("protocol.verification", "--deep"), _module("protocol.decisions")),
+        joined(_module("store.protocol.verification", "--deep"), _module("store.protocol.decisions")),
         430,
         Kind.EXPLORED,
         "The protocol's invariants and progress hold at larger bounds",
@@ -330,7 +341,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         "tests",
         joined(
             (*PYTEST, "-m", "claims or hypothesis", f"--hypothesis-seed={DAILY_SEED}"),
-            (*PYTEST, "--hypothesis-profile=nightly", "tests/cluster/test_service.py"),
+            (*PYTEST, "--hypothesis-profile=nightly", "tests/cluster/store/test_service.py"),
         ),
         400,
         about="The random tests pass with a new seed, and on real threads",

@@ -20,7 +20,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from hammer2_cluster.core.program import pasted
-from hammer2_cluster.decision.registry import DECISIONS
+from hammer2_cluster.decisions import DECISIONS
 from hammer2_oracle.cli import main
 from hammer2_oracle.decision import kind as vectors
 from hammer2_oracle.decision.kind import FEW, judge
@@ -29,9 +29,9 @@ from hammer2_oracle.records import check, reading
 from hammer2_oracle.records.kinds import Contradiction, Difference, kind_named
 from hammer2_oracle.records.reading import Lines
 from hammer2_oracle.terminal.status import Status
-from hammer2_proofs.decision import kernel
-from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict
-from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
+from hammer2_proofs.original.decision import kernel
+from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
 from tests.support.paths import ROOT
 from tests.support.terminal_kit import shown_on_a_terminal
 from tests.support.waiting import wait_until

@@ -16,18 +16,18 @@ from hammer2_oracle.findings import rendering, vote
 from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.findings.entry import efforts
 from hammer2_oracle.terminal.status import Status
-from hammer2_proofs.decision import stored_matrix
-from hammer2_proofs.decision.examples import judge
-from hammer2_proofs.protocol import findings as protocol_findings
-from hammer2_spec.claims import CLAIMS
-from hammer2_spec.decision.properties import PROPERTIES
-from hammer2_spec.findings import FINDINGS
-from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
-from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED
-from hammer2_spec.sync import findings as of_sync
+from hammer2_proofs.original.decision import stored_matrix
+from hammer2_proofs.original.decision.examples import judge
+from hammer2_proofs.store.protocol import findings as protocol_findings
+from hammer2_spec.original.claims import CLAIMS
+from hammer2_spec.original.decision.properties import PROPERTIES
+from hammer2_spec.original.findings import FINDINGS
+from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, LiteralFinding
+from hammer2_spec.original.semantics import RESOLVE_REPAIRS, SEED
+from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.transition_system import for_display
-from hammer2_spec.vote import reach
+from hammer2_spec.upstream.sync import findings as of_sync
+from hammer2_spec.upstream.vote import reach
 
 DECISION_FINDINGS = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
 
@@ -182,14 +182,17 @@ def test_a_stale_matrix_prints_a_warning(monkeypatch: pytest.MonkeyPatch, tmp_pa
     monkeypatch.setattr(stored_matrix, "STORED", other)
     result = run("F01")
     assert result.exit_code == Status.AGREE
-    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
+    assert (
+        f"out of date. Regenerate it with: {python()} -m hammer2_proofs.original.decision.matrix --write"
+        in result.stderr
+    )
 
 
 def test_a_missing_matrix_says_how_to_make_it(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(stored_matrix, "STORED", tmp_path / "absent.json")
     result = run()
     assert result.exit_code != Status.AGREE
-    assert f"is missing: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
+    assert f"is missing: {python()} -m hammer2_proofs.original.decision.matrix --write" in result.stderr
 
 
 def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> None:
@@ -249,4 +252,4 @@ def test_stale_protocol_counterexamples_print_a_warning(monkeypatch: pytest.Monk
     monkeypatch.setattr(protocol_findings, "digest", lambda: "another")
     result = run("P01")
     assert result.exit_code == Status.AGREE
-    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.protocol.ablations" in result.stderr
+    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.store.protocol.ablations" in result.stderr

@@ -17,10 +17,10 @@ from hammer2_cluster.core.program import program
 from hammer2_oracle.cli import main
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs import proving
+from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything
+from hammer2_proofs.engines.smt.source import Place, Refused
 from hammer2_proofs.proving import FAMILIES
-from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything
-from hammer2_proofs.smt.source import Place, Refused
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.original.semantics import REPAIRED
 from tests.support.terminal_kit import shown_on_a_terminal
 
 X = z3.Int("x")

@@ -12,10 +12,10 @@ from click.testing import CliRunner
 from hammer2_oracle.cli import main
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.c_prover import claims, proof
-from hammer2_proofs.vote.cases import cases
-from hammer2_proofs.vote.evaluation import answer
-from hammer2_spec.vote.findings import FINDINGS
-from hammer2_spec.vote.repairs import UPSTREAM
+from hammer2_proofs.upstream.vote.cases import cases
+from hammer2_proofs.upstream.vote.evaluation import answer
+from hammer2_spec.upstream.vote.findings import FINDINGS
+from hammer2_spec.upstream.vote.repairs import UPSTREAM
 from tests.support.c_kit import EXAMPLE, HARNESSES, HEADER, RESOLVE, as_check, edited, write_port
 from tests.support.toolchain_kit import needs
 

@@ -9,14 +9,14 @@ from click.testing import CliRunner, Result
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.decision.explanation import KKASSERTS, explain
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations
-from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot
-from hammer2_spec.decision.notation import arguments
-from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot
+from hammer2_spec.original.decision.notation import arguments
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
 
 Json: TypeAlias = Any

@@ -13,14 +13,14 @@ from rich.console import Console
 
 from hammer2_oracle.cli.commands.explore import explore
 from hammer2_oracle.cli.reports.exploration import draw, together
-from hammer2_proofs.explorer.progress import check
-from hammer2_proofs.explorer.report import steps_of, traces
-from hammer2_proofs.explorer.search import search
-from hammer2_proofs.explorer.table import RENUMBERED, columns, rows, whole
-from hammer2_proofs.explorer.trace import Trace, fields
-from hammer2_proofs.protocol.models import MODELS, build, parameters
-from hammer2_spec.protocol import notation
-from hammer2_spec.protocol.state import UNLIMITED
+from hammer2_proofs.engines.explorer.progress import check
+from hammer2_proofs.engines.explorer.report import steps_of, traces
+from hammer2_proofs.engines.explorer.search import search
+from hammer2_proofs.engines.explorer.table import RENUMBERED, columns, rows, whole
+from hammer2_proofs.engines.explorer.trace import Trace, fields
+from hammer2_proofs.store.protocol.models import MODELS, build, parameters
+from hammer2_spec.store.protocol import notation
+from hammer2_spec.store.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Model, for_display
 
 MEDIA = "every majority of intact media yields what was acknowledged"

@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.store.device.file import FileDevice
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.store._released import changing, mounted, opened, pieces_of
 from hammer2_oracle.cli.store.directory import StoreError
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.original.semantics import REPAIRED
 from tests.support.clock_kit import UnloadedClock
 from tests.support.paths import ROOT
 from tests.support.store_command_kit import COMMAND, good, refused, run

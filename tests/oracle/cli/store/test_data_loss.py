@@ -6,12 +6,12 @@ from random import Random
 import pytest
 
 import hammer2_cluster
-from hammer2_cluster.api.maintenance.repair import Repair
-from hammer2_cluster.filesystem.replicas import leading
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.volume import entries_in
+from hammer2_cluster.store.api.maintenance.repair import Repair
+from hammer2_cluster.store.files.replicas import leading
+from hammer2_cluster.store.tree.chains import at_once
+from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_oracle.cli.store._released import opened
-from hammer2_spec.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED_2
 from tests.support.store_command_kit import good, refused, run
 
 DATA = b"MARKER" + Random(1).randbytes(100_000) + b"TRAILER"

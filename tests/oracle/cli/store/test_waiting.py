@@ -3,9 +3,9 @@
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.api.maintenance.repair import Repair
-from hammer2_cluster.api.storage import notes
 from hammer2_cluster.core.deadline import CURRENT
+from hammer2_cluster.store.api.maintenance.repair import Repair
+from hammer2_cluster.store.api.storage import notes
 from hammer2_oracle.cli.commands.store import store as store_group
 from tests.support.network_kit import serving
 from tests.support.store_command_kit import good, refused, run

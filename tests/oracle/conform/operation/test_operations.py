@@ -13,8 +13,8 @@ import msgspec
 import pytest
 from hypothesis import settings
 
-from hammer2_cluster.decision.resolve import resolve
-from hammer2_cluster.operations import locking, modifying, topology
+from hammer2_cluster.original import locking, modifying, topology
+from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.conform.judging import NOBODY, CaseResult
 from hammer2_oracle.conform.operation.case import OperationCase, world_of
 from hammer2_oracle.conform.operation.checker import (
@@ -57,9 +57,9 @@ from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import STEPS, IoGetblk
 from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.terminal.status import Status
-from hammer2_proofs.mutation.mutants import Mutant, mutate
-from hammer2_proofs.operations.mutation import cases_for, coverage_of, run_mutant
-from hammer2_spec.semantics import REPAIRED, SEED, Semantics
+from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
+from hammer2_proofs.original.operations.mutation import cases_for, coverage_of, run_mutant
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from tests.support.paths import PORTS, ROOT
 
 PORT = [sys.executable, str(PORTS / "operations_port.py")]

@@ -19,7 +19,7 @@ from hammer2_oracle.conform.output.pictures import picture
 from hammer2_oracle.conform.output.report import Report, records, results
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
-from hammer2_spec.decision.configuration import Configuration, Slot
+from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs

@@ -20,10 +20,10 @@ from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.selfcheck.claims.marked_tests import marked_tests
 from hammer2_oracle.terminal.status import Status
-from hammer2_proofs.protocol import verification
-from hammer2_proofs.schedules.judge import Judge
-from hammer2_spec import cluster_rules
-from hammer2_spec.claims import CLAIMS
+from hammer2_proofs.store.protocol import verification
+from hammer2_proofs.store.schedules.judge import Judge
+from hammer2_spec.original import cluster_rules
+from hammer2_spec.original.claims import CLAIMS
 
 PROVED = Check(Means.PROOF, "it_holds", "It holds.", "properties")
 KEPT = evidence.KEPT
@@ -178,9 +178,9 @@ def test_a_result_for_old_sources_is_reported_as_stale() -> None:
     "command",
     [
         ("hammer2-cluster", "prove", "protocol"),
-        ("python", "-m", "hammer2_proofs.protocol.mutation", "protocol"),
-        ("python", "-m", "hammer2_proofs.decision.matrix"),
-        ("python", "-m", "hammer2_proofs.schedules.__main__"),
+        ("python", "-m", "hammer2_proofs.store.protocol.mutation", "protocol"),
+        ("python", "-m", "hammer2_proofs.original.decision.matrix"),
+        ("python", "-m", "hammer2_proofs.store.schedules.__main__"),
     ],
 )
 def test_step_inputs_include_every_loaded_module_but_not_all_sources(command: tuple[str, ...]) -> None:
@@ -207,7 +207,7 @@ def test_a_step_with_unknown_inputs_depends_on_all_sources(command: tuple[str, .
 @pytest.mark.slow
 def test_step_inputs_include_the_data_files_that_it_names() -> None:
     stored = ledger.ROOT / "proofs" / "hammer2_proofs" / "results" / "exploration.json"
-    assert stored in evidence.files_of(("python", "-m", "hammer2_proofs.protocol.verification"))
+    assert stored in evidence.files_of(("python", "-m", "hammer2_proofs.store.protocol.verification"))
     assert stored not in evidence.files_of(("hammer2-cluster", "prove", "protocol"))
 
 
@@ -301,7 +301,7 @@ def test_json_output_lists_claims_results_and_checks() -> None:
     assert [claim["claim"] for claim in report["claims"]] == list(CLAIMS)
     [one] = json.loads(run("C96", "--json").stdout)["claims"]
     assert one["outcome"] == "not run"
-    assert {check["by"] for check in one["checks"]} == {"protocol", "tests/cluster/replication/test_resync.py"}
+    assert {check["by"] for check in one["checks"]} == {"protocol", "tests/cluster/store/replication/test_resync.py"}
 
 
 @pytest.mark.slow
@@ -313,7 +313,7 @@ def test_an_unknown_claim_is_a_usage_error() -> None:
 
 @pytest.mark.slow
 def test_pytest_stores_the_results_of_tests_marked_with_claims(tmp_path: Path) -> None:
-    test = "tests/cluster/test_single_node.py::test_single_node_needs_no_task_and_no_queue"
+    test = "tests/cluster/store/test_single_node.py::test_single_node_needs_no_task_and_no_queue"
     kept = tmp_path / "tests.json"
     program = f"import pathlib; from hammer2_oracle import ledger; ledger.TESTED = pathlib.Path({str(kept)!r})"
     command = f"{program}; ledger.digest = lambda: 'these'; import pytest; pytest.main(['-q', '-n0', {test!r}])"

@@ -8,9 +8,9 @@ import pytest
 from hammer2_oracle.selfcheck.claims import evidence
 from tests.support.paths import ROOT
 
-SCHEDULES = ("python", "-m", "hammer2_proofs.schedules")
-MATRIX = ("python", "-m", "hammer2_proofs.decision.matrix")
-CONTROL = "impl/hammer2_cluster/replication/control.py"
+SCHEDULES = ("python", "-m", "hammer2_proofs.store.schedules")
+MATRIX = ("python", "-m", "hammer2_proofs.original.decision.matrix")
+CONTROL = "impl/hammer2_cluster/store/replication/control.py"
 
 
 @pytest.fixture
@@ -56,15 +56,21 @@ def test_a_logic_edit_invalidates_only_the_results_that_depend_on_it(copy):
 
 def test_moving_a_module_invalidates_nothing(copy):
     before = evidence.sources_of(MATRIX)
-    (copy / "proofs/hammer2_proofs/decision/examples.py").rename(copy / "proofs/hammer2_proofs/smt/samples.py")
+    (copy / "proofs/hammer2_proofs/original/decision/examples.py").rename(
+        copy / "proofs/hammer2_proofs/engines/smt/samples.py"
+    )
     for file in copy.rglob("*.py"):
-        file.write_text(file.read_text().replace("decision.examples", "smt.samples"))
+        file.write_text(file.read_text().replace("original.decision.examples", "engines.smt.samples"))
     assert evidence.sources_of(MATRIX) == before
 
 
 def test_importing_a_name_from_another_module_invalidates(copy):
     before = evidence.sources_of(MATRIX)
-    edit(copy / "proofs/hammer2_proofs/decision/stored_matrix.py", "decision.examples", "decision.property_proofs")
+    edit(
+        copy / "proofs/hammer2_proofs/original/decision/stored_matrix.py",
+        "decision.examples",
+        "decision.property_proofs",
+    )
     assert evidence.sources_of(MATRIX) != before
 
 
@@ -75,7 +81,7 @@ def test_a_released_module_path_has_the_inputs_of_the_new_one():
 @pytest.mark.slow
 def test_modules_that_are_loaded_by_name_are_inputs():
     inputs = evidence.files_of(("hammer2-cluster", "check", "data/golden/traces-public.jsonl.xz"))
-    assert ROOT / "impl/hammer2_cluster/operations/topology.py" in inputs
+    assert ROOT / "impl/hammer2_cluster/original/topology.py" in inputs
     assert ROOT / "data/golden/traces-public.jsonl.xz" in inputs
     assert ROOT / "oracle/hammer2_oracle/vote/kind.py" in inputs
     assert ROOT / "tests/conftest.py" not in inputs
@@ -84,9 +90,9 @@ def test_modules_that_are_loaded_by_name_are_inputs():
 @pytest.mark.slow
 @pytest.mark.parametrize("statement", ["import hammer2_cluster", "from hammer2_cluster import create"])
 def test_the_lazy_api_is_an_input_only_of_its_users(copy, statement):
-    api = copy / "impl/hammer2_cluster/api/opening.py"
+    api = copy / "impl/hammer2_cluster/store/api/opening.py"
     assert api not in evidence.files_of(MATRIX)
-    edit(copy / "proofs/hammer2_proofs/decision/stored_matrix.py", "\nimport ", f"\n{statement}\nimport ")
+    edit(copy / "proofs/hammer2_proofs/original/decision/stored_matrix.py", "\nimport ", f"\n{statement}\nimport ")
     assert api in evidence.files_of(MATRIX)
 
 

@@ -1,0 +1,227 @@
+"""Accessors of a cluster, and flag updates on all of its chains (L118-238, L1254-1276).
+
+All except setflush only touch memory, so they are plain functions. With the repair isolated_errors, a chain that has an
+error counts as absent.
+"""
+
+from dataclasses import replace
+
+from hammer2_cluster.core.outcomes import deref, kkassert
+from hammer2_cluster.original.contracts import always, before, cluster_must_be
+from hammer2_cluster.original.membership import writable
+from hammer2_cluster.original.objects import Blockref, Chain, Cluster
+from hammer2_cluster.original.runner import Runner
+from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.semantics import SEED, Semantics
+from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
+
+
+def _members(cluster: Cluster, semantics: Semantics) -> list[Chain]:
+    if semantics.isolated_errors:
+        return [chain for _, chain in cluster.members() if chain.error == 0]
+    return [chain for _, chain in cluster.members()]
+
+
+def _written(on: Runner, cluster: Cluster) -> list[Chain]:
+    slots = writable(on, cluster)
+    return [chain for i, chain in cluster.members() if i in slots]
+
+
+def _flags(cluster: Cluster | None, semantics: Semantics) -> list[int]:
+    return [] if cluster is None else [chain.flags for chain in _members(cluster, semantics)]
+
+
+@always(
+    lambda cluster, bytes, semantics, result: (
+        result == (0 if all((chain.bytes - bytes) % 2**32 == 0 for chain in _members(cluster, semantics)) else 1)
+    ),
+    "0 if every chain has the size, else 1",
+)
+def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED) -> int:
+    """Return 1 if any present chain's size differs from ``bytes`` (signed 32-bit), else 0 (L118-133).
+
+    The port of hammer2_cluster_need_resize.
+
+    Args:
+        cluster: the cluster.
+        bytes: the size to compare with.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
+    """
+    unsigned = bytes & 0xFFFFFFFF  # C compares the int with a u_int (L129)
+    return int(any(chain.bytes != unsigned for chain in _members(deref(cluster), semantics)))
+
+
+@always(lambda cluster, result: result == cluster.focus.bref.type, "the focus tells")
+def type(cluster: Cluster | None) -> int:
+    """Return the focus's BrefType (L135-139).
+
+    The port of hammer2_cluster_type.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
+    """
+    return deref(deref(cluster).focus).bref.type
+
+
+@always(lambda cluster, result: result == cluster.focus.flags & 1, "the lowest of the focus's flags, MODIFIED")
+def modified(cluster: Cluster | None) -> int:
+    """Return 1 if the focus is MODIFIED, else 0 (L141-145).
+
+    The port of hammer2_cluster_modified.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
+    """
+    return int(bool(deref(deref(cluster).focus).flags & ChainFlag.MODIFIED))
+
+
+@always(
+    lambda cluster, result: result.data_off == cluster.focus.bref.data_off % (OFF_MASK_RADIX + 1),
+    "the size radix, but no media offset: that is a node's own",
+)
+@always(
+    lambda cluster, result: replace(result, data_off=0) == replace(cluster.focus.bref, data_off=0),
+    "all else is the focus's",
+)
+@always(lambda cluster, result: result is not cluster.focus.bref, "a copy, which the caller may change")
+def bref(cluster: Cluster | None) -> Blockref:
+    """Return a copy of the focus's blockref with the size radix but without the per-node media offset (L147-159).
+
+    The port of hammer2_cluster_bref.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
+    """
+    focus = deref(deref(cluster).focus)
+    return replace(focus.bref, data_off=focus.bref.data_off & OFF_MASK_RADIX)
+
+
+@always(
+    lambda cluster, semantics, result: (
+        result == (ChainFlag.UNLINKED if any(flags & ChainFlag.UNLINKED for flags in _flags(cluster, semantics)) else 0)
+    ),
+    "UNLINKED if one of the chains is, else 0",
+)
+def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
+    """Return the UNLINKED bit (8) if any present chain has it, else 0 (L161-181). The cluster need not be locked.
+
+    The port of hammer2_cluster_isunlinked.
+
+    Args:
+        cluster: the cluster.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
+    """
+    is_unlinked = any(chain.flags & ChainFlag.UNLINKED for chain in _members(deref(cluster), semantics))
+    return ChainFlag.UNLINKED if is_unlinked else 0
+
+
+@before("flags", _flags)
+@always(
+    lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was | flags for was in OLD.flags],
+    "every chain has the flags, and those that it had",
+)
+def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
+    """Set flags (unsigned 32-bit) on every present chain (L183-194).
+
+    The port of hammer2_cluster_set_chainflags.
+
+    Args:
+        cluster: the cluster.
+        flags: ChainFlag bits.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
+    """
+    for chain in _members(deref(cluster), semantics):
+        chain.flags |= flags
+
+
+@before("flags", _flags)
+@always(
+    lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was & ~flags for was in OLD.flags],
+    "no chain has the flags, and all keep their others",
+)
+def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
+    """Clear flags (unsigned 32-bit) on every present chain (L196-207).
+
+    The port of hammer2_cluster_clr_chainflags.
+
+    Args:
+        cluster: the cluster.
+        flags: ChainFlag bits.
+        semantics: the repairs in force.
+
+    Raises:
+        NullDereference: the cluster is NULL.
+    """
+    for chain in _members(deref(cluster), semantics):
+        chain.flags &= ~flags
+
+
+@cluster_must_be(rules.is_referenced)
+async def setflush(on: Runner, cluster: Cluster | None) -> None:
+    """Schedule every present chain for the next flush (L209-220).
+
+    The port of hammer2_cluster_setflush.
+
+    Args:
+        on: the runner.
+        cluster: a referenced cluster.
+
+    Raises:
+        NullDereference: the cluster is NULL.
+    """
+    cluster = deref(cluster)
+    items = cluster.array
+
+    async def setflush_member(i: int) -> None:
+        if on.semantics.isolated_errors and deref(items[i].chain).error:
+            return
+        on.chains.setflush(deref(items[i].chain))
+
+    await on.tell(cluster, setflush_member)
+
+
+@before("compression", lambda on, cluster: [chain.bref.methods & 0x0F for chain in _written(on, deref(cluster))])
+@always(
+    lambda on, cluster, check_algo, OLD: (
+        [chain.bref.methods for chain in _written(on, cluster)]
+        == [enc_check(check_algo) + compression for compression in OLD.compression]
+    ),
+    "every chain that is written has the check algorithm, and keeps its compression",
+)
+def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> None:
+    """Set the check algorithm (the low four bits of check_algo) of every present chain (L222-238).
+
+    When repaired, only writable chains are changed.
+
+    The port of hammer2_cluster_setmethod_check.
+
+    Args:
+        on: the runner.
+        cluster: a modified cluster.
+        check_algo: a value of Check.
+
+    Raises:
+        KernelAssert: L233 at the first chain that is not MODIFIED, after changing the earlier ones.
+        NullDereference: the cluster is NULL.
+    """
+    for chain in _written(on, deref(cluster)):
+        kkassert(chain.flags & ChainFlag.MODIFIED, "L233")
+        chain.bref.methods = chain.bref.methods & ~enc_check(-1) | enc_check(check_algo)

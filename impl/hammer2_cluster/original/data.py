@@ -1,0 +1,120 @@
+"""The data of a cluster (L1250-1372)."""
+
+from collections.abc import Callable
+
+from hammer2_cluster.core.outcomes import deref, kkassert
+from hammer2_cluster.original import accessors
+from hammer2_cluster.original.contracts import always, cluster_must_be
+from hammer2_cluster.original.membership import believed
+from hammer2_cluster.original.objects import Chain, Cluster, Iocb
+from hammer2_cluster.original.runner import Runner
+from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.vocabulary import ChainFlag, Error
+
+
+@always(lambda cluster, result: result is cluster.focus, "the focus")
+def rdata(cluster: Cluster | None) -> Chain:
+    """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
+
+    The port of hammer2_cluster_rdata.
+
+    Args:
+        cluster: a cluster with a focus.
+
+    Raises:
+        NullDereference: the cluster is NULL, or has no focus.
+    """
+    # The wait of L1260-1262 is not needed: a lock returns with the data loaded, and a late member cannot be the focus.
+    return deref(deref(cluster).focus)
+
+
+@always(lambda cluster, result: result is cluster.focus, "the focus")
+@always(lambda result: result.flags & ChainFlag.MODIFIED != 0, "only what is MODIFIED is written to")
+def wdata(cluster: Cluster | None) -> Chain:
+    """Return the chain to write data to: the focus (L1271-1276).
+
+    The port of hammer2_cluster_wdata.
+
+    Args:
+        cluster: a modified cluster.
+
+    Raises:
+        KernelAssert: L1274 if the focus is not MODIFIED.
+        NullDereference: the cluster is NULL, or has no focus.
+    """
+    kkassert(accessors.modified(cluster), "L1274")
+    return rdata(cluster)
+
+
+def is_resolved(on: Runner, chain: Chain) -> bool:
+    """Return whether a chain's data is available. When repaired, a block that was never written reads as zeros."""
+    return chain.data is not None or (on.semantics.zero_filled and bool(chain.flags & ChainFlag.INITIAL))
+
+
+def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
+    """Return the members to load from, in order of preference.
+
+    The original tries one: the first member with data, or else slot 0 (L1300-1311). When repaired, all trusted members
+    are tried, those with data first. Until a flush assigns the new tid, written masters have the same tid as unwritten
+    slaves, so if any member is MODIFIED only those are used.
+    """
+    if on.semantics.valid_data:
+        chains = {i: deref(cluster.array[i].chain) for i in believed(on, cluster)}
+        written = [i for i, chain in chains.items() if chain.flags & ChainFlag.MODIFIED]
+        return sorted(written or chains, key=lambda i: not is_resolved(on, chains[i]))
+    return [next((i for i, chain in cluster.members() if chain.data is not None), 0)]
+
+
+@cluster_must_be(rules.is_referenced)
+@always(
+    lambda cluster, ptr: cluster.iocb is not None and cluster.iocb.cluster is cluster and cluster.iocb.ptr is ptr,
+    "the cluster's control block is this caller's",
+)
+def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], None], ptr: object) -> None:
+    """Load the cluster's data and call back exactly once (L1278-1372), immediately if a member already has the data.
+
+    This never waits: the I/O layer calls back after a read. When repaired, a failed read is retried on another member;
+    if all fail, the callback gets a control block with an ``error`` and no chain.
+
+    The port of hammer2_cluster_load_async.
+
+    Args:
+        on: the runner.
+        cluster: a referenced cluster.
+        callback: gets the control block of the read.
+        ptr: any value, which the callback finds in that block.
+
+    Raises:
+        NullDereference: no member has data, and slot 0 is empty.
+    """
+    cluster = deref(cluster)
+    members = iter(members_to_load(on, cluster))
+
+    def loaded(iocb: Iocb) -> None:
+        """Deliver the result of a read, or try the next member if it failed."""
+        if iocb.error:
+            another = next(members, None)
+            if another is not None:
+                load(another)
+                return
+            iocb.chain = None
+        callback(iocb)
+
+    def load(i: int) -> None:
+        iocb = Iocb(loaded if on.semantics.valid_data else callback, cluster, cluster.array[i].chain, ptr, i)
+        cluster.iocb = iocb
+        chain = deref(iocb.chain)
+        if is_resolved(on, chain):
+            if on.semantics.zero_filled and chain.data is None:
+                iocb.dio = bytes(chain.bytes)
+            on.chains.callback(iocb)
+        else:
+            on.chains.adjreadcounter(chain)
+            on.chains.io_getblk(iocb)
+
+    first = next(members, None)
+    if on.semantics.valid_data and first is None:
+        cluster.iocb = Iocb(callback, cluster, None, ptr, error=cluster.error or Error.INCOMPLETE)
+        on.chains.callback(cluster.iocb)
+    else:
+        load(deref(first))

@@ -1,1 +1,0 @@
-"""Runners that execute the operations sequentially, on threads or in simulation."""

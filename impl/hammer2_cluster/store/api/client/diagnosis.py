@@ -1,0 +1,162 @@
+"""A client's observations of its nodes, worded as errors, as warnings, and as the notes that ``status`` reads."""
+
+import logging
+from typing import Final
+
+from hammer2_cluster.store.api.client.nodes import NodeSet
+from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError
+from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Health, Observation, Problem, judge
+from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.device.device import DeviceError, is_lock_lost, is_write_fault
+from hammer2_cluster.store.files.directory import about, with_name
+from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.store.replication.failures import Cause, DisabledError
+from hammer2_cluster.store.runners.inline import Inline
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_spec.store.protocol.state import majority
+
+_LOG: Final = logging.getLogger("hammer2_cluster.api.client.diagnosis")  # the released name
+_WARNINGS: Final = {
+    Problem.FULL: "was not written",
+    Problem.UNWRITABLE: "was not written",
+    Problem.DISABLED: "was not written",
+    Problem.DAMAGED: "had read errors",
+}
+
+
+def agreed_version(engine: Engine[Inline]) -> int | None:
+    """Return the tid of the version that a quorum holds, if any."""
+    return engine.control.now.agreed_tid(engine.control.setup)
+
+
+def warning(kind: Problem, cause: str) -> str:
+    """Return the warning about a node with a problem."""
+    return f"{_WARNINGS.get(kind, 'takes no part')}: {cause}"
+
+
+def _kind_of(error: DeviceError) -> Problem:
+    if is_lock_lost(error):
+        return Problem.LOCKED_OUT
+    if isinstance(error, DisabledError):
+        return Problem.DISABLED
+    return Problem.UNWRITABLE if is_write_fault(error) else Problem.ABSENT
+
+
+def _faults_of(engine: Engine[Inline], node: int) -> dict[Problem, str]:
+    """Return the faults that an engine has met at a node. A queue's error is the cause of its volume's."""
+    volume = engine.chains.volumes[node]
+    faults = {}
+    if node in engine.queues and (error := engine.queues[node].problem):
+        faults[_kind_of(error)] = str(error)
+    elif volume is not None and volume.failed:
+        cause = about(volume.name, volume.refused or volume.unreadable or volume.failed)
+        if volume.is_settled:
+            faults[Problem.FULL if volume.refused else _kind_of(volume.failed)] = cause
+        elif not engine.control.state.nodes[node].connected:  # it was mounted only for reading
+            faults[Problem.ABSENT] = cause
+    if volume is None or engine.trouble[node]:
+        faults[Problem.ABSENT] = about(f"node {node}", engine.why(node))
+    if volume is not None:
+        faults[Problem.DAMAGED] = volume.unreadable
+    return faults
+
+
+class Diagnosis:
+    """The faults that one client has met. It observes the nodes, and decides nothing."""
+
+    def __init__(self, nodes: NodeSet) -> None:
+        """Start without faults."""
+        self._nodes: Final = nodes
+        self.warnings: Final[dict[int, str]] = {}
+        """For nodes that an operation had to do without: the reason."""
+        self._write_errors: dict[int, str] = {}
+        """The last write error of each node that has not been written since. It outlives the engine that met it."""
+        self._noted: object = None
+        """An engine and its last notes, which need not be stored again."""
+
+    def health(self) -> Health:
+        """Return the health of the nodes as the present engine has met them."""
+        if (engine := self._nodes.engine) is None:
+            return judge([], 0)
+        masters = engine.control.setup.masters
+        states = engine.control.now.nodes()
+        if (current_tid := agreed_version(engine)) is None:
+            current_tid = max(state.durable_tid for state in states)
+        observations = []
+        for node, state in enumerate(states):
+            is_master = node < masters
+            tid = state.durable_tid if is_master else None  # a slave lags after every write
+            observations.append(Observation(tid, _faults_of(engine, node), is_master))
+        return judge(observations, current_tid, masters, engine.failures.evidence.committed)
+
+    def left_out(self) -> dict[int, str]:
+        """Return the nodes that are absent or have failed, and the masters at another version, with the reason."""
+        return self.health().left_out
+
+    def causes(self) -> str:
+        """Return ``left_out`` in one line."""
+        return "; ".join(f"node {node}: {cause}" for node, cause in self.left_out().items())
+
+    def damaged_volumes(self) -> list[Volume]:
+        """Return the volumes on which the engine has met a wrong check code."""
+        volumes = self._nodes.engine.chains.volumes if self._nodes.engine else ()
+        return [volume for volume in volumes if volume is not None and volume.has_bad_check_code]
+
+    def damaged_leaders(self) -> set[int]:
+        """Return the masters with read errors that are ahead of all others, if those others are a majority."""
+        if (engine := self._nodes.engine) is None:
+            return set()
+        setup = engine.control.setup
+        damaged = {*engine.failures.unreadable, *(volume.hmp for volume in self.damaged_volumes())}
+        masters = dict(enumerate(engine.control.now.nodes()[: setup.masters]))
+        sound_tids = [state.durable_tid for node, state in masters.items() if state.connected and node not in damaged]
+        if len(sound_tids) < majority(setup):
+            return set()
+        return {node for node in damaged & masters.keys() if masters[node].durable_tid > max(sound_tids)}
+
+    def full_laggards(self) -> list[int]:
+        """Return the masters that had no space for a copy of the last version beside their own."""
+        if (engine := self._nodes.engine) is None:
+            return []
+        lagging = self.health().nodes_with(Problem.BEHIND)
+        return [node for node in lagging if engine.failures.causes.get(node) is Cause.FULL]
+
+    def refusal(self, otherwise: str = "") -> DamagedError | NoQuorumError:
+        """Return the error that explains a lost quorum."""
+        if (damaged := self.damaged_volumes()) and not self.health().lacks_space:
+            damage = (with_name(volume.name, volume.unreadable or "a check code is wrong") for volume in damaged)
+            return DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; run resync")
+        remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in self.full_laggards())
+        return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
+
+    def forget_write_errors(self) -> None:
+        """Forget the write errors, because a repair tries every node again."""
+        self._write_errors.clear()
+
+    def take_notes(self) -> None:
+        """Update the warnings, and note the faults of disks for ``status``. Call it before dropping an engine."""
+        if (engine := self._nodes.engine) is None:
+            return
+        engine.failures.evict_failed_queues()
+        health = self.health()
+        unreadable = health.nodes_with(Problem.DAMAGED)
+        unwritable = health.nodes_with(Problem.UNWRITABLE)
+        written = [node for node, state in enumerate(engine.control.state.nodes) if state.eligible]
+        earlier = {node: cause for node, cause in self._write_errors.items() if node not in written}
+        self._write_errors = earlier | unwritable
+        self.warnings.clear()
+        self.warnings.update({node: warning(Problem.UNWRITABLE, cause) for node, cause in earlier.items()})
+        for node, problems in enumerate(health.problems):
+            if problems:
+                kind, cause = min(problems.items())
+                self.warnings[node] = warning(kind, cause)
+        if (noted := (engine, unreadable, unwritable, written)) != self._noted:
+            self._nodes.media.note(notes.UNREADABLE, unreadable)
+            self._nodes.media.note(notes.UNWRITABLE, unwritable, written)
+            self._noted = noted
+
+    def left_behind(self, causes: dict[int, str]) -> None:
+        """Warn of nodes that will lack the last version after ``close``."""
+        for node, cause in causes.items():
+            self.warnings[node] = f"was left behind: {cause}"
+            _LOG.warning("node %d was left behind: %s", node, cause)

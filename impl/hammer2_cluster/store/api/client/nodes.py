@@ -1,0 +1,336 @@
+"""The nodes of one client: it opens, probes, locks and mounts them, and it alone decides to go on without one."""
+
+import math
+from collections.abc import Collection, Hashable, Iterable, Mapping
+from concurrent.futures import Future
+from contextlib import ExitStack
+from enum import Enum, auto
+from functools import partial
+from typing import Final
+
+from hammer2_cluster.core import contracts, host, timing
+from hammer2_cluster.core.deadline import always
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.store.api.storage.media import Media, Opened
+from hammer2_cluster.store.device import queued
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.device.node_state import NodeState
+from hammer2_cluster.store.device.queued import QueuedDevice
+from hammer2_cluster.store.network.locks import NodeLocks
+from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.store.runners.inline import Inline
+from hammer2_cluster.store.tree.members import Members
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.store.participation import Member, may_go_on_without
+from hammer2_spec.store.protocol.state import Setup, majority
+from hammer2_spec.vocabulary import MAXCLUSTER
+
+
+class Mode(Enum):
+    """How an operation treats the nodes."""
+
+    USUAL = auto()
+    """Use the caches and queues, and evict a late node if a majority keeps up."""
+    HEALING = auto()
+    """The same, but a node with a full queue sets the pace for as long as it answers: it may be a copy's target."""
+    REWRITING = auto()
+    """Bypass the caches and queues, to see the result of each write. Evict a late node if a majority keeps up."""
+    PATIENT = auto()
+    """Bypass the caches and queues, and give every node its full time."""
+
+
+class NodeSet:
+    """The open nodes of a store, and the engine on them. One thread uses it at a time.
+
+    The state has three levels, each built on demand from the one before: the open devices, the members that their
+    headers name, and the engine. The upper two are caches. ``begin`` drops them if another client may have written,
+    because the engine would otherwise serve an old version and allocate blocks that are in use.
+    """
+
+    def __init__(self, media: Media, semantics: Semantics, *, read_only: bool, clients: int) -> None:
+        """Start closed."""
+        self.media: Final = media
+        self.mode = Mode.USUAL
+        self.queues: Mapping[int, QueuedDevice] = {}
+        """It is replaced and never changed, so any thread may read it."""
+        self.engine: Engine[Inline] | None = None
+        self._new_engine: Final = partial(
+            Engine, clients=clients, semantics=semantics, must_settle=not read_only, manages_queues=False
+        )
+        self._stack: ExitStack | None = None
+        """Not None from the beginning of ``open`` until the media are released."""
+        self._opened: Opened | None = None
+        self._locks = NodeLocks({})
+        self._members: Members | None = None
+        self._setup: Setup | None = None
+        """The setup of the last engine."""
+        self._probes: Final[dict[int, Future[object]]] = {}
+        self._settings: dict[int, Hashable] = {}
+        """The settings with which each node was opened."""
+        self._followed_at = -math.inf
+
+    # ---- opening and closing
+
+    def open(self) -> None:
+        """Open and lock all media, anew if they are open. Raises StoreError."""
+        self.close()
+        self._followed_at = host.now()
+        self._settings = self.media.settings() or {}
+        self._stack = ExitStack()
+        self._opened = self._stack.enter_context(self.media.open())
+        self._adopt_queues()
+
+    def reopen(self, nodes: Collection[int], *, patient: bool = False) -> None:
+        """Open some nodes again. The others stay open, and with them the frozen views of running downloads."""
+        self.readmit(())
+        self.unlock()
+        for node in self.queues.keys() & nodes:
+            self.queues[node].drain()
+        settings = self.media.settings() or self._settings
+        for node in nodes:
+            self._probes.pop(node, None)
+            self._settings[node] = settings.get(node)
+        patient = patient or self.mode is Mode.PATIENT
+        if not (self.is_open and always(lambda: self.media.reopen(nodes, patient=patient), self._adopt_queues)):
+            self.open()
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the media are open."""
+        return self._opened is not None
+
+    def _adopt_queues(self) -> None:
+        queues = deref(self._opened).queues()
+        for node, queue in queues.items():
+            queue.is_spare = partial(self._is_dispensable, node)
+        self._locks = NodeLocks(queues)
+        for node, remote in self._locks.remote.items():
+            remote.is_needed = partial(self._is_needed, node)
+        self.queues = queues
+        self.set_mode(self.mode)
+
+    def close(self) -> None:
+        """Let the nodes write their queues, and release the media."""
+        always(self.flush, self.release_media)
+
+    def flush(self) -> None:
+        """Drop the engine and the locks, and let the nodes write their queues."""
+        self.unmount()
+        self.unlock()
+        self.settle()
+
+    @contracts.ensure(lambda self: not self.queues and not self.is_open)
+    def release_media(self) -> None:
+        """Close the media at once."""
+        self._opened = None
+        self._members = None
+        self.queues = {}
+        self._locks = NodeLocks({})
+        self._probes.clear()
+        if self._stack is not None:
+            always(self._stack.close, self.media.release)
+            self._stack = None
+
+    # ---- an operation
+
+    def begin(self, mode: Mode) -> None:
+        """Lock the remote nodes. The engine is dropped if another client has written, or if the nodes have changed."""
+        self.set_mode(mode)
+        if changed := self._follow():
+            self.reopen(changed)
+        elif returned := [node for node in self.queues if self._has_returned(node)]:
+            self.readmit(returned)
+        elif self.has_remote_nodes and not self._keep_locks():
+            self.readmit(())
+
+    def unlock(self) -> None:
+        """Release the remote nodes."""
+        self._locks.release()
+
+    def set_mode(self, mode: Mode) -> None:
+        """Change how the running operation treats the nodes."""
+        self.mode = mode
+        for queue in self.queues.values():
+            queue.writes_through = mode in (Mode.REWRITING, Mode.PATIENT)
+
+    @property
+    def has_remote_nodes(self) -> bool:
+        """Whether some nodes are served, so that other clients may use them between two operations."""
+        return bool(self._locks.remote)
+
+    def _follow(self) -> set[int]:
+        """Return the nodes to open again. While all nodes are up, look only now and then."""
+        if host.now() > self._followed_at + timing.FOLLOW_SECONDS:
+            self._followed_at = host.now()
+            return self.changed() | self.media.postponed()
+        return self.changed() if self.failed() or self.missing() else set()
+
+    def changed(self) -> set[int]:
+        """Return the nodes for which the store now names other addresses, keys or images."""
+        settings = self.media.settings()
+        if settings is None:
+            return set()
+        return {
+            node for node in settings.keys() | self._settings.keys() if settings.get(node) != self._settings.get(node)
+        }
+
+    def missing(self) -> set[int]:
+        """Return the nodes that could not be opened."""
+        return {node for node, device in enumerate(self._opened.devices if self._opened else ()) if device is None}
+
+    def failed(self) -> set[int]:
+        """Return the open nodes that are not up."""
+        return {node for node, queue in self.queues.items() if queue.problem}
+
+    def _has_returned(self, node: int) -> bool:
+        """Probe a failed node in the background, and return whether it has answered."""
+        queue = self.queues[node]
+        if (probe := self._probes.get(node)) is None:
+            if not queue.may_resume():
+                return False
+            if queue.state is NodeState.LOCKED_OUT:  # its refusal was an answer
+                return True
+            remote = self._locks.remote.get(node)
+            self._probes[node] = queue.call(remote.hello if remote else lambda: at_once(queue.below.sync()))
+            return False
+        return probe.done() and self._probes.pop(node).exception() is None and queue.problem is not None
+
+    def _keep_locks(self) -> bool:
+        """Lock the remote nodes again, and return whether the engine is still valid."""
+        if (engine := self.engine) is None:
+            return False
+        for node in self._locks.remote:
+            queue = self.queues[node]
+            is_overfull = queue.backlog > queue.limit + queued.BATCH_BYTES  # writers stop earlier; readers add locks
+            if is_overfull and self._can_do_without(node):
+                queue.evict("it lags behind the other nodes")
+        setup = engine.control.setup
+        mounted = {node for node in range(setup.masters) if engine.failures.is_mounted(node)}
+        return self._locks.keep(mounted - self.failed(), majority(setup), patient=self.mode is Mode.PATIENT)
+
+    # ---- mounting
+
+    def members(self) -> Members:
+        """Return the nodes that belong to the store, after locking the remote ones. Raises ClusterError."""
+        if self._opened is None:
+            self.open()
+        if self._members is None:
+            opened = deref(self._opened)
+            local = opened.present() - len(self._locks.remote)
+            for node in self._locks.take(len(opened.devices), local, patient=self.mode is Mode.PATIENT):
+                self.queues[node].evict("it does not answer")
+            members = opened.members()
+            self.media.require_same_store(members)
+            self._members = members
+        return self._members
+
+    def devices(self) -> list[Device | None]:
+        """Return the device of each node, or None if the node takes no part."""
+        return [None if cause else device for device, _, cause in zip(*self.members(), strict=True)]
+
+    def mount(self) -> Engine[Inline]:
+        """Return the engine, started if necessary. Raises QuorumLostError, DivergedError."""
+        if self.engine is None:
+            devices = self.devices()
+            self.engine = self._new_engine(Inline(len(devices)), devices, trouble=self.members().trouble)
+            self._setup = self.engine.control.setup
+        return self.engine
+
+    @contracts.ensure(lambda self: self.engine is None)
+    def unmount(self) -> None:
+        """Drop the engine and the cached blocks, as a crash would."""
+        if (engine := self.engine) is not None:
+            engine.fence()
+            self.engine = None
+            engine.close()
+        for queue in self.queues.values():
+            queue.drop_cache()
+
+    def readmit(self, nodes: Iterable[int]) -> None:
+        """Let the next mount read all headers again, and try these nodes although they have failed."""
+        self._members = None
+        self.unmount()
+        for node in nodes:
+            self.queues[node].resume()
+
+    def readmit_all(self, but: Collection[int] = ()) -> bool:
+        """Let the next mount try every node that may answer now. Return False if that would change nothing."""
+        stale = self.changed() | self.media.postponed()
+        if stale:
+            self.reopen(stale, patient=True)
+        if left_out := (self.failed() | self._unrecognized()).difference(but):
+            self.readmit(left_out)
+        return bool(stale or left_out)
+
+    def _unrecognized(self) -> set[int]:
+        """Return the open nodes that were not found to be members, for example because no header could be read."""
+        return {node for node in self.queues if self._members is not None and self._members.trouble[node]}
+
+    def retry(self, nodes: Collection[int] | None = None) -> None:
+        """For a repair: mount anew, and try these nodes again if they are out; by default all."""
+        stale = self.missing() | self.media.replaced()
+        if stale := self.changed() | {node for node in stale if nodes is None or node in nodes}:
+            self.reopen(stale)
+        self.readmit(node for node in self.failed() if nodes is None or node in nodes)
+
+    def readmit_evicted(self) -> None:
+        """For a repair: mount anew if a node is out only for being slow, or because another client had its lock."""
+        if sound := [
+            node for node, queue in self.queues.items() if queue.state in (NodeState.EVICTED, NodeState.LOCKED_OUT)
+        ]:
+            self.readmit(sound)
+
+    # ---- eviction
+
+    def _is_dispensable(self, node: int) -> bool:
+        """Decide whether to go on without a node that is late."""
+        if self.mode is Mode.PATIENT:
+            return False
+        is_copying = self.mode is Mode.HEALING and self.engine is not None
+        if is_copying and self.queues[node].silent_seconds < timing.LATE_SECONDS:
+            return False
+        return self._can_do_without(node)
+
+    def _can_do_without(self, node: int) -> bool:
+        if self.engine is not None:
+            return self.engine.can_do_without(node)
+        # The versions are unknown before a mount. If the others prove too few, the connection tries again patiently.
+        up = self.queues.keys() - self.failed()
+        members = tuple(Member(takes_writes=number in up) for number in range(MAXCLUSTER))
+        return self._setup is not None and may_go_on_without(members, self._setup.masters, node)
+
+    def _is_needed(self, node: int) -> bool:
+        """Decide whether to go on waiting for a node that may be busy with a sync. Any thread may call this."""
+        queues = self.queues
+        members = [Member(takes_writes=False)] * MAXCLUSTER
+        for number, queue in queues.items():
+            is_sound = queue.state in (NodeState.UP, NodeState.LOCKED_OUT)
+            members[number] = Member(takes_writes=is_sound, keeps_up=queue.silent_seconds < timing.LATE_SECONDS)
+        masters = len(queues) if self._setup is None else self._setup.masters
+        return node < masters and not may_go_on_without(tuple(members), masters, node)
+
+    def drain(self) -> None:
+        """Let lagging nodes write their queues, unless they are late. Any thread may call this."""
+        for queue in self.queues.values():
+            queue.drain()
+
+    def settle(self) -> None:
+        """Let lagging nodes write their queues, and evict those that make no progress."""
+        for queue in self.queues.values():
+            seconds = timing.LATE_SECONDS if queue.problem else self.media.timeouts.answer
+            if not queue.drain(seconds):
+                queue.evict(f"did not answer within {seconds:g} s")
+
+    def busy_images(self) -> dict[int, QueuedDevice]:
+        """Return the queues of the local images that have work left. Any thread may call this."""
+        return {node: queue for node, queue in self.queues.items() if queue.backlog and node not in self._locks.remote}
+
+    def evict_slow_images(self) -> set[int]:
+        """Evict and return the local images that stay busy. Mounting one would hold up every caller."""
+        slow = set()
+        for node, queue in self.busy_images().items():
+            if queue.problem or (not queue.drain(timing.COPY_SLICE_SECONDS) and self._can_do_without(node)):
+                queue.evict("it is too slow")
+                slow.add(node)
+        return slow

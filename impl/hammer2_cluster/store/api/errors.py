@@ -1,0 +1,34 @@
+"""The errors of the API. After any of them except UnknownOutcomeError, the change will never take effect."""
+
+from hammer2_cluster.core.errors import (
+    DamagedError,
+    DivergedError,
+    ExistsError,
+    NoQuorumError,
+    NoSpaceError,
+    NotFoundError,
+    TimedOutError,
+)
+from hammer2_cluster.core.errors import FilesystemError as ClusterError
+from hammer2_cluster.store.replication.sessions import Unwritten
+
+__all__ = [
+    "ClusterError",
+    "DamagedError",
+    "DivergedError",
+    "ExistsError",
+    "NoQuorumError",
+    "NoSpaceError",
+    "NotFoundError",
+    "StoreError",
+    "TimedOutError",
+    "UnknownOutcomeError",
+]
+
+
+class StoreError(ClusterError):
+    """The store cannot be used in this way. The message names the cause."""
+
+
+class UnknownOutcomeError(Unwritten):
+    """The commit began and was not acknowledged. The change takes effect as a whole or not at all."""

@@ -1,0 +1,356 @@
+"""Resync and replacement: run the resync workers, then verify the media before reporting success."""
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+import icontract
+
+from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.retry import FAIL
+from hammer2_cluster.store.api.client.connection import Connection, peek
+from hammer2_cluster.store.api.client.long_work import (
+    catch_up,
+    copy_in_slices,
+    frozen,
+    volumes_on,
+)
+from hammer2_cluster.store.api.client.nodes import Mode
+from hammer2_cluster.store.api.client.operation import Turn
+from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots
+from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, StoreError
+from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
+from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
+from hammer2_cluster.store.device.frozen_queue import lost_views
+from hammer2_cluster.store.files.directory import about, printable, shown
+from hammer2_cluster.store.files.view import View
+from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.store.replication.failures import ROOT, Cause
+from hammer2_cluster.store.replication.resync import is_out_of_sync
+from hammer2_cluster.store.replication.scrub import Verified, is_damaged, recount
+from hammer2_cluster.store.runners.inline import Inline
+from hammer2_cluster.store.tree.chains import at_once
+from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
+from hammer2_cluster.store.tree.making import open_volume
+from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
+from hammer2_spec.store.participation import Member, may_go_on_without
+
+
+class NodeReport(NamedTuple):
+    """The result of a resync for one node."""
+
+    node: int
+    in_step: bool
+    """Whether it has the last version and all snapshots, and passes fsck."""
+    why: str
+    """The reason if not."""
+    passes: int
+    copied: int
+    """Blocks, including damaged ones that were rewritten."""
+    removed: int
+    """Elements."""
+    skipped: int
+    """Elements that were up to date, with everything below them."""
+    removed_snapshots: list[str]
+    """Snapshots whose copy on this node was dropped to make room."""
+
+
+class Repair:
+    """One run of resync or replace.
+
+    The order protects the last good copy of each block. Damage is repaired from all images before a copy overwrites a
+    lagging node, and a replaced image is deleted only after the new one has passed the audit.
+    """
+
+    def __init__(
+        self,
+        connection: Connection,
+        progress: Callable[[list[NodeReport]], None] | None = None,
+        *,
+        turn: Turn | None = None,
+        nodes: Collection[int] | None = None,
+    ) -> None:
+        """Try the failed nodes again: ``nodes``, or all. ``progress`` is called now and then during a copy."""
+        connection.diagnosis.forget_write_errors()
+        connection.nodes.retry(nodes)
+        self._connection: Final = connection
+        self._turn: Final = turn or Turn(connection)
+        self._is_healing: Final = connection.nodes.mode is Mode.HEALING
+        """Whether it runs in the background, and must hold up no other operation."""
+        self._progress: Final = progress
+        self._reports = [NodeReport(node, False, "", 0, 0, 0, 0, []) for node in range(len(connection.devices))]
+        self._counting: Engine[Inline] | None = None
+        """The engine whose work is not yet part of the reports."""
+        self._rounds = 0
+
+    def _in_sync(self) -> list[int]:
+        engine = self._connection.engine
+        return [
+            report.node
+            for report in self._reports
+            if engine.failures.is_mounted(report.node) and not is_out_of_sync(engine.control, report.node)
+        ]
+
+    def _added(self, engine: Engine[Inline]) -> list[NodeReport]:
+        """Return the reports with the work of an engine added."""
+        totals = []
+        for before, worker in zip(self._reports, engine.watchers, strict=True):
+            done = worker.progress
+            totals.append(
+                NodeReport(
+                    before.node,
+                    in_step=False,
+                    why="",
+                    passes=before.passes + done.passes,
+                    copied=before.copied + done.copied,
+                    removed=before.removed + done.removed,
+                    skipped=before.skipped + done.skipped,
+                    removed_snapshots=[*before.removed_snapshots, *map(printable, worker.removed_snapshots)],
+                )
+            )
+        return totals
+
+    def _totals(self) -> list[NodeReport]:
+        """Add the work of the present engine to that of the earlier ones."""
+        engine = self._connection.engine
+        in_sync = self._in_sync()
+        if self._counting not in (None, engine):
+            self._reports = self._added(deref(self._counting))
+        self._counting = engine
+        reports = []
+        for node, report in enumerate(self._added(engine)):
+            if node in in_sync:
+                reports.append(report._replace(in_step=True))
+            else:
+                reports.append(report._replace(why=about(f"node {node}", engine.why(node))))
+        return reports
+
+    def _worked(self, engine: Engine[Inline]) -> None:
+        if engine is not self._counting:
+            self._totals()
+        if self._progress is not None and self._rounds % 100 == 0:
+            self._progress(self._totals())
+        self._rounds += 1
+
+    def _catch_up(self, damaged: int | None = None) -> None:
+        """Copy the last version to every node that lacks it, and recheck every block of a ``damaged`` one."""
+        connection = self._connection
+        connection.nodes.unmount()
+        catch_up(self._turn, self._worked)
+        if not self._is_healing:
+            connection.nodes.settle()  # between two slices, other threads may have left writes in the queues
+        connection.engine.failures.evict_failed_queues()
+        if damaged is not None and {*self._in_sync()} > {damaged}:
+            self._recheck(damaged)
+        self._reports = self._totals()
+        self._counting = None
+
+    def _recheck(self, node: int) -> None:
+        """Copy again what a node cannot read. No checkpoint records this, so another client's write ends it early."""
+        engine = self._connection.engine
+        may_leave = self._is_healing and engine.can_do_without(node)
+        engine.failures.cannot_be_read(node, ROOT)
+        engine.failures.disconnected(node, Cause.READ)
+        if not may_leave:
+            for _ in engine.runner.rounds():
+                self._worked(engine)
+        elif not copy_in_slices(self._turn, self._worked):
+            self._turn.was_displaced = True
+            self._connection.open_session()
+            return
+        engine.run(0, engine.clients[0].session.leave_receipts, FAIL)
+
+    def _on_media(self, work: Callable[[], object]) -> None:
+        """Write past the engine, and see the result of each write."""
+        self._connection.nodes.unmount()
+        self._connection.in_mode(Mode.REWRITING if self._is_healing else Mode.PATIENT, work)
+
+    def _scrub(self) -> None:
+        """Rewrite damaged blocks. The search for them does not keep other clients out."""
+        self._connection.nodes.unmount()
+        confirmed = self._connection.confirmed_tid()
+        ids = volume_ids(self._connection)
+        verified: dict[int, Verified] = {node: {} for node in ids}
+        has_damage = False
+        with frozen(self._turn) as devices:
+            for node, device in enumerate(devices):
+                with suppress(BadVolumeError):
+                    if device and at_once(is_damaged(peek(device, confirmed), check_deadline, verified.get(node))):
+                        has_damage = has_damage or node not in lost_views(devices)
+        if has_damage:
+            same = {node: verified[node] for node in self._not_replaced(ids)}
+            self._on_media(lambda: self._connection.scrub(self._count_rewritten, same))
+
+    def _not_replaced(self, ids: dict[int, bytes]) -> set[int]:
+        """Return the nodes that still have these volumes. Another client may replace one between two turns."""
+        return {node for node, _ in ids.items() & volume_ids(self._connection).items()}
+
+    def _count_rewritten(self, node: int) -> None:
+        self._reports = [report._replace(copied=report.copied + (report.node == node)) for report in self._reports]
+
+    def _audit(self) -> Audit:
+        in_sync = [report.node for report in self._reports if report.in_step]
+        return audit(self._turn, in_sync, renews_views=not self._is_healing)
+
+    def _fix(self) -> None:
+        """Rewrite damaged blocks in place, recopy what remains damaged, and free leaked blocks."""
+        self._scrub()
+        self._catch_up()
+        faulty = [node for node in sorted(self._audit().problems) if self._reports[node].in_step]
+        for number in faulty:
+            self._catch_up(damaged=number)
+        self._on_media(lambda: self._recount(faulty))
+
+    def _recount(self, nodes: list[int]) -> None:
+        connection = self._connection
+        for device in filter(None, (connection.devices[node] for node in nodes)):
+            with suppress(BadVolumeError, DeviceError):  # the final audit reports it
+                at_once(recount(at_once(open_volume(device, confirmed_tid=connection.confirmed_tid()))))
+
+    @icontract.ensure(
+        lambda result: all(report.in_step != bool(report.why) for report in result), "a failure has a reason"
+    )
+    def resync(self) -> list[NodeReport]:
+        """Bring every node present up to date, and repair its damage. Raises UnavailableError."""
+        self._scrub()  # first: a lagging node may hold the last good copy of a block
+        if not self._is_healing:
+            compact_nodes(self._connection)
+        self._catch_up()
+        if not self._is_healing and drop_deleted_snapshots(self._connection):
+            self._catch_up()
+        result = self._audit()
+        if result.problems:
+            self._fix()
+            result = self._audit()
+        reports = [*self._reports]
+        for node, report in enumerate(reports):
+            if report.in_step and (objection := result.objection(node)):
+                reports[node] = report._replace(in_step=False, why=objection)
+        not_replaced = self._not_replaced(result.checked)
+        media = self._connection.media
+        sound = [report.node for report in reports if report.in_step and report.node in not_replaced]
+        self._connection.nodes.unmount()
+        self._connection.warnings.clear()  # those of earlier turns; the reports replace them
+        media.note(
+            notes.UNREADABLE,
+            {number: result.problems[number] for number in result.problems.keys() & not_replaced},
+            sound,
+        )
+        for topic in (notes.CAUSES, notes.UNWRITABLE):
+            media.note(topic, {}, [report.node for report in self._reports if report.in_step])
+        for number in sound:
+            media.retire(number)
+        return reports
+
+    def _need_for(self, node: int, repaired: Collection[int] = ()) -> str:
+        """Return why the other nodes cannot do without this one, or the empty string. See ``_quorum_without``."""
+        connection = self._connection
+        if not (others := self._quorum_without(node, repaired)):
+            return "no quorum without it"
+        tid = connection.view().tid
+        flushed = volumes_on(connection.devices, connection.volumes(tid))
+        with frozen(self._turn) as devices:
+            volumes = volumes_on(devices, flushed)
+            kept = View(
+                {number: volume for number, volume in volumes.items() if number in others}, tid, check_deadline
+            ).readable()
+            readable = View(volumes, tid, check_deadline).readable()
+        for number, view in lost_views(devices).items():
+            if view.is_renewable or (number == node and not repaired):  # a disk that always hangs must be replaceable
+                return f"it may have the only good copy of a file; node {number}: {view.cause}"
+        for (label, name), is_whole in readable.items():
+            if is_whole and not kept.get((label, name)):
+                return f"it has the only good copy of {shown(label + b'/' + name)}"
+        masters = {number for number in others if number < connection.engine.control.setup.masters}
+        return "" if masters <= self._quorum_without(node, masters) else "the other nodes did not stay in sync"
+
+    def _quorum_without(self, node: int, were_in_sync: Collection[int]) -> set[int]:
+        """Return the other nodes that are in sync, or none if they are no majority of the masters.
+
+        were_in_sync: nodes that other threads' writes may have left behind just now. They catch up within this turn.
+        """
+        self._connection.open_session()
+        engine = self._connection.engine
+        if {*were_in_sync} - {node, *self._in_sync()}:
+            for _ in engine.runner.rounds():
+                self._worked(engine)
+            self._connection.nodes.settle()
+            engine.failures.evict_failed_queues()
+        in_sync = {*self._in_sync()}
+        members = tuple(Member(takes_writes=number in in_sync) for number in range(len(self._reports)))
+        return in_sync - {node} if may_go_on_without(members, engine.control.setup.masters, node) else set()
+
+    def _require_own_medium(self, node: int) -> None:
+        """Refuse to empty a disk that belongs to another node, unless it is only a copy."""
+        devices, found, _ = self._connection.nodes.members()
+        if found[node] is None and (device := devices[node]) is not None:
+            with suppress(BadVolumeError, DeviceError):
+                header = at_once(generations(device)).newest
+                is_ours = any(other and other.newest.clid == header.clid for other in found)
+                if is_ours and header.slot != node and header.slot < len(found) and found[header.slot] is None:
+                    raise StoreError(f"the image of node {node} is that of node {header.slot}; give it back its name")
+
+    def replace(self, node: int, size: int | None) -> None:
+        """Give a node a new disk. It is empty, unless a quorum needs the node's vote and the node only lacks space."""
+        try:
+            self.swap(node, size)
+        except NoQuorumError:
+            connection = self._connection
+            device = connection.devices[node]
+            if not (size and device and size > device.size and node in connection.diagnosis.full_laggards()):
+                raise
+            self._enlarge(node, size)
+
+    def _enlarge(self, node: int, size: int) -> None:
+        connection = self._connection
+        connection.nodes.unmount()
+        try:
+            volume = at_once(open_volume(deref(connection.devices[node]), confirmed_tid=connection.confirmed_tid()))
+            connection.media.enlarge(node, size, volume)
+        except (BadVolumeError, DeviceError) as error:
+            raise StoreError(f"node {node} cannot be copied to a larger image: {error}") from None
+        connection.nodes.reopen([node])
+        connection.nodes.retry()
+
+    @icontract.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
+    def swap(self, node: int, size: int | None) -> None:
+        """Give a node an empty disk, once the others hold all its data. Raises StoreError, UnavailableError."""
+        connection = self._connection
+        if not 0 <= node < len(connection.devices):
+            raise StoreError(f"there is no node {node}")
+        self._require_own_medium(node)
+        try:
+            self._check_size(size)
+            present = tuple(Member(takes_writes=device is not None) for device in connection.devices)
+            if not may_go_on_without(present, connection.engine.control.setup.masters, node):
+                raise StoreError(f"node {node} cannot be replaced, the others need it: no quorum without it")
+            if need := self._need_for(node):
+                need = self._need_for(node, [report.node for report in self.resync() if report.in_step])
+        except (DamagedError, NoQuorumError) as error:
+            raise type(error)(f"node {node} cannot be replaced, the others need it: {error}") from None
+        if need:
+            raise StoreError(f"node {node} cannot be replaced, the others need it: {need}")
+        in_sync = self._in_sync()
+        if node in in_sync:
+            connection.media.retire(node)  # of an earlier replacement
+        peers = [connection.engine.failures.root(number).volume.header for number in in_sync if number != node]
+        connection.nodes.unmount()
+        connection.media.swap(node, peers[0].size if size is None else size, peers[0])
+        connection.media.note(notes.UNREADABLE, {}, [node])
+        connection.nodes.reopen([node])
+        connection.nodes.retry()
+
+    def _check_size(self, size: int | None) -> None:
+        if size is not None and (size % MAX_BLOCK_BYTES or size > MAX_VOLUME_BYTES):
+            raise StoreError(f"--size: an image has a multiple of {MAX_BLOCK_BYTES} bytes, up to {MAX_VOLUME_BYTES}")
+        view = self._connection.view()
+        if size is None:
+            return
+        if size <= (file_bytes := sum(view.listing().sizes.values())):
+            raise StoreError(f"--size: the files have {file_bytes} bytes")
+        volumes = self._connection.volumes(view.tid)
+        current = [volumes[node] for node, root in view.live.items() if root.mirror_tid == view.tid]
+        if size <= (used_bytes := min(volume.header.size - volume.freemap.free_bytes for volume in current)):
+            raise StoreError(f"--size: the files, snapshots and tables take {used_bytes} bytes")

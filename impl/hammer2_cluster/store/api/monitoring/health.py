@@ -1,0 +1,305 @@
+"""The health of a store, determined without locking or writing it."""
+
+from collections.abc import Container, Hashable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core import deadline, host, timing
+from hammer2_cluster.store.api.errors import DamagedError, DivergedError
+from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Observation, Problem, judge
+from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.api.storage.media import Media
+from hammer2_cluster.store.device.device import DeviceError
+from hammer2_cluster.store.files.directory import shown
+from hammer2_cluster.store.files.file_data import room_on
+from hammer2_cluster.store.files.pfs import LABEL, Root
+from hammer2_cluster.store.files.replicas import Copies, identity, leading
+from hammer2_cluster.store.files.view import View
+from hammer2_cluster.store.local import NodeStatus, Store, labels_in
+from hammer2_cluster.store.replication.restores import Evidence
+from hammer2_cluster.store.tree.chains import at_once, dirhash
+from hammer2_cluster.store.tree.images import unique_id
+from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.store.tree.members import Members, members_of
+from hammer2_cluster.store.tree.promises import read_promise
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
+from hammer2_spec.original.decision.resolve import majority
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics
+from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, PfsType
+
+_ATTEMPTS: Final = 20
+"""Looks at a store whose headers keep changing."""
+_ALL_PROBLEMS: Final = tuple(Problem)
+"""Unpacking the class itself in a call would swallow the TypeError of a signal handler."""
+IS_FULL: Final = "it is full"
+
+
+class NodeHealth(NamedTuple):
+    """The state of one node."""
+
+    node: int
+    tid: int | None
+    free: int
+    """In bytes. It is 0 if the node could not be read, also if a writer was too fast for that."""
+    problem: str
+    """Empty if the node is in sync and has no known fault."""
+
+
+class Status(NamedTuple):
+    """The state of a store. It includes damage that was noticed; only ``resync`` and fsck read every block."""
+
+    readable: bool
+    writable: bool
+    nodes: list[NodeHealth]
+    conflict: str = ""
+    """Evidence of a restored image that stops all operations, if any."""
+
+    @property
+    def healthy(self) -> bool:
+        """Whether the store is writable and no node has a problem."""
+        return self.writable and not any(node.problem for node in self.nodes)
+
+
+class Findings(NamedTuple):
+    """All that one pass has read from the disks. Beside a writer, a second pass would not find the same blocks."""
+
+    nodes: list[NodeStatus]
+    disks: list[Observation]
+    masters: int
+    snapshots: list[bytes]
+    evidence: Evidence = Evidence()
+    conflict: str = ""
+    """Evidence of two histories, if any."""
+    outrun: frozenset[int] = frozenset()
+    """The nodes whose blocks a writer has reused before they were read. Only their tids are certain."""
+
+
+class Look(NamedTuple):
+    """A status, and the findings that it rests on."""
+
+    status: Status
+    findings: Findings
+
+
+def missing_snapshots(view: View) -> dict[int, str]:
+    """Return a message for each node that has the live tree and lacks a snapshot."""
+    snapshots = view.catalog.snapshots.values()
+    return {
+        node: f"lacks the snapshot {shown(snapshot.label)}"
+        for snapshot in snapshots
+        for node in view.live
+        if node not in snapshot.copies
+    }
+
+
+def _bytes_to_catch_up(view: View, node: int) -> int:
+    """Return the size of the elements that a lagging node lacks. Block tables come on top of that."""
+    files = at_once(view.replicas.children(view.live)).found
+    movable = at_once(view.replicas.movable_blocks(node, view.live[node], files))
+    return _bytes_to_copy(view, view.live, node, movable)
+
+
+def _bytes_to_copy(view: View, inode: Copies, node: int, movable: Container[Hashable]) -> int:
+    """Return the size of the elements that a node lacks below an inode, except those it has under another name."""
+    replicas = view.replicas
+    own = at_once(replicas.children({node: inode[node]})).found if node in inode else {}
+    total = 0
+    for key, copies in at_once(replicas.children(inode)).found.items():
+        if node not in copies and identity(leading(copies)) not in movable:
+            total += leading(copies).length
+            if leading(copies).type == BrefType.INODE:
+                total += _bytes_to_copy(view, copies | own.get(key, {}), node, movable)
+    return total
+
+
+def _stranded_masters(store: Store, view: View) -> set[int]:
+    """Return the lagging masters that a quorum needs, and that have no space for the newest version."""
+    masters = {node for node in view.live if node < store.masters}
+    lagging = {node for node in masters if view.live[node].mirror_tid != view.tid}
+    if len(masters - lagging) >= majority(store.masters):
+        return set()
+    can_free_space = {node for copies in view.catalog.obsolete.values() for node in copies}
+    return {
+        node
+        for node in lagging - can_free_space
+        if (volume := store.volumes[node]) and _bytes_to_catch_up(view, node) > volume.freemap.free_bytes
+    }
+
+
+def _examine(store: Store) -> Findings:
+    """Read an open store."""
+    nodes = store.status()
+    lacking = {}
+    stranded = set()
+    snapshots = []
+    with suppress(DamagedError):
+        view = store.view()
+        lacking = missing_snapshots(view)
+        stranded = _stranded_masters(store, view)
+        snapshots = labels_in(view)
+    disks = []
+    for number, (node, volume) in enumerate(zip(nodes, store.volumes, strict=True)):
+        faults = {Problem.ABSENT: node.trouble, Problem.LACKS_SNAPSHOT: lacking.get(number, "")}
+        if number in stranded:
+            faults[Problem.FULL] = f"it {NO_ROOM_TO_CATCH_UP}"
+        if volume is not None:
+            faults[Problem.UNWRITABLE] = at_once(obstacle(volume))
+            faults[Problem.DAMAGED] = volume.unreadable
+        disks.append(_observation(node, faults))
+    try:
+        return Findings(nodes, disks, store.masters, snapshots, store.evidence())
+    except DivergedError as error:
+        return Findings(nodes, disks, store.masters, snapshots, conflict=str(error))
+
+
+def _observation(node: NodeStatus, faults: Mapping[Problem, str]) -> Observation:
+    if node.root is None:
+        return Observation(None, faults)
+    return Observation(node.root.mirror_tid, faults, node.root.inode.pfs_type == PfsType.MASTER)
+
+
+def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[int, str]) -> Status:
+    """Judge the findings together with the noted faults of the nodes."""
+    observations = []
+    for number, disk in enumerate(findings.disks):
+        faults = dict(disk.faults)
+        faults[Problem.UNWRITABLE] = faults.get(Problem.UNWRITABLE) or unwritable.get(number, "")
+        faults[Problem.DAMAGED] = faults.get(Problem.DAMAGED) or unreadable.get(number, "")
+        observations.append(disk._replace(faults=faults))
+    tids = [node.tid or 0 for node in observations if node.is_master]
+    newest = max(tids, default=0)
+    conflict = findings.conflict
+    try:
+        if len(tids) >= majority(findings.masters):
+            findings.evidence.require(newest)
+    except DivergedError as error:
+        conflict = str(error)
+    health = judge(observations, newest, findings.masters, findings.evidence.committed)
+    problems = health.nodes_with(*_ALL_PROBLEMS)
+    rows = [
+        NodeHealth(number, observation.tid, node.free, problems.get(number, ""))
+        for number, (observation, node) in enumerate(zip(observations, findings.nodes, strict=True))
+    ]
+    return Status(health.readable and not conflict, health.writable and not conflict, rows, conflict)
+
+
+def assess(store: Store, unwritable: dict[int, str], unreadable: dict[int, str]) -> Status:
+    """Judge an open store, given the known faults of its nodes."""
+    return _status_of(_examine(store), unwritable, unreadable)
+
+
+async def obstacle(volume: Volume) -> str:
+    """Return why a volume cannot take a new file, as far as reading it shows, or the empty string."""
+    try:
+        await read_promise(volume.device)
+        return (await generations(volume.device)).doubt or (IS_FULL if room_on(volume) < EMBEDDED_BYTES else "")
+    except (BadVolumeError, DeviceError) as error:
+        return str(error)
+
+
+def _generations(members: Members) -> list[tuple[int, bool] | None]:
+    return [(found.newest.generation, found.is_confirmed) if found else None for found in members.found]
+
+
+def _has_read_error(node: NodeStatus, disk: Observation) -> bool:
+    is_opened = node.size > 0
+    has_obstacle = disk.faults.get(Problem.UNWRITABLE, "") not in ("", IS_FULL)
+    return not is_opened or has_obstacle or bool(disk.faults.get(Problem.DAMAGED))
+
+
+def _allow_for_writer(findings: Findings, before: Members, after: Members) -> Findings:
+    """Drop the faults that a writer explains, given the headers from before and after the reading.
+
+    A commit frees the blocks of older versions, and the next one reuses them. So a block that fails its check on a
+    written node is no evidence of damage. And the nodes are read one after another, so a written node lags only if it
+    still lacks the version that another had earlier.
+    """
+    first_tids = {}
+    last_tids = {}
+    for number, (old, new) in enumerate(zip(before.found, after.found, strict=False)):
+        if old and new and _generations(before)[number] != _generations(after)[number]:
+            first_tids[number] = old.current(before.confirmed_tid).mirror_tid
+            last_tids[number] = new.newest.mirror_tid
+    if not last_tids:
+        return findings
+    outrun = frozenset(
+        number for number in last_tids if _has_read_error(findings.nodes[number], findings.disks[number])
+    )
+    newest = max([*first_tids.values(), *(disk.tid or 0 for disk in findings.disks if disk.is_master)])
+    nodes = []
+    disks = []
+    for number, (node, disk) in enumerate(zip(findings.nodes, findings.disks, strict=True)):
+        faults = {} if number in outrun else dict(disk.faults)
+        faults.pop(Problem.FULL, None)  # the masters have differed because of a commit, which shows a quorum
+        if outrun or disk.tid != newest:
+            faults.pop(Problem.LACKS_SNAPSHOT, None)
+        if number in outrun or (number in last_tids and node.root is not None):
+            # A new image has no root until it is filled.
+            nodes.append(_at_tid(node, number, min(last_tids[number], newest), findings.masters))
+        else:
+            nodes.append(node)
+        disks.append(_observation(nodes[number], faults))
+    evidence = findings.evidence
+    if evidence.witness in last_tids:
+        evidence = evidence._replace(committed=min(evidence.committed, newest))
+    return findings._replace(nodes=nodes, disks=disks, evidence=evidence, outrun=outrun)
+
+
+def _at_tid(node: NodeStatus, number: int, tid: int, masters: int) -> NodeStatus:
+    """Return a node's state with a tid from its header. If its root was overwritten, its number tells its type."""
+    inode = InodeData(pfs_type=PfsType.MASTER if number < masters else PfsType.SLAVE, pfs_nmasters=masters)
+    root = node.root or Root(dirhash(LABEL), inode, tid)
+    return node._replace(root=root._replace(mirror_tid=tid), trouble="")
+
+
+def _look_once(members: Members, semantics: Semantics) -> tuple[Store | None, Findings]:
+    try:
+        store = Store.of(members, unique_id, semantics, must_settle=False)
+    except BadVolumeError:
+        nodes = [NodeStatus(None, 0, 0, 0, cause) for cause in members.trouble]
+        disks = [Observation(None, {Problem.ABSENT: cause}) for cause in members.trouble]
+        return None, Findings(nodes, disks, masters=len(nodes), snapshots=[])
+    return store, _examine(store)
+
+
+@contextmanager
+def _looking(media: Media, semantics: Semantics, pause: float) -> Iterator[tuple[Store | None, Look]]:
+    """Read the store, and read it again while a concurrent commit may explain its faults."""
+    began = host.now()
+    for attempt in range(1, _ATTEMPTS + 1):
+        with media.observe() as members:
+            store, findings = _look_once(members, semantics)
+            noted = media.notes(notes.UNWRITABLE), media.notes(notes.UNREADABLE)
+            status = _status_of(findings, *noted)
+            if not status.healthy:
+                deadline.pause(pause)
+                later = at_once(members_of(members.devices))
+                findings = _allow_for_writer(findings, members, later)
+                status = _status_of(findings, *noted)
+                if findings.outrun:
+                    is_final = attempt == _ATTEMPTS or host.now() > began + timing.LOOK_SECONDS
+                else:  # the writer may not have reached every node yet
+                    is_final = status.healthy or 2 * attempt > _ATTEMPTS or _generations(later) == _generations(members)
+                if not is_final:
+                    continue
+            yield store, Look(status, findings)
+            return
+
+
+def look_at(media: Media, semantics: Semantics = REPAIRED_2, pause: float = 0) -> Look:
+    """Read a store without a lock, beside any writer.
+
+    A commit in progress looks like a fault, so a fault counts once the headers have been still for ``pause`` seconds.
+    """
+    with _looking(media, semantics, pause) as (_, look):
+        return look
+
+
+@contextmanager
+def observed(
+    media: Media, semantics: Semantics = REPAIRED_2, pause: float = 0
+) -> Iterator[tuple[Store | None, Status]]:
+    """The released form of ``look_at``. It also yields the store, if a node opens. A writer may outdate that."""
+    with _looking(media, semantics, pause) as (store, look):
+        yield store, look.status

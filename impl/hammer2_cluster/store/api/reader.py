@@ -1,0 +1,214 @@
+"""The read operations, shared by a cluster and by the rescue of one image."""
+
+import io
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, Self, TypeVar
+
+from hammer2_cluster.core.deadline import Deadline, check_deadline
+from hammer2_cluster.core.interruptions import is_interruption, ordinary
+from hammer2_cluster.core.streams import Target, write_all
+from hammer2_cluster.store.api.client.connection import peek
+from hammer2_cluster.store.api.client.dropped import close_when_dropped
+from hammer2_cluster.store.api.errors import DamagedError, StoreError
+from hammer2_cluster.store.api.storage.addresses import NODE_FILE, remote_node
+from hammer2_cluster.store.api.storage.timed_device import check_timeout
+from hammer2_cluster.store.device.device import Device, DeviceError
+from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.files.view import Listing, View
+from hammer2_cluster.store.network.pinned import PinnedNode
+from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
+
+Result = TypeVar("Result")
+Name = str | bytes
+"""1 to 255 bytes without a zero byte. Text is stored as UTF-8."""
+
+
+def encoded(name: Name) -> bytes:
+    """Return a name as it is stored."""
+    if not isinstance(name, str | bytes):
+        raise TypeError(f"a name is str or bytes, not {type(name).__name__}")
+    return name.encode("utf-8", "surrogateescape") if isinstance(name, str) else name
+
+
+def _decoded(name: bytes) -> str:
+    return name.decode("utf-8", "surrogateescape")
+
+
+def _label(snapshot: Name | None) -> bytes | None:
+    return None if snapshot is None else encoded(snapshot)
+
+
+class Reader(ABC):
+    """Files and snapshots. Reads raise NotFoundError or DamagedError, and never return damaged data."""
+
+    @abstractmethod
+    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+        """Call a function with the version to read."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Release the images."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def get(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> bytes:
+        """Return the content of a file. Use ``download`` for a large one.
+
+        Args:
+            name: the file's name.
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such file or snapshot.
+            DamagedError: a block of the file has no good copy.
+        """
+        content = io.BytesIO()
+        self.download(name, content, snapshot=snapshot, timeout=timeout)
+        return content.getvalue()
+
+    def download(
+        self,
+        name: Name,
+        target: Target,
+        *,
+        snapshot: Name | None = None,
+        timeout: float | None = None,
+        progress: Callable[[int], None] | None = None,
+    ) -> None:
+        """Stream a file to any object with a binary ``write``, which may be unbuffered or non-blocking.
+
+        Args:
+            name: the file's name.
+            target: receives the content. After an error, it may have received only the beginning.
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+            progress: called with the length of each piece.
+
+        Raises:
+            NotFoundError: there is no such file or snapshot.
+            DamagedError: a block of the file has no good copy.
+            TypeError: the target has no ``write`` method.
+        """
+        if not hasattr(target, "write"):
+            raise TypeError(f"the target is an open binary file, not {type(target).__name__}")
+
+        def write(piece: bytes) -> None:
+            write_all(target, piece)
+            if progress is not None:
+                progress(len(piece))
+
+        self._copy(encoded(name), write, _label(snapshot), timeout)
+
+    def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
+        self._read(timeout, lambda view: view.copy(name, write, label))
+
+    def size(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> int:
+        """Return the size of a file in bytes.
+
+        Args:
+            name: the file's name.
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such file or snapshot.
+            DamagedError: the file's inode has no good copy.
+        """
+        return self._read(timeout, lambda view: view.size(encoded(name), _label(snapshot)))
+
+    def listing(self, *, snapshot: Name | None = None, timeout: float | None = None) -> Listing:
+        """Return the sizes of the files, and the names of those whose inode is lost. Names are bytes here.
+
+        Args:
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such snapshot.
+        """
+        return self._read(timeout, lambda view: view.listing(_label(snapshot)))
+
+    def names(self, *, snapshot: Name | None = None, timeout: float | None = None) -> list[str]:
+        """Return the sorted names of all files, including the damaged entries of ``listing``.
+
+        Args:
+            snapshot: the label of the snapshot to read, or None for the present files.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: there is no such snapshot.
+        """
+        sizes, damaged, _ = self.listing(snapshot=snapshot, timeout=timeout)
+        return sorted(map(_decoded, (*sizes, *damaged)))
+
+    def snapshots(self, *, timeout: float | None = None) -> list[str]:
+        """Return the sorted labels of the snapshots.
+
+        Args:
+            timeout: the limit in seconds, or None for the default.
+        """
+        return [_decoded(label) for label in self._read(timeout, View.labels)]
+
+
+class Rescue(Reader):
+    """One image, read without a quorum and never written. Its files may be stale, or never acknowledged."""
+
+    def __init__(self, image: Path) -> None:
+        """Open an image, or the node that an N.node file names. Raises StoreError."""
+        try:
+            is_remote = NODE_FILE.fullmatch(image.name)
+            self._device: Final[Device] = (
+                PinnedNode(remote_node(image, observing=True)) if is_remote else FileDevice(image, writable=False)
+            )
+        except DeviceError as error:
+            raise StoreError(str(error)) from None
+        self._cancel_finalizer: Final = close_when_dropped(self, self._device.close)
+        try:
+            if isinstance(self._device, PinnedNode):
+                self._device.pin()
+            self._volume: Final = peek(self._device, NOTHING_CONFIRMED)
+            self._version: Final = self._undisturbed(lambda: View({0: self._volume}, poll=check_deadline))
+        except BaseException as error:
+            self.close()
+            if isinstance(error, BadVolumeError | DamagedError) and not is_interruption(error):
+                raise StoreError(f"{image}: {error}") from None
+            raise
+        self.tid: Final = self._version.tid
+
+    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+        check_timeout(timeout)
+        deadline = Deadline.after(math.inf if timeout is None else float(timeout))
+        return deadline.run(lambda: self._undisturbed(lambda: look(self._version)))
+
+    def _undisturbed(self, read: Callable[[], Result]) -> Result:
+        """Call a function that reads. Raises StoreError if it has missed a block for another reason than damage."""
+        if not isinstance(node := self._device, PinnedNode):  # an image is locked
+            return read()
+
+        def require_version() -> None:
+            if node.lost:
+                raise StoreError(f"the version being read is gone ({node.lost}); rescue it again") from None
+            if self._volume.unreadable and node.may_be_overwritten():
+                raise StoreError("another client has overwritten the version being read; rescue it again") from None
+
+        node.lost = self._volume.unreadable = ""
+        try:
+            result = read()
+        except ordinary(DamagedError):
+            require_version()
+            raise
+        require_version()  # a listing returns the names that it cannot read
+        return result
+
+    def close(self) -> None:
+        """Release the image."""
+        self._device.close()
+        self._cancel_finalizer()

@@ -1,0 +1,66 @@
+"""The known faults of a served node. The node keeps them, so that every client gets the same answer."""
+
+import logging
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from hammer2_cluster.store.device.device import Device, DeviceError, ReadError
+from hammer2_cluster.store.network.messages import MAX_CAUSE_LENGTH, printable
+
+DAMAGE: Final = ".damage"
+"""The suffix of the file beside an image that describes its damage until a repair."""
+_LOG: Final = logging.getLogger("hammer2_cluster.network.faults")  # the released name
+
+
+class Faults:
+    """The last write error of a node, and the damage that clients have found on it."""
+
+    def __init__(self, image: Path | None) -> None:
+        """Recall the damage that is noted beside an image."""
+        self._path: Final = image and image.with_name(image.name + DAMAGE)
+        self._failed: tuple[int, int] | None = None
+        """The offset and length of the write that failed, or of the last one before a sync that failed."""
+        self.unwritable = self.unreadable = ""
+        if self._path:
+            with suppress(OSError), self._path.open(encoding="utf-8", errors="replace") as file:
+                self.unreadable = file.read(MAX_CAUSE_LENGTH)
+
+    def note_damage(self, cause: str) -> None:
+        """Keep the first report of damage. The empty string says that a check found none."""
+        if bool(cause) == bool(self.unreadable):
+            return
+        self.unreadable = printable(cause)
+        if cause:
+            _LOG.error("damaged: %s", self.unreadable)
+        else:
+            _LOG.info("no longer damaged")
+        if self._path:
+            with suppress(OSError):  # the note then lasts until a restart
+                if cause:
+                    self._path.write_text(self.unreadable, encoding="utf-8")
+                else:
+                    self._path.unlink(missing_ok=True)
+
+    def write_failed(self, error: DeviceError, block: tuple[int, int]) -> None:
+        """Note a write error."""
+        self._failed = block
+        self.unwritable = printable(str(error))
+
+    def write_succeeded(self) -> None:
+        """Drop the write error."""
+        if self.unwritable:
+            _LOG.info("the image can be written again")
+        self._failed = None
+        self.unwritable = ""
+
+    async def check_again(self, device: Device) -> None:
+        """Drop the write error if its block can be written now. That writes the block's own content, so it is safe."""
+        if self._failed is not None:
+            with suppress(DeviceError):
+                content = await device.read(*self._failed)
+                if content != await device.read(*self._failed):
+                    raise ReadError("a block must not be rewritten from a flaky read")
+                await device.write(self._failed[0], content)
+                await device.sync()
+                self.write_succeeded()

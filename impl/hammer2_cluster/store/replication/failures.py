@@ -1,0 +1,365 @@
+"""The effect of a failure on its node (L1374-1418).
+
+An unreadable or wrong chain leaves its clusters, and the lowest point that covers all such chains is queued for resync.
+A missed write disables the whole node: its dirty state is discarded, its disk stays unchanged, and it is remounted
+with its root queued.
+"""
+
+from collections.abc import Callable, Collection, Hashable, Sequence
+from dataclasses import replace
+from enum import Enum
+from typing import Final
+
+from hammer2_cluster.core import contracts
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.store.device.device import Device, FullError, WriteError
+from hammer2_cluster.store.device.queued import queue_of
+from hammer2_cluster.store.files.directory import UnavailableError, shown
+from hammer2_cluster.store.files.pfs import Root, find_root, make_root, root_chain, roots_of
+from hammer2_cluster.store.replication import replacements
+from hammer2_cluster.store.replication.actions import Action
+from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.replacements import OLD_MEDIUM, Successors
+from hammer2_cluster.store.replication.restores import Evidence
+from hammer2_cluster.store.runners.node import Suspended, suspended
+from hammer2_cluster.store.runners.nodes import Nodes
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import StoredChains, own
+from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.store.tree.making import open_volume
+from hammer2_cluster.store.tree.promises import read_promise
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import ANY_TID
+from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag
+
+Point = tuple[int, ...]
+"""A place to resync: the keys of the inodes on the path from the PFS root, which is ()."""
+ROOT: Final[Point] = ()
+
+
+class Cause(Enum):
+    """Why a node needs a resync (L1378-1386)."""
+
+    READ = "a read failed, or disagreed with the quorum"
+    WRITE = "a write failed"
+    FULL = "no space was left"
+    DISCONNECT = "it was disconnected"
+    STALL = "it did not answer"
+    BEHIND = "it lacks the last version"
+    REPLACED = "its medium is new"
+
+
+class DisabledError(WriteError):
+    """The protocol has taken a node out of service, although its device reported no error."""
+
+
+def point_above(chain: Chain) -> Point:
+    """Return the inode above a failed chain, since its parent is flagged too (L1388-1390), or the root itself."""
+    keys: list[int] = []
+    above = None if chain.bref.flags & BrefFlag.PFSROOT else chain.parent
+    while above is not None and not above.bref.flags & BrefFlag.PFSROOT:
+        if above.bref.type == BrefType.INODE:
+            keys.append(above.bref.key)
+        above = above.parent
+    return tuple(reversed(keys))
+
+
+def common(one: Point, other: Point) -> Point:
+    """Return the lowest point that covers both."""
+    keys: list[int] = []
+    for key, other_key in zip(one, other, strict=False):
+        if key != other_key:
+            break
+        keys.append(key)
+    return tuple(keys)
+
+
+def overlap(one: Point, other: Point) -> bool:
+    """Return whether one point covers the other."""
+    return common(one, other) in (one, other)
+
+
+class Failures:
+    """The failed nodes, their causes, and the points from which they need a resync.
+
+    A node is disabled only after the control state has taken the matching action. Its volume then refuses all flushes,
+    and the node returns only through ``mount_again``. So a partial write in its memory never becomes a version. Further
+    failures only widen a node's queued point, so one resync covers them all.
+    """
+
+    def __init__(
+        self,
+        control: Control,
+        shared: Nodes,
+        chains: StoredChains,
+        root: Cluster,
+        inode: InodeData,
+        spoil: Callable[[Hashable, int], None],
+        devices: Sequence[Device | None],
+        successors: Successors | None = None,
+    ) -> None:
+        """Connect to the nodes' failure callbacks.
+
+        Args:
+            control: the cluster's control state.
+            shared: the nodes.
+            chains: their volumes.
+            root: the mounted PFS root, on the nodes that have it.
+            inode: the root inode of any one node.
+            spoil: marks a client's write as incomplete at a node.
+            devices: each node's device, if it has one.
+            successors: the known replacements of media.
+        """
+        self._control: Final = control
+        self._shared: Final = shared
+        self._chains: Final = chains
+        self._pmp: Final = deref(root.pmp)
+        self._label: Final = inode.name
+        self._spoil: Final = spoil
+        self.devices: Final = devices
+        self.successors: Final = Successors() if successors is None else successors
+        self._roots: Final = dict(root.members())
+        self._inode: Final = inode
+        self.queue: Final[dict[int, Point]] = {}
+        """For each node that needs a resync: the point to start from."""
+        self.causes: Final[dict[int, Cause]] = {}
+        """For each node in the queue: the cause."""
+        self.unreadable: Final[dict[int, Point]] = {}
+        """For each node with read errors: the point below which tids cannot be trusted."""
+        self.away: Final[set[int]] = set()
+        """Nodes that are not retried until ``returned`` is called (L1383-1385, L1431-1433)."""
+        self.excluded: Collection[int] = set()
+        """Nodes that are never mounted again."""
+        self.making_room: Final[list[int]] = []
+        """Nodes that wait to do without a snapshot, one at a time."""
+        self.evidence = Evidence()
+        """Lower bounds on the version to serve."""
+        self.resumes_queues = True
+        """False leaves a failed queue to the owner of the engine, which may have to lock the node first."""
+        self.chances = 0
+        """Counts the requests to retry nodes whose resync has given up."""
+        shared.report = self.chain_failed
+        shared.cannot_read = self._cannot_read
+        shared.root_of = self._roots.get
+        shared.overrun = self._overrun
+
+    def _enqueue(self, n: int, cause: Cause, point: Point) -> None:
+        self.queue[n] = common(self.queue.get(n, point), point)
+        if n not in self.causes or cause is not Cause.READ:
+            self.causes[n] = cause
+
+    def chain_failed(self, client: Hashable, chain: Chain) -> None:
+        """Report a chain that failed a client and left the cluster. Its node stays active (L1388-1393)."""
+        self._spoil(client, own(chain).volume.hmp)
+        self._cannot_read(chain)
+
+    def _cannot_read(self, chain: Chain) -> None:
+        self.cannot_be_read(own(chain).volume.hmp, point_above(chain))
+
+    def cannot_be_read(self, n: int, point: Point) -> None:
+        """Queue a point of a node for repair from the others. The node stays active."""
+        self.unreadable[n] = common(self.unreadable.get(n, point), point)  # set first, because stamped() reads it
+        self._enqueue(n, Cause.READ, point)
+        self._control.changed()
+
+    def write_failed(self, c: int, n: int) -> None:
+        """Disable a node that has not performed all of a client's write (L1395-1401)."""
+        cause = self._why_not_written(n)
+        action = Action.NO_SPACE if cause is Cause.FULL else Action.WRITE_FAIL
+        if self._control.attempt(action, c, n) or self._control.attempt(Action.DISCONNECT, n):
+            self._disable(n, cause)
+
+    def _why_not_written(self, node: int) -> Cause:
+        volume = deref(self._chains.volumes[node])
+        return Cause.FULL if isinstance(volume.failed or volume.refused, FullError) else Cause.WRITE
+
+    def left_behind(self, c: int, n: int) -> None:
+        """Queue a slave for resync. Clients never write to it directly."""
+        if self._control.attempt(Action.WRITE_FAIL, c, n):
+            self._enqueue(n, Cause.BEHIND, ROOT)
+
+    def flush_failed(self, n: int) -> None:
+        """Disable a node whose flush has failed (L1409-1414)."""
+        if self._control.attempt(Action.FLUSH_FAIL, n):
+            self._disable(n, self._why_not_written(n))
+
+    def disconnected(self, n: int, cause: Cause = Cause.DISCONNECT, when: Callable[[], bool] = lambda: True) -> bool:
+        """Disable a node that is unreachable or evicted (L1403), and return whether it was in service.
+
+        when: a further condition, checked atomically with the action.
+        """
+        if cause is Cause.DISCONNECT:
+            self.away.add(n)
+        if not self._control.attempt(Action.DISCONNECT, n, when=when):
+            return False
+        self._disable(n, cause)
+        return True
+
+    def evict_failed_queues(self) -> None:
+        """Take out of service the nodes whose writes failed after they were queued, or whose queue overflowed."""
+        for node, queue in enumerate(map(queue_of, self.devices)):
+            if queue is not None and (problem := queue.problem) is not None and self.is_mounted(node):
+                if (volume := self._chains.volumes[node]) is not None:
+                    volume.fail(problem)
+                    self.disconnected(node, self._why_not_written(node) if queue.has_lost_writes else Cause.STALL)
+
+    def _overrun(self, node: int) -> None:
+        """Evict a node that cannot keep up. Its queued steps are dropped, so it must be remounted."""
+        if not self.disconnected(node, Cause.STALL):
+            self._shared.disconnect(node)
+
+    def is_mounted(self, n: int) -> bool:
+        """Return whether a node takes part. An evicted node does not, even if it is reachable."""
+        return self._shared.nodes[n].connected
+
+    def returned(self, n: int) -> None:
+        """Report that an unreachable node is back."""
+        if n not in self.excluded:
+            self.away.discard(n)
+        self.another_chance()
+
+    def another_chance(self) -> None:
+        """Let the resync workers retry the nodes that they have given up."""
+        self.chances += 1
+        self._control.changed()
+
+    async def mount_again(self, n: int) -> None:
+        """Remount a node from its disk. It is in sync only once a session or a resync says so.
+
+        A flush that completed after the node's eviction is undone. A new disk gets an empty root in memory, which
+        becomes durable with the copy (P10). Raises BadVolumeError, DeviceError, UnavailableError.
+        """
+        device = self.devices[n]
+        node = self._shared.nodes[n]
+        was_away = n in self.away
+        if device is None or n in self.excluded:
+            raise UnavailableError(f"node {n} is not there")
+        while node.is_busy:
+            one_tick = node.clock() + 1
+            await suspended(Suspended(lambda: not node.is_busy, "what it began before it was given up", one_tick))
+        control = self._control
+        self._prepare_queue(n, device)
+        is_known = control.knows(n)
+        states = control.now.nodes()
+        tids = [state.durable_tid for state in states]
+        is_certain = is_known and not states[n].blank  # a blank disk may have been replaced again
+        volume = await open_volume(
+            device,
+            n,
+            waiting=node,
+            confirmed_tid=tids[n] if is_certain else max(tids),
+            latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
+        )
+        sequential = Sequential(self._chains, REPAIRED_2)
+        root = await find_root(sequential, self._chains, volume, self._label)
+        is_new = root is None
+        if root is None:
+            root = await self._new_root(sequential, n, volume)
+        chain = await root_chain(self._chains, volume, root, self._pmp)
+        self.successors.learn(root.mirror_tid, await replacements.recorded(chain))
+        if not is_new and self.successors.has_replaced(volume):
+            raise UnavailableError(f"node {n}: {OLD_MEDIUM}")
+        if (n in self.away and not was_away) or self.devices[n] is not device:
+            raise UnavailableError(f"node {n} went away while it was mounted")
+        has_forgotten = is_certain and root.mirror_tid < tids[n]  # it lost a durable version: treat it as new
+        self._leave_old_media_out()
+        if not is_known:
+            control.learn(n, chain.bref.mirror_tid, await read_promise(device))
+        if is_new:
+            chain.pmp = self._pmp  # a chain created below the super-root has no PFS until it is reloaded
+            chain.flags |= ChainFlag.PFSBOUNDARY
+        if is_new or has_forgotten:
+            self._lose_media(n, volume)
+        self._chains.volumes[n] = volume
+        self._roots[n] = chain
+        control.attempt(Action.RECONNECT, n)
+        self._shared.reconnect(n)
+        if not control.state.nodes[n].connected:  # another thread has just evicted it
+            self._shared.disconnect(n)
+
+    def _prepare_queue(self, node: int, device: Device) -> None:
+        """Let a mount see the disk behind a node's queue. Raises UnavailableError if a failed queue may not resume."""
+        queue = queue_of(device)
+        if queue is None:
+            return
+        if queue.problem is None:
+            queue.drop_cache()
+            return
+        if not (self.resumes_queues and queue.may_resume()):
+            raise UnavailableError(str(queue.problem))
+        if queue.has_lost_writes:
+            self._control.forget(node)
+        queue.resume()
+
+    def _leave_old_media_out(self) -> None:
+        """Evict any replaced disk that was mounted before its successor was known."""
+        for node, volume in enumerate(self._chains.volumes):
+            if volume is not None and self.is_mounted(node) and self.successors.has_replaced(volume):
+                self.disconnected(node, Cause.BEHIND)
+
+    async def _new_root(self, on: Sequential, node: int, volume: Volume) -> Root:
+        """Create an empty PFS root with its own identity in a node's memory (L1425-1447).
+
+        Raises UnavailableError if the disk has other PFSs, and so is not new.
+        """
+        if await roots_of(on, self._chains, volume):
+            raise UnavailableError(f"node {node} has no {shown(self._label)}")
+        inode = replace(self._inode, pfs_type=self._pmp.pfs_types[node], pfs_fsid=volume.header.volume_id)
+        await make_root(on, self._chains, volume, inode)
+        return deref(await find_root(on, self._chains, volume, self._label))
+
+    @contracts.require(lambda n, new: new.hmp == n, "the medium was opened for this node")
+    @contracts.ensure(lambda self, n: not self._control.state.nodes[n].eligible, "a new medium takes no writes")
+    @contracts.ensure(
+        lambda self, n: n >= self._control.setup.masters or self._control.state.nodes[n].blank, "and has no vote"
+    )
+    def _lose_media(self, n: int, new: Volume) -> None:
+        """Mark a node's disk as new. A master cannot vote until the replacement is recorded (P11).
+
+        A second replacement before the first is filled is recorded too, since a record names the node's disk.
+        """
+        if n < self._control.setup.masters:
+            before = self._chains.volumes[n]
+            is_another = before is None or before.header.volume_id != new.header.volume_id
+            is_lost = is_another or not self._control.state.nodes[n].blank
+            if is_lost and not self._control.attempt(Action.LOSE_MEDIA, n):
+                raise UnavailableError(f"node {n}: too many media were replaced")
+        elif self._control.state.nodes[n].durable_tid:
+            raise UnavailableError(f"node {n}: its medium was replaced while it was in use")
+        self._enqueue(n, Cause.REPLACED, ROOT)
+
+    def root(self, n: int) -> StoredChain:
+        """Return the PFS root in a node's memory. Raises UnavailableError if the node is absent."""
+        if n not in self._roots:
+            raise UnavailableError(f"node {n} is not there")
+        return own(self._roots[n])
+
+    def stamped(self, n: int) -> None:
+        """Take a node off the queue because a session found the last version there, unless it has read errors."""
+        if n not in self.unreadable:
+            self.queue.pop(n, None)
+            self.causes.pop(n, None)
+
+    def mark_in_sync(self, n: int, mended: Point | None) -> None:
+        """Take a resynchronized node off the queue, unless it has read errors that the resync did not cover.
+
+        mended: the point below which the resync checked every block, if any.
+        """
+        unreadable_point = self.unreadable.get(n)
+        if unreadable_point == mended:
+            self.unreadable.pop(n, None)
+            self.queue.pop(n, None)
+            self.causes.pop(n, None)
+        elif unreadable_point is not None:  # reported during the resync
+            self.queue[n] = unreadable_point
+            self.causes[n] = Cause.READ
+
+    in_step = mark_in_sync  # the released name
+
+    def _disable(self, n: int, cause: Cause) -> None:
+        deref(self._chains.volumes[n]).fail(DisabledError(cause.value))
+        self._enqueue(n, cause, ROOT)
+        self._shared.disconnect(n)

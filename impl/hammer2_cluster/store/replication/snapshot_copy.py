@@ -1,0 +1,208 @@
+"""Copy snapshots to the target of a resync, sharing every block that the target already has.
+
+Blocks are staged: allocated and written, but not counted in the freemap. A crash forgets them. The flush that ends the
+pass installs them together with the live tree, so a node is never readmitted with half of a snapshot.
+"""
+
+from collections.abc import Awaitable, Callable, Hashable
+from functools import partial
+from itertools import groupby
+from typing import Any, Final
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.objects import Blockref
+from hammer2_cluster.store.files.directory import DamagedError
+from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
+from hammer2_cluster.store.replication import tree_diff
+from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, pack
+from hammer2_cluster.store.tree.check_codes import check_code
+from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.store.tree.layout import INDIRECT_RADIX, UNIT_BYTES
+from hammer2_cluster.store.tree.volume import Volume, entries_in
+from hammer2_spec.vocabulary import BLOCKREF_BYTES, INODE_BYTES, SET_COUNT, BrefFlag, BrefType
+
+_INDIRECT_ENTRIES: Final = (1 << INDIRECT_RADIX) // BLOCKREF_BYTES
+AtTarget = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]
+
+
+class SnapshotCopy:
+    """The snapshot changes that one pass makes on its target."""
+
+    def __init__(self, replicas: Replicas, volume: Volume, at_target: AtTarget) -> None:
+        """Prepare to copy from ``replicas`` to ``volume``, on which ``at_target`` runs a step."""
+        self._replicas: Final = replicas
+        self._volume: Final = volume
+        self._at_target: Final = at_target
+        self._shared: Final[dict[Hashable, Entry]] = {}
+        """Intact elements on the target, by the key of their file and their identity."""
+        self._data: Final[dict[Hashable, Entry]] = {}
+        """The data blocks among them by their identity alone, which a rename leaves as it is."""
+        self._in_snapshot: Final[set[int]] = set()
+        """The offsets of the data blocks that the snapshot being staged has been given."""
+        self._intact: Final[dict[int, bool]] = {}
+        self._below: Final[dict[int, list[Entry]]] = {}
+        """The entries in each staged block, by its offset."""
+        self._roots: Final[list[tuple[Entry, bytes]]] = []
+        self.obsolete: Final[list[int]] = []
+        """The keys of PFSs to remove."""
+        self.is_incomplete = False
+        """Whether some block had no good copy."""
+        self.copied = 0
+        """Blocks written."""
+
+    async def share(self, entry: Entry, file: int = 0) -> bool:
+        """Offer the intact parts of a subtree on the target for sharing, and return whether all of it is intact."""
+        if entry.data_off not in self._intact:
+            data, is_intact = await self._replicas.read(self._volume.hmp, entry)
+            file = entry.key if entry.type == BrefType.INODE else file
+            children = entries_in(entry.type, data) if is_intact else []
+            for child in children:
+                is_intact &= await self.share(child, file)
+            self._intact[entry.data_off] = is_intact
+            if is_intact:
+                self._shared.setdefault((file, identity(entry)), entry)
+                if entry.type == BrefType.DATA:
+                    self._data.setdefault(identity(entry), entry)
+        return self._intact[entry.data_off]
+
+    async def stage(self, root: Copies, pfs_type: int) -> None:
+        """Write the blocks of a snapshot that the target lacks. Raises DamagedError if its directory is lost."""
+        self._in_snapshot.clear()
+        if (content := await self._inode(root)) is None:
+            self.is_incomplete = True
+            raise DamagedError("a snapshot's directory is damaged on every node present")
+        inode = InodeData.read(content)
+        data = bytearray(content)
+        inode.pfs_type = pfs_type
+        inode.write(data)
+        self._roots.append((leading(root), bytes(data)))
+
+    async def _inode(self, copies: Copies) -> bytes | None:
+        """Stage everything below an inode, and return its block with the target's table."""
+        content = await self._replicas.content(copies)
+        if content is None or is_direct(content):
+            return content
+        children, gaps = await self._replicas.children(copies)
+        if gaps:
+            return None
+        entries = [await self._element(child, leading(copies).key) for child in children.values()]
+        return (content[:TABLE_AT] + await self._table(entries, SET_COUNT)).ljust(INODE_BYTES, b"\0")
+
+    async def _element(self, copies: Copies, parent: int) -> Entry:
+        """Return the target's entry for an element: a block that it can share, a new copy, or a placeholder."""
+        entry = leading(copies)
+        is_inode = entry.type == BrefType.INODE
+        name = entry.key if is_inode else parent, identity(entry)
+        known = self._shared.get(name)
+        if known is None or known.data_off in self._in_snapshot:  # an equal file may have taken this one's block
+            if is_inode:
+                content = await self._inode(copies)
+            else:
+                content = await self._replicas.content(copies)
+            if content is None:
+                self.is_incomplete = True
+                entry, content = await tree_diff.placeholder(self._replicas, copies)
+                self._shared[name] = await self._write((name, known, None), entry, content)
+            elif moved := await self._under_another_name(entry, content):
+                self._shared[name] = moved
+            else:
+                entry = entry._replace(check=check_code(entry.methods, content))
+                self._shared[name] = await self._write((name, known, is_inode and content), entry, content)
+        if not is_inode:
+            self._data.setdefault(identity(entry), self._shared[name])
+            self._in_snapshot.add(self._shared[name].data_off)
+        return self._shared[name]
+
+    async def _under_another_name(self, entry: Entry, content: bytes) -> Entry | None:
+        """Return the target's copy of a data block in another file, if it has one.
+
+        Files of one commit can have blocks with one identity. So the bytes are compared, and a snapshot gets each block
+        only once, because the freemap cannot count more references than there can be snapshots.
+        """
+        candidate = self._data.get(identity(entry))
+        if candidate is None or candidate.data_off in self._in_snapshot:
+            return None
+        block = await self._replicas.read(self._volume.hmp, candidate)
+        return candidate if block.is_good and block.data == content else None
+
+    async def _table(self, entries: list[Entry], capacity: int) -> bytes:
+        """Pack sorted entries into a table, with indirect blocks if they are too many."""
+        if len(entries) > capacity:
+            entries = [await self._indirect(group) for group in _groups(entries, capacity)]
+        return b"".join(map(pack, entries))
+
+    async def _indirect(self, entries: list[Entry]) -> Entry:
+        if len(entries) == 1:
+            return entries[0]
+        table = await self._table(entries, _INDIRECT_ENTRIES)
+        content = table.ljust(max(UNIT_BYTES, 1 << (len(table) - 1).bit_length()), b"\0")
+        bits = _span(entries)
+        methods = entries[0].methods
+        key = entries[0].key >> bits << bits
+        tid = max(entry.mirror_tid for entry in entries)
+        entry = Entry(BrefType.INDIRECT, methods, 0, bits, 0, 0, key, tid, 0, 0, NO_CHECK)
+        return await self._write(content, entry._replace(check=check_code(methods, content)), content)
+
+    async def _write(self, name: Hashable, entry: Entry, content: bytes) -> Entry:
+        """Stage a block, unless this pass or an interrupted one has."""
+        staged: Entry = await self._at_target(partial(self._write_at_target, name, entry, content))
+        self._below[staged.data_off] = entries_in(entry.type, content)
+        return staged
+
+    async def _write_at_target(self, name: Hashable, entry: Entry, content: bytes) -> Entry:
+        volume = self._volume
+        if name not in volume.staged:
+            entry = entry._replace(data_off=volume.allocate(len(content).bit_length() - 1))
+            await tree_diff.write_block(volume, entry, content)
+            volume.staged[name] = entry
+            self.copied += 1
+        return volume.staged[name]
+
+    async def install(self) -> None:
+        """Apply the changes to the target's super-root, in memory. Raises DeviceError."""
+        volume = self._volume
+        self._count_references()
+        async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
+            for key in (*self.obsolete, *(root.key for root, _ in self._roots)):
+                await tree_diff.remove_at(item, key)
+            for root, content in self._roots:
+                await tree_diff.below(item, root.key)  # moves the slot to the table for this key
+                chain = await tree_diff.new_element(item, None, Blockref(BrefType.INODE, key=root.key), INODE_BYTES)
+                deref(chain.data)[:] = content
+                chain.bref.mirror_tid = root.mirror_tid
+                chain.bref.flags |= BrefFlag.PFSROOT
+                volume.unlock(chain)
+
+    def _count_references(self) -> None:
+        """Count the entries of the staged blocks in use, and free the others. The flush counts those of the roots."""
+        volume = self._volume
+        unused = {entry.data_off for entry in volume.staged.values()}
+        waiting = [entry for root, content in self._roots for entry in entries_in(root.type, content)]
+        while waiting:
+            if (offset := waiting.pop().data_off) in unused:
+                unused.remove(offset)
+                waiting += self._below[offset]
+                for entry in self._below[offset]:
+                    volume.freemap.hold(entry.data_off)
+        for offset in unused:
+            volume.freemap.give_back_unwritten(offset)
+        volume.staged.clear()
+
+
+def _span(entries: list[Entry]) -> int:
+    """Return the keybits of the smallest aligned range that covers sorted entries."""
+    return (entries[0].key ^ entries[-1].last).bit_length()
+
+
+def _groups(entries: list[Entry], capacity: int) -> list[list[Entry]]:
+    """Split sorted entries into at most ``capacity`` aligned ranges, by halving the fullest."""
+    groups = [entries]
+    while len(groups) < capacity and (len(groups) == 1 or max(map(len, groups)) > _INDIRECT_ENTRIES):
+        fullest = groups.index(max(groups, key=len))
+        groups[fullest : fullest + 1] = _halves(groups[fullest])
+    return groups
+
+
+def _halves(entries: list[Entry]) -> list[list[Entry]]:
+    bits = _span(entries) - 1
+    return [[*half] for _, half in groupby(entries, lambda entry: entry.key >> bits)]

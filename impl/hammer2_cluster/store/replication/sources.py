@@ -1,0 +1,140 @@
+"""The nodes from which one pass of a resync reads."""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final, TypeVar
+
+from hammer2_cluster.store.device.device import DisconnectedError, ReadError
+from hammer2_cluster.store.files.directory import with_name
+from hammer2_cluster.store.files.replicas import Block, BlockSearch, Copies, Replicas, super_root_entry
+from hammer2_cluster.store.replication.node_steps import Interrupted, NodeSteps, Restart, RestartPass
+from hammer2_cluster.store.replication.tree_diff import Path
+from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_spec.store.protocol.state import majority
+
+Result = TypeVar("Result")
+
+
+class Sources:
+    """The flushed trees that a pass has pinned.
+
+    The version of the primary source is copied. Secondary sources only supply blocks that the primary cannot read, and
+    snapshots. A pin keeps later flushes from reusing a tree's blocks, so the pass reads without locks while clients
+    write. Every pin is released when the pass ends, even one that a late step takes afterwards.
+    """
+
+    def __init__(self, steps: NodeSteps, primary: int, failed: dict[int, str]) -> None:
+        """Start without pins.
+
+        Args:
+            steps: the access to the nodes.
+            primary: the node whose version is copied.
+            failed: the secondary sources to leave out, each with its error. Those that fail in this pass are added.
+        """
+        self._steps: Final = steps
+        self.primary: Final = primary
+        self._failed: Final = failed
+        self._volumes: Final[dict[int, Volume]] = {}
+        self._super_roots: Final[dict[int, Entry]] = {}
+        self._search: Final = BlockSearch(self._read_quietly, self._super_roots.copy)
+        """Its first use comes after ``pin_all``, because until then an unreadable block ends the pass."""
+        self.is_released = False
+        self.lineage = b""
+        """The lineage of the copied version."""
+        self.is_committed = False
+        """Whether the copied version is known to be committed. A deletion in any other may never take effect."""
+        self.are_all = False
+        """Whether every mounted node was asked, so that a block without a good copy is lost."""
+        self.has_snapshots = False
+        self.outage = ""
+        """The last I/O error. Unlike a wrong check code it may pass, so it is no reason to give up a block."""
+
+    def pin(self, volume: Volume) -> None:
+        """Keep a node's flushed trees readable until the pass ends. Runs at the node."""
+        if not self.is_released:
+            self._volumes[volume.hmp] = volume
+            self._super_roots[volume.hmp] = super_root_entry(volume)
+            volume.pin(self._steps)
+            self._unpin_if_released(volume)
+
+    def _unpin_if_released(self, volume: Volume) -> None:
+        """Another thread may have ended the pass just now, and missed the new pin."""
+        if self.is_released:
+            volume.pins.pop(self._steps, None)
+
+    async def pin_all(self) -> dict[int, Copies]:
+        """Add every mounted node to the sources, the target included, and return their PFS roots."""
+        for node in range(len(self._steps.chains.volumes)):
+            if node in self._failed and node != self.primary:
+                self.outage = self._failed[node]
+            elif node not in self._volumes and self._steps.failures.is_mounted(node):
+                await self._at_source(node, partial(self._pin_settled, node))
+        self.are_all = True
+        return await self.replicas().roots(dict(self._super_roots))
+
+    async def _pin_settled(self, node: int) -> None:
+        volume = self._steps.failures.root(node).volume
+        async with volume.settling():
+            self.pin(volume)
+
+    def release(self) -> None:
+        """Release all pins."""
+        self.is_released = True
+        for volume in [*self._volumes.values()]:
+            volume.pins.pop(self._steps, None)
+
+    def replicas(self, path: Path = ()) -> Replicas:
+        """Return a reader for the blocks of the element at a path."""
+        return Replicas(partial(self._read, path), self._search)
+
+    def require_no_outage(self) -> None:
+        """Raise Interrupted if a node that could not be read may have the block that is about to be given up."""
+        if self.outage:
+            raise Interrupted(self.outage)
+
+    def include_a_majority(self) -> bool:
+        """Return whether the sources include a majority of filled masters. Only damage leaves them without a copy."""
+        control = self._steps.control
+        masters = [node for node in self._volumes if node < control.setup.masters]
+        return sum(not control.state.nodes[node].blank for node in masters) >= majority(control.setup)
+
+    async def _read(self, path: Path, node: int, entry: Entry) -> Block:
+        """Read a block of the element at a path. A source that cannot is queued for repair (L1388-1393)."""
+        steps = self._steps
+        block = await self._read_quietly(node, entry)
+        if not block.is_good:
+            # A repair queues no other: two nodes that have lost the same block would take turns for ever.
+            if node != steps.target and steps.target not in steps.failures.unreadable:
+                steps.failures.cannot_be_read(node, path[:-1])
+            if not self.are_all:
+                raise RestartPass(Restart.UNREADABLE)
+        return block
+
+    async def _read_quietly(self, node: int, entry: Entry) -> Block:
+        """Read a block, and queue no repair."""
+        return await self._at_source(node, partial(self._read_pinned, node, entry))
+
+    async def _read_pinned(self, node: int, entry: Entry) -> Block:
+        """Read a block of a pinned tree. Runs at the node."""
+        volume = self._volumes[node]
+        if self._steps.failures.root(node).volume is not volume:  # the pin went with the node's memory
+            raise Interrupted(f"node {node} was remounted")
+        try:
+            data, error = await volume.read(entry)
+        except DisconnectedError:
+            raise
+        except ReadError as failure:
+            self.outage = with_name(volume.name, failure)
+            return Block(b"", False)
+        return Block(bytes(data), not error)
+
+    async def _at_source(self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
+        """Run a step at a source. If a secondary source fails, the next pass leaves it out."""
+        try:
+            return await self._steps.at(node, step)
+        except Interrupted as error:
+            if node in (self.primary, self._steps.target):
+                raise
+            self._failed[node] = str(error)
+            raise RestartPass(Restart.SECONDARY_FAILED) from error

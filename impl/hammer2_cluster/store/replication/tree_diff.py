@@ -1,0 +1,278 @@
+"""The reads at a resync's source and the changes at its target. Elements are matched by key and mirror_tid."""
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.lookups import Element, element
+from hammer2_cluster.original.modifying import Edited, copy_edited
+from hammer2_cluster.original.objects import Blockref, ClusterItem, Pfs
+from hammer2_cluster.store.device.device import FullError, ReadError, WriteError
+from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
+from hammer2_cluster.store.tree import lookup
+from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, bref_of
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.check_codes import check_code
+from hammer2_cluster.store.tree.deletion import delete
+from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+from hammer2_cluster.store.tree.insertion import create
+from hammer2_cluster.store.tree.modification import modify
+from hammer2_cluster.store.tree.volume import Volume, entries_in, parent_of
+from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Delete, Error, Lookup, Resolve
+
+Path = tuple[int, ...]
+"""The keys of the inodes on the path from the PFS root, which is ()."""
+
+
+Read = Callable[[Entry], Awaitable[bytes]]
+"""Reads a block."""
+MAX_AT_ONCE: Final = 1000
+"""The most elements listed in one step, during which the node does nothing else."""
+UNDER_WAY: Final = 2**64 - 1
+"""The mirror_tid of a partly copied element. No source has it."""
+
+
+class Found(NamedTuple):
+    """An element of the target."""
+
+    what: Element
+    tid: int
+    check: bytes
+    """The check code; of an inode it covers the node's own block table."""
+
+    def is_as(self, entry: Entry) -> bool:
+        """Return whether the source's element and everything below it equal this one.
+
+        Data is also compared by check code: two files written together share a tid, and one may have taken the other's
+        name.
+        """
+        is_same_data = entry.type != BrefType.DATA or self.check == entry.check != NO_CHECK
+        return (self.what, self.tid) == (element_of(entry), entry.mirror_tid) and is_same_data
+
+
+def element_of(entry: Entry) -> Element:
+    """Return the element that a source's table entry describes."""
+    return Element(entry.type, entry.key, entry.keybits, entry.length)
+
+
+# ---- at the source: read from the medium, without locks
+
+
+async def content_of(volume: Volume, entry: Entry) -> bytes:
+    """Read a block. Raises ReadError, also for a wrong check code."""
+    data, error = await volume.read(entry)
+    if error is not Error.NONE:
+        raise ReadError(f"{volume.name}: block {entry.data_off:#x}: check code is wrong")
+    return bytes(data)
+
+
+async def entries_below(read: Read, kind: int, content: bytes) -> list[Entry]:
+    """Return the elements directly below a block, following indirect blocks. Raises the errors of ``read``."""
+    found: list[Entry] = []
+    pending = entries_in(kind, content)
+    while pending:
+        entry = pending.pop()
+        if entry.type == BrefType.INDIRECT:
+            pending.extend(entries_in(entry.type, await read(entry)))
+        else:
+            found.append(entry)
+    return sorted(found, key=lambda entry: entry.key)
+
+
+# ---- at the target: in memory, to be flushed as a whole
+
+
+@asynccontextmanager
+async def inode_at(root: StoredChain, path: Path) -> AsyncIterator[ClusterItem]:
+    """Lock the inode at a path. A lookup may move the slot to an indirect block below it. Raises ReadError."""
+    volume, item = root.volume, ClusterItem(root)
+    await volume.lock(root, Resolve.ALWAYS)
+    try:
+        for key in path:
+            inode = await below(item, key, Lookup.ALWAYS)
+            if inode is None:
+                raise ReadError(f"{volume.name}: nothing at {key:#x}")
+            volume.unlock(lookup.stored(item))
+            item.chain = inode
+        yield item
+    finally:
+        volume.unlock(lookup.stored(item))
+
+
+async def below(item: ClusterItem, key: int, flags: int = Lookup.NODATA) -> StoredChain | None:
+    """Lock and return the element at a key directly below an inode. The flags say whether to load it."""
+    chain, _ = await lookup.lookup(item, 0, key, key, flags)
+    return chain
+
+
+async def elements_at(root: StoredChain, path: Path, first: int = 0) -> dict[int, Found] | None:
+    """Return up to MAX_AT_ONCE elements below an inode, from key ``first`` on. Raises ReadError.
+
+    Return None if some are unreadable.
+    """
+    found: dict[int, Found] = {}
+    async with inode_at(root, path) as item:
+        chain, _ = await lookup.lookup(item, 0, first, KEY_MAX, Lookup.NODATA)
+        while chain is not None and chain is not item.chain and len(found) < MAX_AT_ONCE:
+            tid = chain.bref.mirror_tid if chain.stamp is None else chain.stamp
+            found[chain.bref.key] = Found(element(chain), tid, chain.check)
+            chain, _ = await lookup.next_entry(item, chain, 0, KEY_MAX, Lookup.NODATA)
+        if chain is not None:  # the first of the next batch, or an inode with embedded data, which finds itself
+            root.volume.unlock(chain)
+        return None if lookup.stored(item).error else found
+
+
+async def is_readable(root: StoredChain, path: Path, key: int) -> bool:
+    """Return whether an element below the inode at a path passes its check code. Raises ReadError."""
+    async with inode_at(root, path) as item:
+        chain = await below(item, key, Lookup.ALWAYS)
+        if chain is None:
+            return False
+        root.volume.unlock(chain)
+        return not chain.error
+
+
+async def remove(root: StoredChain, path: Path, key: int) -> bool:
+    """Remove an element below the inode at a path, and return whether it existed. Raises ReadError, WriteError."""
+    async with inode_at(root, path) as item:
+        return await remove_at(item, key)
+
+
+async def empty(root: StoredChain) -> None:
+    """Remove everything below a PFS root whose tables are partly unreadable. Raises ReadError, WriteError."""
+    async with inode_at(root, ()) as item:
+        if root.error:
+            raise ReadError("its root cannot be read")
+        while await _remove_first(item, 0, KEY_MAX, Lookup.NODATA | Lookup.MATCHIND):
+            pass
+
+
+async def remove_at(item: ClusterItem, key: int) -> bool:
+    """Remove an element directly below a locked inode, and return whether it existed. Raises WriteError."""
+    return await _remove_first(item, key, key, Lookup.NODATA)
+
+
+async def _remove_first(item: ClusterItem, key: int, last: int, flags: int) -> bool:
+    chain, _ = await lookup.lookup(item, 0, key, last, flags)
+    if chain is None:
+        return False
+    await delete(deref(parent_of(chain)), chain, Delete.PERMANENT)
+    chain.volume.unlock(chain)
+    if chain.volume.failed:
+        raise WriteError(str(chain.volume.failed))
+    return True
+
+
+async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, before: Found | None) -> None:
+    """Copy an element from the source, except for its block table. Raises ReadError, WriteError.
+
+    before: the target's element at this key. The root is never replaced, so each node keeps its PFS identity.
+    """
+    async with inode_at(root, path) as item:
+        if before is not None and before.what != element_of(entry):
+            await remove_at(item, entry.key)
+        chain = await below(item, entry.key, Lookup.ALWAYS)
+        if chain is not None and (chain.error or _loses_its_blocks(chain, entry, content)):
+            root.volume.unlock(chain)
+            await remove_at(item, entry.key)
+            chain = None
+        if chain is None:
+            bref = Blockref(entry.type, key=entry.key, keybits=entry.keybits)
+            chain = await new_element(item, root.pmp, bref, entry.length)
+        else:
+            await modify(chain)
+        try:
+            if chain.error:
+                raise root.volume.failed or WriteError(f"{root.volume.name}: a copied block cannot be written")
+            copy_edited(REPAIRED_2, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
+            chain.bref.methods = entry.methods
+            chain.check = entry.check
+            chain.stamp = UNDER_WAY
+        finally:
+            root.volume.unlock(chain)
+
+
+async def link(root: StoredChain, path: Path, entry: Entry) -> None:
+    """Put a data block that the target's disk already holds below the inode at a path. Raises DeviceError."""
+    volume = root.volume
+    async with inode_at(root, path) as item:
+        await remove_at(item, entry.key)
+        await below(item, entry.key)  # moves the slot to the table for this key
+        if lookup.stored(item).error:
+            raise ReadError(f"{volume.name}: the parent block cannot be read")
+        bref = bref_of(entry)
+        chain = StoredChain(
+            volume.new_id(), bref, entry.length, ChainFlag.ALLOCATED, hmp=volume.hmp, volume=volume, check=entry.check
+        )
+        error, _ = await create(item, chain, root.pmp, bref, entry.length)
+        if error:
+            raise volume.failed or FullError(f"{volume.name}: no room for the copy beside the old version")
+        volume.unpromise(chain)  # the flush writes only the table above it
+
+
+async def placeholder(replicas: Replicas, copies: Copies) -> tuple[Entry, bytes]:
+    """Return a stand-in for an element that no node can read. It fails its check code, so the loss stays visible."""
+    entry = leading(copies)
+    content = bytearray(entry.length)
+    if entry.type == BrefType.INODE:
+        InodeData(name=await replicas.name(copies)).write(content)
+        # Not the source's check code: a scrub could then fill in a table that points into another disk.
+        entry = entry._replace(check=check_code(entry.methods, content[:-1] + b"\1"))
+    return entry, bytes(content)
+
+
+async def write_block(volume: Volume, entry: Entry, content: bytes) -> None:
+    """Write a block ahead of the flush. Raises WriteError, and the volume has failed then."""
+    try:
+        await volume.device.write(entry.offset, content)
+    except WriteError as error:
+        volume.fail(error)
+        raise
+
+
+async def put_placeholder(root: StoredChain, path: Path, entry: Entry, content: bytes) -> None:
+    """Store a placeholder below the inode at a path. Raises ReadError, WriteError."""
+    async with inode_at(root, path) as item:
+        await remove_at(item, entry.key)
+        bref = Blockref(entry.type, key=entry.key, keybits=entry.keybits)
+        chain = await new_element(item, root.pmp, bref, entry.length)
+        try:
+            await write_block(root.volume, chain.entry(), content)
+            chain.check = entry.check
+            chain.written = True
+            chain.stamp = entry.mirror_tid
+        finally:
+            root.volume.unlock(chain)
+
+
+def _loses_its_blocks(chain: StoredChain, entry: Entry, content: bytes) -> bool:
+    """Return whether an inode changes from a block table to embedded data, which leaves no place for its children."""
+    becomes_direct = entry.type == BrefType.INODE and is_direct(content)
+    return becomes_direct and chain.data is not None and not is_direct(chain.data)
+
+
+async def new_element(item: ClusterItem, pmp: Pfs | None, bref: Blockref, size: int) -> StoredChain:
+    """Create a locked element where a lookup of its key has ended. Raises ReadError, FullError."""
+    above = lookup.stored(item)
+    if above.error:
+        raise ReadError(f"{above.volume.name}: the parent block cannot be read")
+    _, chain = await create(item, None, pmp, bref, size)
+    if chain is None:
+        raise FullError(f"{above.volume.name}: no room for the copy beside the old version")
+    return chain
+
+
+async def stamp(root: StoredChain, path: Path, tid: int) -> None:
+    """Set the mirror_tid that an element gets at the next flush. Raises ReadError.
+
+    tid: the source's if the whole subtree was copied, else UNDER_WAY.
+    """
+    *above, key = path
+    async with inode_at(root, tuple(above)) as item:
+        chain = await below(item, key)
+        if chain is None:
+            raise ReadError(f"{root.volume.name}: nothing at {key:#x}")
+        chain.stamp = tid
+        root.volume.unlock(chain)

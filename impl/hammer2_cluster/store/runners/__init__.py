@@ -1,0 +1,1 @@
+"""Runners that execute the operations inline, on threads or in simulation."""

@@ -1,0 +1,94 @@
+"""Evidence on each disk that exposes an image restored from a backup.
+
+The protocol assumes that a node never forgets. A restored node does, so a majority can miss an acknowledged write and
+start a second history. Each volume header therefore says which writes every master took part in, and a receipt beside
+the promise names the last version that the node knows to be committed. Every later version must agree with the receipt.
+"""
+
+import struct
+from collections.abc import Collection
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from fastcrc import crc32
+
+from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.store.device.device import MIN_BLOCK_BYTES, DeviceError
+from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET
+from hammer2_cluster.store.tree.volume import Volume
+
+_RUN: Final = struct.Struct("<QQ")
+"""The tids of the first and the last write of a node's latest unbroken run of writes."""
+_RECEIPT: Final = struct.Struct("<QQB")
+
+
+class Receipt(NamedTuple):
+    """A committed version."""
+
+    tid: int
+    write: int
+    """The tid of its last write. Opening a session changes ``tid`` only."""
+    nodes: int
+    """One bit for each node that this write was sent to."""
+
+
+@slow_contracts.require(lambda first, last, previous, tid: first <= last + 1 and last <= previous < tid)
+@slow_contracts.ensure(lambda tid, result: result[0] <= tid == result[1], "the run includes the write")
+@slow_contracts.ensure(lambda last, previous, result: last == previous or result[0] > previous, "a gap ends a run")
+def extend_run(first: int, last: int, previous: int, tid: int) -> tuple[int, int]:
+    """Add write ``tid``, which follows write ``previous``, to a node's run."""
+    return (first if last == previous else tid), tid
+
+
+def after_write(lineage: bytes, tid: int, nodes: Collection[int]) -> bytes:
+    """Return the lineage after a write that was sent to these nodes."""
+    runs = list(_RUN.iter_unpack(lineage))
+    if not any(lineage):  # the history is unknown, so every node starts with an empty run
+        runs = [(tid, tid - 1)] * len(runs)
+    previous = max(last for _, last in runs)
+    for node, (first, last) in enumerate(runs):
+        if node in nodes:
+            runs[node] = extend_run(first, last, previous, tid)
+    return b"".join(_RUN.pack(*run) for run in runs)
+
+
+def last_write(lineage: bytes) -> int:
+    """Return the tid of a version's last write, which a restamp does not change, or 0 if it is unknown."""
+    return int(max(last for _, last in _RUN.iter_unpack(lineage)))
+
+
+def contradicts(lineage: bytes, receipt: Receipt) -> bool:
+    """Return whether a version at or after the receipt's belongs to another history."""
+    if not any(lineage):
+        return False
+    for node, (first, last) in enumerate(_RUN.iter_unpack(lineage)):
+        was_sent_the_write = receipt.nodes >> node & 1
+        if was_sent_the_write and last < receipt.write:
+            return True
+        if not was_sent_the_write and first <= receipt.write <= last:
+            return True
+    return False
+
+
+async def write_receipt(volume: Volume, tid: int) -> None:
+    """Note that version ``tid`` is committed, if the volume holds it. No commit waits for a sync of it."""
+    if volume.failed or volume.header.mirror_tid != tid:
+        return
+    lasts = [last for _, last in _RUN.iter_unpack(volume.header.lineage)]
+    fields = _RECEIPT.pack(tid, max(lasts), sum(1 << node for node, last in enumerate(lasts) if last == max(lasts)))
+    with suppress(DeviceError):
+        await volume.device.write(RECEIPT_OFFSET, _sealed(fields))
+
+
+async def read_receipt(volume: Volume) -> Receipt | None:
+    """Return the volume's receipt, or None if it has no valid one."""
+    with suppress(DeviceError):
+        block = await volume.device.read(RECEIPT_OFFSET, MIN_BLOCK_BYTES)
+        receipt = Receipt(*_RECEIPT.unpack_from(block))
+        if block == _sealed(block[: _RECEIPT.size]) and receipt.tid <= volume.header.mirror_tid:
+            return receipt
+    return None
+
+
+def _sealed(fields: bytes) -> bytes:
+    return (fields + crc32.iscsi(fields).to_bytes(4, "little")).ljust(MIN_BLOCK_BYTES, b"\0")

@@ -1,0 +1,1 @@
+"""The port of upstream HAMMER2 of 2020: cluster_check, xop_collect and the resynchronization thread."""

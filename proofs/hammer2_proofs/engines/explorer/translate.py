@@ -1,0 +1,110 @@
+"""Translate models, written in a dialect of Python, into kernel source.
+
+A state becomes a flat vector of integers, and a record one local variable per field. Anything outside the dialect
+raises NotInDialect with its file and line; nothing is approximated. The modules in ``dialect`` build on each other:
+signatures, expressions, loops, updates, statements.
+
+The dialect: ints, bools, NamedTuples, module constants and enumerations; if, match on constants, for over range, over
+the records of a state or an enumerate of them, continue, break, return; any, all, sum, max, min over one generator;
+``record._replace``, ``state._replace``, ``replaced``; calls of other annotated functions of the dialect.
+"""
+
+import ast
+import inspect
+from collections.abc import Callable, Mapping
+from typing import Any, get_type_hints
+
+from hammer2_proofs.engines.explorer.dialect.signatures import attribute_uses
+from hammer2_proofs.engines.explorer.dialect.statements import Statements
+from hammer2_proofs.engines.explorer.dialect.terms import NotInDialect, Result, Scope, Translated
+from hammer2_proofs.engines.explorer.layout import Layout
+from hammer2_proofs.engines.smt.source import read_source
+from hammer2_spec.transition_system import Model
+
+CHOICE = "CHOICE"
+"""The global variable that selects the running variant of a function."""
+
+
+def with_variants(tree: ast.FunctionDef, variants: Mapping[int, ast.FunctionDef]) -> ast.FunctionDef:
+    """Return a function that runs the variant whose number is in CHOICE."""
+    choices: list[ast.stmt] = []
+    for number, variant in variants.items():
+        chosen = ast.Compare(ast.Name(CHOICE, ast.Load()), [ast.Eq()], [ast.Constant(number)])
+        # A variant that falls off its end returns None, as in Python, instead of running the next one.
+        end = [] if ends(variant.body) else [ast.Return(ast.Constant(None))]
+        choices.append(ast.If(chosen, [*variant.body, *end], []))
+    if not choices:
+        return tree
+    whole = ast.FunctionDef(tree.name, tree.args, [*choices, *tree.body], [], tree.returns)
+    return ast.fix_missing_locations(ast.copy_location(whole, tree))
+
+
+def ends(body: list[ast.stmt]) -> bool:
+    """Return whether statements always end in a return."""
+    match body[-1:]:
+        case [ast.Return()]:
+            return True
+        case [ast.If(body=then, orelse=[_, *_] as orelse)]:
+            return ends(then) and ends(orelse)
+    return False
+
+
+class Translator(Statements):
+    """Translates the functions of one model on demand, each once.
+
+    Args:
+        model: the model.
+        layout: the layout of its states.
+        prefix: the prefix of generated names.
+        variants: alternative definitions of functions by number, selected at run time by CHOICE.
+    """
+
+    def __init__(
+        self,
+        model: Model[Any, Any],
+        layout: Layout,
+        prefix: str = "f_",
+        variants: Mapping[Callable[..., object], Mapping[int, ast.FunctionDef]] | None = None,
+    ) -> None:
+        super().__init__(model, layout, prefix, frozenset({CHOICE} if variants else ()))
+        self.variants = variants or {}
+        self.texts: list[str] = []
+        """The translated functions, callees first."""
+        self._done: dict[Callable[..., object], Translated] = {}
+
+    @property
+    def functions(self) -> list[Callable[..., object]]:
+        """The functions translated so far."""
+        return list(self._done)
+
+    def function(self, function: Callable[..., object]) -> Translated:
+        """Translate a function, after the functions that it calls."""
+        if function in self._done:
+            return self._done[function]
+        source = read_source(function)
+        return self.parsed(function, with_variants(source.tree, self.variants.get(function, {})), source.file, 1)
+
+    def parsed(self, function: Callable[..., object], tree: ast.FunctionDef, path: str, line: int) -> Translated:
+        """Translate a parsed function. ``line`` is the line of the file at which the tree's line 1 stands."""
+        hints = get_type_hints(function)
+        constants = inspect.getclosurevars(function)
+        if constants.nonlocals:
+            raise NotInDialect(
+                f"{path}:{line + tree.lineno - 1}: {function.__name__} captures {sorted(constants.nonlocals)}"
+            )
+        scope = Scope(function, line, path, getattr(function, "__globals__", {}), Result("int"))
+        scope.result = self._result(scope, tree, hints.get("return"))
+        scope.uses = attribute_uses(tree)
+        parameters = []
+        for argument in tree.args.args:
+            name = argument.arg
+            if name not in hints:
+                raise scope.refusal(argument, "an argument without annotation")
+            parameters.append(self._parameter(scope, argument, name, hints[name]))
+        name = self._name(function.__name__)
+        done = Translated(name, tuple(parameters), scope.result)
+        self._done[function] = done
+        head = self._head(scope, name, [name for name, _, _ in parameters], self._given(done.result))
+        self._body(scope, tree.body)
+        self.texts += [*scope.helpers, "\n".join([head, *scope.lines])]
+        return done

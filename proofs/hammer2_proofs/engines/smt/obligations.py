@@ -1,0 +1,278 @@
+"""Proof obligations, and the interface to z3 and cvc5.
+
+    for obligation in equivalence.obligations():
+        result = discharge(obligation, solver="cvc5")
+        print(result.status, result.seconds, obligation.name)
+
+An obligation is proved if its hypotheses are satisfiable and imply its goal. Contradictory hypotheses make it vacuous,
+which counts as a failure. A model is reported as a counterexample only after CPython has reproduced it
+(``Obligation.reproduce``).
+
+cvc5 gets the SMT-LIB text that ``script`` writes. z3 gets the same formulas directly.
+"""
+
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import dataclass
+from enum import Enum
+from functools import cache
+from threading import Event
+from typing import Any, Final, Literal, TypeAlias, get_args
+
+import z3
+
+from hammer2_proofs.engines.smt.fragment import outside_fragment
+from hammer2_proofs.engines.smt.values import Truth, Value, concrete, negation
+
+Solver: TypeAlias = Literal["z3", "cvc5"]
+SOLVERS: Final[tuple[Solver, ...]] = get_args(Solver)
+
+TIMEOUT_SECONDS: Final = 900.0
+"""CPU time for one query; the hardest takes about 10 s on an idle machine."""
+
+WORKER: Final = ThreadPoolExecutor(max_workers=1)
+"""Solvers run in this thread, so that the main thread can respond to Ctrl-C."""
+
+INTERRUPTED: Final = Event()
+"""Set while the main thread waits for a query to stop after Ctrl-C."""
+
+POLL_SECONDS: Final = 0.05
+"""The main thread polls, because after z3 restores Python's handler a signal no longer interrupts system calls."""
+
+SCALARS: Final = (z3.Z3_BOOL_SORT, z3.Z3_INT_SORT)
+
+Read: TypeAlias = Callable[[Value], Value]
+"""Returns the Python value of a lifted value in a counterexample."""
+
+Wanted: TypeAlias = Callable[[str], bool]
+"""Selects obligations by name, so that the others need not be lifted."""
+
+
+def anything(_name: str) -> bool:
+    """Select every obligation."""
+    return True
+
+
+class Status(Enum):
+    """The result of an obligation."""
+
+    PROVED = "proved"
+    REFUTED = "refuted"
+    VACUOUS = "vacuous"
+    """The hypotheses contradict each other."""
+    UNDECIDED = "undecided"
+
+
+class NotReproduced(Exception):
+    """CPython does not reproduce a solver's counterexample, so the lifter or the solver is wrong."""
+
+
+@dataclass(frozen=True, eq=False)
+class Obligation:
+    """A goal that must follow from its hypotheses."""
+
+    name: str
+    hypotheses: tuple[Truth, ...]
+    goal: Truth
+    reproduce: Callable[[Read], str] | None = None
+    """Runs a counterexample in CPython and describes it, or raises NotReproduced.
+
+    None if there is no program to run, as for one loop iteration from an arbitrary state.
+    """
+    solvers: tuple[Solver, ...] = ("z3",)
+    """The solvers that must prove it."""
+    instance: Callable[[Truth], Truth] | None = None
+    """Instantiates a quantified hypothesis on a small example. None if the hypotheses have no quantifiers."""
+    refinement: tuple[Truth, ...] = ()
+    """Definitions that the hypotheses abstract from. They are added only if the abstract query has a model."""
+    stratified: bool = False
+    """Whether the query is claimed to be in the decidable fragment of ``fragment``. ``discharge`` checks that."""
+    procedure: "Ask | None" = None
+    """Puts the goal's query to the solver, in place of the default for that solver."""
+
+    def __post_init__(self) -> None:
+        if not self.solvers:
+            raise ValueError(f"no solver is assigned to: {self.name}")
+
+
+@dataclass(frozen=True)
+class Result:
+    """One solver's answer."""
+
+    name: str
+    solver: Solver
+    status: Status
+    seconds: float
+    """CPU time."""
+    detail: str = ""
+    """The counterexample, or why the solver gave up."""
+
+
+def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TIMEOUT_SECONDS) -> Result:
+    """Check an obligation with one solver, allowing ``timeout`` CPU seconds for each query.
+
+    Raises NotReproduced. On Ctrl-C, z3 stops at once and cvc5 after its current query.
+    """
+    try:
+        answer = WORKER.submit(_discharge, obligation, solver, timeout)
+        while not answer.done():
+            wait([answer], POLL_SECONDS)
+        return answer.result()
+    except KeyboardInterrupt:
+        done = WORKER.submit(int)  # a no-op that completes when the current query has ended
+        INTERRUPTED.set()
+        try:
+            while not done.done():
+                z3.main_ctx().interrupt()
+                wait([done], POLL_SECONDS)
+        finally:
+            INTERRUPTED.clear()
+        raise
+
+
+def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result:
+    started = time.process_time()
+
+    def result(status: Status, detail: str = "") -> Result:
+        return Result(obligation.name, solver, status, time.process_time() - started, detail)
+
+    if obligation.stratified and (reason := outside_fragment([*obligation.hypotheses, negation(obligation.goal)])):
+        return result(Status.UNDECIDED, f"outside the decidable fragment: {reason}")
+    if obligation.instance is None:
+        possible = _possible(tuple(map(_term, obligation.hypotheses)), solver, timeout)
+    else:  # a small instance suffices to show satisfiability, and z3 can find a model for it
+        possible = _possible(tuple(_term(obligation.instance(x)) for x in obligation.hypotheses), "z3", timeout)
+    if possible is not True:
+        return result(Status.VACUOUS) if possible is False else result(Status.UNDECIDED, f"the hypotheses: {possible}")
+    if obligation.goal is True:
+        return result(Status.PROVED)
+    question = [*obligation.hypotheses, negation(obligation.goal)]
+    found = _ask(solver, question, timeout, obligation.procedure)
+    if callable(found) and obligation.refinement:  # the model may be spurious
+        question += obligation.refinement
+        found = _ask(solver, question, timeout)
+    if isinstance(found, str):
+        return result(Status.UNDECIDED, found)
+    if found is None:
+        return result(Status.PROVED)
+    if obligation.reproduce is None:
+        return result(Status.REFUTED, f"no program to run; {_situation(question, found)}")
+    return result(Status.REFUTED, obligation.reproduce(lambda x: concrete(x, found)))
+
+
+def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprRef]) -> str:
+    """Format the values that a counterexample gives to the query's constants."""
+    ahead: list[z3.ExprRef] = [_term(condition) for condition in question]
+    seen: set[int] = set()  # terms are DAGs, so a naive walk would take exponential time
+    constants: dict[str, z3.ExprRef] = {}
+    while ahead:
+        term = ahead.pop()
+        if term.get_id() not in seen:
+            seen.add(term.get_id())
+            ahead += [term.body()] if z3.is_quantifier(term) else term.children()
+            if z3.is_const(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED and term.sort_kind() in SCALARS:
+                constants[str(term)] = term
+    return ", ".join(f"{name} = {model(term)}" for name, term in sorted(constants.items()))
+
+
+def find_model(conditions: Sequence[Truth], timeout: float = TIMEOUT_SECONDS) -> "Found":
+    """Ask z3 for a model of the conditions."""
+    return _ask("z3", conditions, timeout)
+
+
+@cache
+def _possible(hypotheses: tuple[z3.BoolRef, ...], solver: Solver, timeout: float) -> bool | str:
+    """Return whether the hypotheses are satisfiable, or why the solver gave up. Cached, because many are shared."""
+    found = _ask(solver, hypotheses, timeout)
+    return found if isinstance(found, str) else found is not None
+
+
+def script(conditions: Iterable[Truth]) -> str:
+    """Return a deterministic SMT-LIB script that asks whether the conditions are satisfiable."""
+    solver = z3.Solver()
+    solver.add(*map(_term, conditions))
+    body = "".join(line for line in solver.to_smt2().splitlines(keepends=True) if not line.startswith(";"))
+    return f"(set-logic ALL)\n{body}"
+
+
+def _term(condition: Truth) -> z3.BoolRef:
+    return z3.BoolVal(condition) if isinstance(condition, bool) else condition
+
+
+Found: TypeAlias = Callable[[z3.ExprRef], z3.ExprRef] | str | None
+"""A model as a function of terms, None for unsat, or the reason why the solver gave up."""
+Ask: TypeAlias = Callable[[Sequence[Truth], float], Found]
+
+
+def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure: Ask | None = None) -> Found:
+    """Query a solver. Solvers limit wall-clock time, so a query that was short of CPU time is repeated with more."""
+    limit = timeout
+    while True:
+        wall = time.monotonic()
+        cpu = time.process_time()
+        found = (procedure or ASK[solver])(conditions, limit)
+        if not isinstance(found, str) or time.monotonic() - wall < 0.9 * limit:
+            return found
+        if time.process_time() - cpu >= 0.9 * timeout:
+            return f"no answer within {timeout:g} s"
+        limit *= 2
+
+
+def _ask_z3(conditions: Sequence[Truth], timeout: float) -> Found:
+    # On these goals SimpleSolver is several times faster than z3's default tactic.
+    solver = z3.SimpleSolver()
+    solver.set("timeout", int(timeout * 1000))
+    solver.set("ctrl_c", False)
+    solver.add(*map(_term, conditions))
+    answer = solver.check()
+    if answer == z3.unknown:
+        reason = solver.reason_unknown()
+        return f"no answer within {timeout:g} s" if reason == "canceled" else f"gave up: {reason}"
+    if answer == z3.unsat:
+        return None
+    model = solver.model()
+    return lambda term: model.eval(term, model_completion=True)
+
+
+def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
+    import cvc5  # noqa: PLC0415 - optional
+
+    solver = cvc5.Solver(cvc5.TermManager())
+    solver.setOption("tlimit-per", str(int(timeout * 1000)))
+    solver.setOption("produce-models", "true")
+    text = script(conditions)
+    if "(forall " not in text and "(exists " not in text:
+        solver.setOption("decision", "internal")  # cvc5's own default for quantifier-free logics
+    elif "(declare-sort " in text and " Int" not in text:
+        solver.setOption("finite-model-find", "true")  # complete for the stratified fragment
+    parser = cvc5.InputParser(solver)
+    parser.setStringInput(cvc5.InputLanguage.SMT_LIB_2_6, text, "obligation")
+    answer = None
+    while not (command := parser.nextCommand()).isNull():
+        answer = command.invoke(solver, parser.getSymbolManager())
+    match answer.strip() if answer else "":
+        case "unsat":
+            return None
+        case "sat":
+            return _model_of_cvc5(solver, parser.getSymbolManager())
+    return f"gave up: {answer}"
+
+
+def _model_of_cvc5(solver: Any, symbols: Any) -> Found:  # noqa: ANN401 - cvc5 has no types
+    """Convert a cvc5 model to a z3 model by copying the constants' values."""
+    copy = z3.Solver()
+    copy.set("ctrl_c", False)
+    for term in symbols.getDeclaredTerms():
+        value = solver.getValue(term)
+        name = term.getSymbol()
+        if term.getSort().isBoolean():
+            copy.add(z3.Bool(name) == value.getBooleanValue())
+        elif term.getSort().isInteger():
+            copy.add(z3.Int(name) == z3.IntVal(str(value.getIntegerValue())))
+    copy.check()
+    model = copy.model()
+    return lambda term: model.eval(term, model_completion=True)
+
+
+ASK: Final[Mapping[Solver, Ask]] = {"z3": _ask_z3, "cvc5": _ask_cvc5}

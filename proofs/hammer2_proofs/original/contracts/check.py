@@ -1,0 +1,385 @@
+"""Check the contracts of hammer2_cluster with CrossHair. This is a step of `make verify`.
+
+contracts.toml lists every function with a contract, either as confirmed or with the step or test that checks it. The
+run fails if any contract is refuted, if a confirmed one is no longer confirmed, or if the list differs from the source.
+
+"All paths" covers all arguments of the annotated types that meet the preconditions, with clusters and chains from
+symbolic_clusters. symbolic_operations has the bounds for lock, unlock, modify and modsync. An exception that the
+function's docstring names is not a failure.
+"""
+
+import ctypes
+import importlib
+import inspect
+import os
+import pkgutil
+import re
+import shlex
+import sys
+import time
+import tomllib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final
+
+import click
+
+os.environ["ICONTRACT_SLOW"] = "1"  # must precede the import of icontract, to enable the slow contracts
+
+import icontract
+from crosshair.core import Checkable, ClampedCheckable, ConditionCheckable
+from crosshair.core_and_libs import analyze_function
+from crosshair.fnutil import FunctionInfo
+from crosshair.options import AnalysisKind, AnalysisOptionSet
+from crosshair.statespace import MessageType
+
+from hammer2_proofs.engines.mutation.runner import in_workers
+from hammer2_proofs.original.contracts.symbolic_clusters import with_words
+from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS, as_plain_function
+from hammer2_proofs.support.paths import RESULTS
+from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import ExitStatus
+
+LIST: Final = RESULTS / "contracts.toml"
+PACKAGE: Final = "hammer2_cluster"
+
+CONFIRM_SECONDS: Final = 30
+"""CPU seconds allowed for a condition that is listed as confirmed."""
+EASY_SECONDS: Final = 4
+"""CPU seconds allowed when a condition is first listed. The margin is for slower machines."""
+OPERATION_FACTOR: Final = 10
+"""A whole operation, whose contracts are checked together, gets so many times as long as one condition."""
+SEARCH_SECONDS: Final = 1
+"""CPU seconds spent searching for a counterexample to an unconfirmed condition."""
+
+HOLDS, REFUTED, BAD_USAGE, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.BAD_INPUT, ExitStatus.UNDECIDED
+
+
+class Verdict(Enum):
+    """CrossHair's result for a function."""
+
+    CONFIRMED = "confirmed"
+    REFUTED = "refuted"
+    NOT_CONFIRMED = "not confirmed"
+    """The contracts hold on the paths that CrossHair could follow."""
+    OUT_OF_TIME = "out of time"
+
+
+@dataclass(frozen=True)
+class Target:
+    """A function with contracts."""
+
+    name: str
+    """Without the package: ``store.tree.layout.zones``, ``store.device.faults.Fault.strikes``."""
+    owner: type | None
+    function: Callable[..., Any]
+    requires: Sequence[str]
+    ensures: Sequence[str]
+
+    @property
+    def is_coroutine(self) -> bool:
+        """Whether it is a coroutine function, whose body CrossHair does not run."""
+        return inspect.iscoroutinefunction(inspect.unwrap(self.function))
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A function's entry in the list."""
+
+    requires: Sequence[str]
+    ensures: Sequence[str]
+    checked_by: Sequence[str]
+    """The steps and tests that check it. Empty if CrossHair confirms it."""
+
+
+@dataclass(frozen=True)
+class Finding:
+    """CrossHair's verdict on a function, with its message."""
+
+    verdict: Verdict
+    message: str
+    seconds: float
+    """CPU seconds of the slowest condition."""
+
+
+# ---- the contracts in the source
+
+
+def contract_text(contract: Any) -> str:  # noqa: ANN401 - icontract's own class
+    """Return a contract's description, followed by its source if it is a lambda."""
+    inspected = icontract._represent.inspect_lambda_condition(condition=contract.condition)  # noqa: SLF001 - as CrossHair does
+    source = " ".join(inspected.text.split()) if inspected else ""
+    return ": ".join(filter(None, [contract.description, source])) or str(contract.condition.__name__)
+
+
+def target(name: str, owner: type | None, function: object) -> Target | None:
+    """Return a function with its contracts, or None if it has none."""
+    if not inspect.isfunction(function) or not (checker := icontract._checkers.find_checker(func=function)):  # noqa: SLF001 - as CrossHair does
+        return None
+    requires = [contract_text(contract) for group in getattr(checker, "__preconditions__", []) for contract in group]
+    ensures = [contract_text(contract) for contract in getattr(checker, "__postconditions__", [])]
+    return Target(name, owner, function, requires, ensures) if requires or ensures else None
+
+
+def functions_of(module: ModuleType, prefix: str) -> Iterator[tuple[str, type | None, object]]:
+    """Yield the functions and methods that a module defines."""
+    for name, member in vars(module).items():
+        if getattr(member, "__module__", None) != module.__name__:
+            continue
+        if inspect.isclass(member):
+            for method, inner in vars(member).items():
+                function = inner.fget if isinstance(inner, property) else getattr(inner, "__func__", inner)
+                yield f"{prefix}{name}.{method}", member, function
+        else:
+            yield f"{prefix}{name}", None, member
+
+
+def targets_in(package: str) -> dict[str, Target]:
+    """Return a package's functions with contracts, by name."""
+    root = importlib.import_module(package)
+    names = [package, *(found.name for found in pkgutil.walk_packages(root.__path__, f"{package}."))]
+    found: dict[str, Target] = {}
+    for module_name in names:
+        prefix = module_name.removeprefix(package).removeprefix(".")
+        for name, owner, function in functions_of(importlib.import_module(module_name), prefix and f"{prefix}."):
+            if contract_target := target(name, owner, function):
+                found[name] = contract_target
+    return found
+
+
+# ---- CrossHair
+
+
+def exceptions(below: type[BaseException] = BaseException) -> Iterator[type[BaseException]]:
+    """Yield every loaded exception class."""
+    yield below
+    for known in below.__subclasses__():
+        yield from exceptions(known)
+
+
+def declared_exceptions(function: Callable[..., Any]) -> frozenset[type[BaseException]]:
+    """Return the exceptions that a function's docstring names."""
+    words = set(re.findall(r"\w+", function.__doc__ or ""))
+    return frozenset(known for known in exceptions() if known.__name__ in words)
+
+
+def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
+    """Yield a check for each postcondition or, without any, a check that the function returns."""
+    options = AnalysisOptionSet(
+        analysis_kind=[AnalysisKind.icontract],
+        report_all=True,
+        per_condition_timeout=seconds,
+        per_path_timeout=seconds,
+        max_uninteresting_iterations=sys.maxsize,
+    )
+    name = one.name.rpartition(".")[2]
+    info = FunctionInfo(one.owner, name, vars(one.owner)[name]) if one.owner else one.function
+    for checkable in analyze_function(info, options):
+        inner = checkable.checkable if isinstance(checkable, ClampedCheckable) else checkable
+        if isinstance(inner, ConditionCheckable):
+            declared = inner.conditions.raises | declared_exceptions(one.function)
+            inner.conditions = replace(inner.conditions, raises=declared, sig=with_words(inner.conditions.sig))
+        yield checkable
+
+
+def examine(one: Target, seconds: float) -> Finding:
+    """Run CrossHair on each contract of a function, with a limit in CPU seconds."""
+    if one.function in OPERATIONS:
+        with as_plain_function(one.function) as function:
+            return examine(replace(one, function=function), seconds * OPERATION_FACTOR)
+    if one.is_coroutine:
+        return Finding(Verdict.NOT_CONFIRMED, "a coroutine function", 0)
+    longest = 0.0
+    worst = Verdict.CONFIRMED
+    for checkable in checkables(one, seconds):
+        began = time.process_time()
+        try:
+            messages = list(checkable.analyze())
+        except (RecursionError, ctypes.ArgumentError):  # z3's bindings wrap the first in the second
+            return Finding(Verdict.NOT_CONFIRMED, "CrossHair has run out of stack", longest)
+        took = time.process_time() - began
+        longest = max(longest, took)
+        for message in messages:
+            if message.state == MessageType.PRE_UNSAT:  # CrossHair built no valid argument: that refutes nothing
+                return Finding(Verdict.NOT_CONFIRMED, f"{message.state.value}: {message.message}", longest)
+            if message.message.startswith("NotDeterministic"):  # as with a clock; it has found no counterexample
+                return Finding(Verdict.NOT_CONFIRMED, message.message, longest)
+            if message.state == MessageType.CANNOT_CONFIRM:
+                worst = (
+                    Verdict.OUT_OF_TIME if took >= seconds or worst is Verdict.OUT_OF_TIME else Verdict.NOT_CONFIRMED
+                )
+            elif message.state != MessageType.CONFIRMED:
+                return Finding(Verdict.REFUTED, f"{message.state.value}: {message.message}", longest)
+        if not messages:
+            worst = Verdict.NOT_CONFIRMED
+        if worst is not Verdict.CONFIRMED and seconds > SEARCH_SECONDS:
+            break
+    return Finding(worst, "", longest)
+
+
+def examine_all(targets: dict[str, Target], jobs: Sequence[tuple[str, float]]) -> Iterator[tuple[str, Finding]]:
+    """Run (name, CPU seconds per contract) jobs, each in a fresh process because CrossHair keeps state."""
+    with progress_display("contracts", len(jobs)) as update:
+        for name, finding in in_workers(lambda job: (job[0], examine(targets[job[0]], job[1])), jobs, None):
+            update(1, name)
+            yield name, finding
+
+
+# ---- the list
+
+
+def read_list(file: Path) -> dict[str, Entry]:
+    """Read the list. Raises click.UsageError if it is unreadable."""
+    try:
+        document = tomllib.loads(file.read_text(encoding="utf-8"))
+        return {
+            name: Entry(entry["requires"], entry["ensures"], entry.get("checked_by", []))
+            for name, entry in document.items()
+        }
+    except (OSError, tomllib.TOMLDecodeError, KeyError, TypeError, AttributeError) as error:
+        raise click.UsageError(f"{file}: not a list of contracts: {error!r}") from None
+
+
+def write_list(file: Path, entries: dict[str, Entry]) -> None:
+    """Write the list."""
+    confirmed = [name for name, entry in entries.items() if not entry.checked_by]
+    others = [name for name, entry in entries.items() if entry.checked_by]
+    head = [
+        "# The contracts of hammer2_cluster. Written by: python -m hammer2_proofs.original.contracts.check --write",
+        "# CrossHair confirms the entries without checked_by on all paths. Edit checked_by to name steps of",
+        "# `make verify`, and test files.",
+    ]
+    blocks = ["\n".join(head)]
+    for name in [*sorted(confirmed), *sorted(others)]:
+        lines = [f'["{name}"]']
+        for field in ("requires", "ensures", "checked_by"):
+            values = getattr(entries[name], field)
+            if values or field != "checked_by":
+                lines.append(
+                    f"{field} = [" + "".join(f"\n    {quoted(value)}," for value in values) + ("\n]" if values else "]")
+                )
+        blocks.append("\n".join(lines))
+    file.write_text("\n\n".join(blocks) + "\n", encoding="utf-8")
+
+
+def quoted(text: str) -> str:
+    """Quote a string for TOML."""
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+UNCHECKED: Final = "nobody"
+
+
+def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> Iterator[str]:
+    """Yield the differences between the list and the contracts in the source."""
+    for name in sorted(found.keys() | listed.keys()):
+        if name not in listed:
+            yield f"{name}: it has contracts and is not on the list"
+        elif name not in found:
+            yield f"{name}: it is on the list and has no contract any more"
+        else:
+            for field in ("requires", "ensures"):
+                here, there = list(getattr(found[name], field)), list(getattr(listed[name], field))
+                yield from (f"{name}: {field} {text!r} is not on the list" for text in here if text not in there)
+                yield from (f"{name}: {field} {text!r} is gone" for text in there if text not in here)
+                if sorted(here) == sorted(there) and here != there:
+                    yield f"{name}: {field}: the order is not that of the list"
+            if UNCHECKED in listed[name].checked_by:
+                yield f"{name}: CrossHair does not confirm it, and nobody checks it instead"
+
+
+def judged(name: str, confirmed: bool, finding: Finding) -> tuple[ExitStatus, str]:
+    """Return the exit status and message for a function, given whether it is listed as confirmed."""
+    if finding.verdict is Verdict.REFUTED:
+        return REFUTED, f"{name}: refuted: {finding.message}"
+    if confirmed and finding.verdict is Verdict.NOT_CONFIRMED:
+        return (
+            REFUTED,
+            f"{name}: no longer confirmed: {finding.message or 'CrossHair cannot follow every path to its end'}",
+        )
+    if confirmed and finding.verdict is Verdict.OUT_OF_TIME:
+        return UNDECIDED, f"{name}: undecided: not confirmed within {CONFIRM_SECONDS} CPU seconds"
+    return HOLDS, ""
+
+
+def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bool = True) -> int:
+    """Check the listed functions, print any problems and a summary, and return the exit status."""
+    wrong = list(disagreements(found, listed))
+    for line in wrong:
+        print(line)
+    statuses = {REFUTED} if wrong else {HOLDS}
+    counts = dict.fromkeys(Verdict, 0)
+    contracts = 0
+    to_do = sorted(found.keys() & listed.keys(), key=lambda name: (bool(listed[name].checked_by), name))
+    left_out = [name for name in to_do if listed[name].checked_by and not searches]
+    to_do = [name for name in to_do if name not in left_out]
+    try:
+        jobs = [(name, SEARCH_SECONDS if listed[name].checked_by else CONFIRM_SECONDS) for name in to_do]
+        for name, finding in examine_all(found, jobs):
+            status, description = judged(name, not listed[name].checked_by, finding)
+            statuses.add(status)
+            counts[finding.verdict] += 1
+            contracts += max(1, len(found[name].ensures)) if finding.verdict is Verdict.CONFIRMED else 0
+            if description:
+                print(description)
+                print(f"Reproduce with: {shlex.join([sys.executable, '-m', f'{__package__}.check', name])}")
+    except KeyboardInterrupt:
+        statuses.add(UNDECIDED)
+        print(f"interrupted: {len(to_do) - sum(counts.values())} functions were not checked")
+    others = counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME] + len(left_out)
+    print(
+        f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths, "
+        f"{counts[Verdict.REFUTED]} functions refuted, {others} left to other checks; "
+        f"contracts.toml is {'out of date' if wrong else 'current'}"
+    )
+    return next(status for status in (REFUTED, UNDECIDED, HOLDS) if status in statuses)
+
+
+def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> int:
+    """Rewrite the list and return the exit status. A function that is not quickly confirmed keeps its checked_by."""
+    entries: dict[str, Entry] = {}
+    refuted = 0
+    known = {name for name, entry in listed.items() if not entry.checked_by}  # a slow machine must not demote these
+    limits = [(name, CONFIRM_SECONDS if name in known else EASY_SECONDS) for name in sorted(found)]
+    for name, finding in examine_all(found, limits):
+        if finding.verdict is Verdict.REFUTED:
+            print(f"{name}: refuted: {finding.message}")
+            refuted += 1
+        before = listed[name].checked_by if name in listed else []
+        others = [] if finding.verdict is Verdict.CONFIRMED else before or [UNCHECKED]
+        entries[name] = Entry(found[name].requires, found[name].ensures, others)
+    if refuted:
+        print(f"{refuted} functions refuted: the list is left as it was")
+        return REFUTED
+    write_list(file, entries)
+    confirmed = sum(not entry.checked_by for entry in entries.values())
+    print(f"{file}: {confirmed} functions confirmed, {len(entries) - confirmed} not")
+    return HOLDS
+
+
+@click.command()
+@click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
+@click.option("--write", "writes", is_flag=True, help="Rewrite the list.")
+@click.option("--confirmed", is_flag=True, help="Do not search for counterexamples to the unconfirmed contracts.")
+@click.option("--package", default=PACKAGE, show_default=True, help="The package to check.")
+@click.option("--list", "file", type=click.Path(path_type=Path), default=LIST, help="The list of contracts.")
+def main(functions: Sequence[str], writes: bool, package: str, file: Path, confirmed: bool = False) -> None:
+    """Check the contracts of a package, or of the named functions, with CrossHair, and compare with the list."""
+    found = targets_in(package)
+    listed = {} if writes and not file.exists() else read_list(file)
+    for name in functions:
+        if name not in found and name not in listed:
+            raise click.UsageError(f"no function with contracts is called {name!r}")
+    if writes:
+        sys.exit(write(found, listed, file))
+    if functions:
+        found = {name: contract_target for name, contract_target in found.items() if name in functions}
+        listed = {name: entry for name, entry in listed.items() if name in functions}
+    sys.exit(check(found, listed, searches=not confirmed))
+
+
+if __name__ == "__main__":
+    main()

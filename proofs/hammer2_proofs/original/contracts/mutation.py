@@ -1,0 +1,118 @@
+"""Mutation testing of the contracts that CrossHair confirms.
+
+A mutant is refuted (killed), still confirmed (it survives), or undecided. Each runs in a process with a CPU limit.
+
+Contracts are partial specifications, so many mutants satisfy them. But if a function has postconditions and none of its
+mutants is refuted, they are vacuous, and the exit status is 1. A function of which --seconds left mutants untried is
+not judged. The status is also 1 if fewer than --least percent of the mutants are refuted.
+"""
+
+import ast
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from functools import cache
+from importlib import import_module
+
+import click
+
+from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.engines.mutation.runner import (
+    Draw,
+    draw_sample,
+    exit_status,
+    in_workers,
+    least_option,
+    seconds_option,
+)
+from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure, outcome_of
+from hammer2_proofs.original.contracts.check import (
+    EASY_SECONDS,
+    LIST,
+    PACKAGE,
+    Finding,
+    Target,
+    Verdict,
+    examine,
+    read_list,
+    target,
+)
+from hammer2_proofs.original.contracts.check import targets_in as targets_of
+from hammer2_proofs.support.isolation import Died, in_subprocess
+from hammer2_proofs.support.options import seed_option
+
+SECONDS = EASY_SECONDS
+LIMIT_SECONDS = 60
+"""The CPU limit for all contracts of one mutant. CrossHair stays below it unless the mutant loops."""
+UNREFUTED = {Verdict.CONFIRMED: Outcome.SURVIVED, Verdict.OUT_OF_TIME: Outcome.TIMED_OUT}
+
+
+def first_line_of_body(mutant: Mutant) -> int:
+    """Return the first line after the function's decorators and signature."""
+    for node in ast.walk(ast.parse(mutant.text)):
+        if isinstance(node, ast.FunctionDef) and node.name == mutant.function.rpartition(".")[2]:
+            return node.body[0].lineno
+    return 0
+
+
+mutation_of = cache(mutate)
+
+
+def mutants_of(name: str, found: Target) -> list[Mutant]:
+    """Return the mutants of a confirmed function's body."""
+    module = import_module(found.function.__module__)
+    inside = name.removeprefix(module.__name__.removeprefix(f"{PACKAGE}.")).removeprefix(".")
+    return [x for x in mutation_of(module).mutants if x.function == inside and x.line >= first_line_of_body(x)]
+
+
+def judged(mutant: Mutant) -> Finding:
+    """Run CrossHair on a mutant."""
+    owner, _, method = mutant.function.rpartition(".")
+    module = load(mutant)
+    found = vars(module)[owner] if owner else None
+    function = vars(found)[method] if found else vars(module)[method]
+    contract_target = target(mutant.function, found, function)
+    assert contract_target is not None, mutant.function  # noqa: S101 - for the type checker
+    return examine(contract_target, SECONDS)
+
+
+def _judge(job: tuple[str, Mutant]) -> MutantResult:
+    name, mutant = job
+    try:
+        found = in_subprocess(lambda: judged(mutant), LIMIT_SECONDS)
+    except Died as died:
+        return MutantResult(mutant, outcome_of(died, LIMIT_SECONDS))
+    check = name.removeprefix("operations.") if found.verdict is Verdict.REFUTED else ""
+    return MutantResult.of(mutant, check, UNREFUTED.get(found.verdict, Outcome.UNDECIDED))
+
+
+@click.command()
+@click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
+@click.option("--most", type=click.IntRange(1), help="So many of each function, drawn by the seed.")
+@seconds_option
+@seed_option(0)
+@least_option
+def main(functions: Sequence[str], most: int | None, seconds: float | None, seed: int, least: float = 0) -> None:
+    """Mutate the named functions, or all confirmed ones, and list which mutants CrossHair refutes."""
+    found = targets_of(PACKAGE)
+    # A whole operation takes CrossHair too long for each mutant. tools/mutate_operations.py mutates those.
+    confirmed = [name for name, entry in read_list(LIST).items() if not (entry.checked_by or found[name].is_coroutine)]
+    mutants = [
+        (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, seed)
+    ]
+    print(f"{len(mutants)} mutants, seed {seed}", flush=True)
+    draw = Draw(mutants, None, seed, seconds)
+    score = measure("the functions with contracts", in_workers(_judge, draw, None), draw.count)
+    untried = Counter(name for name, _ in mutants) - Counter(name for name, _ in draw.chosen[: score.mutants])
+    idle = {
+        name for name, _ in mutants if found[name].ensures and not score.properties[name.removeprefix("operations.")]
+    }
+    vacuous = idle - untried.keys()
+    not_judged = f", {len(idle - vacuous)} not judged" if idle - vacuous else ""
+    none = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"
+    print(f"{score.summary}; {none}; {draw.summary(score.mutants)}")
+    sys.exit(exit_status(score.mutants, draw.count, passed=not vacuous and score.percent >= least))
+
+
+if __name__ == "__main__":
+    main()

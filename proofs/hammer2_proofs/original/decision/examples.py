@@ -1,0 +1,87 @@
+"""Concrete examples for the decision's properties: running them in CPython, and drawing them.
+
+The *decision* is ``resolve``: it maps a configuration (the slots, the number of masters, and the prior focus and flags)
+to a verdict. These functions need no solver, so they can confirm a solver's counterexample independently. A *pair
+property* relates the verdicts on two configurations. A property holds trivially where its hypothesis, ``given``, is
+false.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.original import resolve
+from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.original.decision.notation import arguments, draw, format_flags, format_focus, format_nmasters
+from hammer2_spec.original.decision.properties import AnyProperty, Property
+from hammer2_spec.original.semantics import Semantics, describe
+
+
+class Example(NamedTuple):
+    """A concrete input for a property."""
+
+    first: Configuration
+    other: Configuration | None = None
+    """For a pair property: the arbitrary configuration from which the second one is built."""
+    case: int = 0
+
+
+class Evaluation(NamedTuple):
+    """The verdicts on an example, and the truth of the hypothesis and the property."""
+
+    verdict: Verdict
+    second: Configuration | None
+    then: Verdict | None
+    """The verdict on ``second``. Both are None unless the property is a pair property."""
+    given: bool
+    holds: bool
+
+
+def decided(configuration: Configuration, semantics: Semantics) -> Verdict:
+    """Run the decision in CPython."""
+    return resolve.resolve(*configuration, semantics)
+
+
+def judge(prop: AnyProperty, example: Example, semantics: Semantics) -> Evaluation:
+    """Run an example in CPython."""
+    verdict = decided(example.first, semantics)
+    if isinstance(prop, Property):
+        given = prop.given(example.first, verdict)
+        return Evaluation(verdict, None, None, given, not given or prop.holds(example.first, verdict))
+    if example.other is None:
+        raise ValueError(f"{prop.name} relates two configurations")
+    second = prop.second(example.first, verdict, example.other, example.case)
+    then = decided(second, semantics)
+    given = prop.given(example.first, verdict, second, then)
+    return Evaluation(verdict, second, then, given, not given or prop.holds(example.first, verdict, second, then))
+
+
+def known(prop: AnyProperty, semantics: Semantics, examples: Sequence[Example]) -> Example | None:
+    """Return the first of the examples that refutes the property under these semantics."""
+    return next((e for e in examples if not judge(prop, e, semantics).holds), None)
+
+
+def drawn(prop: AnyProperty, example: Example, semantics: Semantics) -> Iterator[str]:
+    """Yield lines that show an example's slots, its verdicts and the commands that reproduce them."""
+    evaluation = judge(prop, example, semantics)
+    yield from _drawn(example.first, evaluation.verdict, semantics)
+    if evaluation.second is not None and evaluation.then is not None:
+        yield "and then"
+        yield from _drawn(evaluation.second, evaluation.then, semantics)
+
+
+def told(configuration: Configuration, verdicts: Sequence[Verdict]) -> Iterator[str]:
+    """Yield lines that show a configuration and each verdict on it."""
+    foci = {f"focus {n}": verdict.focus for n, verdict in enumerate(verdicts, 1)}
+    after = {"focus after": verdicts[0].focus} if len(verdicts) == 1 else foci
+    yield from draw(configuration.slots, {"focus before": configuration.prior, **after})
+    for verdict in verdicts:
+        yield (
+            f"{format_nmasters(configuration.pfs_nmasters)}: {Outcome(verdict.outcome).text}, "
+            f"focus {format_focus(verdict.focus)}, error {verdict.error}, flags {format_flags(verdict.flags)}"
+        )
+
+
+def _drawn(configuration: Configuration, verdict: Verdict, semantics: Semantics) -> Iterator[str]:
+    yield from told(configuration, [verdict])
+    yield f"$ {pasted('resolve', '--semantics', describe(semantics), *arguments(configuration))}"

@@ -1,0 +1,42 @@
+"""Proofs for the repair ``counted_masters``: quorums intersect, and it does nothing but raise the count.
+
+The *count* is ``pfs_nmasters``. If it is below the number of masters, two quorums can be disjoint: with three masters
+and a count of 1, each master is a quorum alone. The repair raises it to the number of slots configured as masters.
+
+``REPAIRED`` is the first set of repairs. ``REPAIRED_2`` adds three, of which only this one affects resolve. For each
+number of slots, one obligation says that ``REPAIRED_2`` decides as ``REPAIRED`` does on the raised count. So the
+properties that are proved of ``REPAIRED`` carry over. The other obligations prove ``INTERSECTION``: whatever the stored
+count is, two clients that may write share a master, and two clients at one moment see the same tid.
+"""
+
+from collections.abc import Iterator
+from typing import cast
+
+from hammer2_proofs.engines.smt.lift import Lifter
+from hammer2_proofs.engines.smt.obligations import Obligation, Wanted
+from hammer2_proofs.engines.smt.values import Optional, conjunction, equal, optional
+from hammer2_proofs.original.decision import property_proofs
+from hammer2_proofs.original.decision.counting import Counts
+from hammer2_proofs.original.decision.inputs import any_configuration
+from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.original.decision.resolve import resolve, votes_at
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2
+from hammer2_spec.vocabulary import MAXCLUSTER
+
+
+def obligations(wanted: Wanted) -> Iterator[Obligation]:
+    """Yield the obligations whose names are wanted."""
+    for count in range(MAXCLUSTER + 1):
+        if wanted(name := f"repaired-2 decides as repaired does with the raised count, {count} slots"):
+            configuration, domain = any_configuration(count)
+            # Sums make the proof slow, so Counts replaces the counting of votes by an uninterpreted function.
+            lifter = Lifter({votes_at: Counts().votes_at})
+            raised = cast("Configuration", lifter.lift(with_raised_count, configuration))
+            # Counts recognises the voters by their terms, so both sides need the same term for "no PFS".
+            nmasters = Optional(optional(configuration.pfs_nmasters).none, optional(raised.pfs_nmasters).value)
+            expected = lifter.lift(resolve, raised.slots, nmasters, raised.prior, raised.flags, REPAIRED)
+            same = equal(lifter.lift(resolve, *configuration, REPAIRED_2), expected)
+            yield Obligation(name, domain, conjunction(equal(nmasters, raised.pfs_nmasters), same))
+    for prop in INTERSECTION:
+        yield from property_proofs.obligations(prop, REPAIRED_2, wanted)

@@ -1,0 +1,323 @@
+"""Proving the decision's properties, or refuting them with the smallest configuration.
+
+A property is proved for 8 slots and for none. That covers the sizes between, because a trailing absent slot changes
+nothing (``sizes``). The proofs use the specification, which equals the implementation (``equivalence``), and abstract
+the vote counts where possible (``counting``). Independence of slot order is proved for any size by ``symmetry``.
+
+A counterexample is minimized by its number of slots, then pfs_nmasters, the previous focus, each slot's type, tid and
+error, and the flags. CPython reproduces it before it is reported.
+"""
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Any, Final, NamedTuple, cast
+
+import z3
+
+from hammer2_cluster.original import resolve
+from hammer2_proofs.engines.smt.lift import Lifter, Stand
+from hammer2_proofs.engines.smt.obligations import (
+    TIMEOUT_SECONDS,
+    NotReproduced,
+    Obligation,
+    Read,
+    Status,
+    Wanted,
+    anything,
+    discharge,
+)
+from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
+from hammer2_proofs.original.decision import counting, symmetry
+from hammer2_proofs.original.decision.counting import Counts
+from hammer2_proofs.original.decision.examples import Example, drawn, judge
+from hammer2_proofs.original.decision.inputs import Inputs, any_configuration, any_semantics
+from hammer2_spec.original.decision import resolve as specification
+from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
+from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.original.decision.properties import (
+    PROPERTIES,
+    AnyProperty,
+    PairProperty,
+    Property,
+    a_past_of_these_members,
+    msynced_means_that_all_masters_are_at_the_quorum,
+    the_order_of_slots_decides_only_between_equals,
+)
+from hammer2_spec.original.semantics import Semantics, describe
+from hammer2_spec.vocabulary import MAXCLUSTER
+
+RESOURCES: Final = 60_000_000
+"""z3's deterministic resource limit for finding an example, about twenty seconds."""
+
+
+def cases(prop: AnyProperty, count: int) -> Sequence[int]:
+    """Return the case numbers that apply to this number of slots."""
+    return (0,) if isinstance(prop, Property) else [case for case in prop.cases if case < max(count, 1)]
+
+
+# ---------------------------------------------------------------- queries
+
+
+class Question(NamedTuple):
+    """A property as conditions over symbolic configurations."""
+
+    inputs: Inputs
+    other: Inputs | None
+    given: tuple[Truth, ...]
+    holds: Truth
+
+
+def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, counts: Counts | None = None) -> Question:
+    """Lift a property and the decision. With ``counts``, use the specification with abstract vote counts.
+
+    ``equivalence`` proves that on valid configurations the specification equals the implementation and never raises.
+    """
+    standing_in: dict[Callable[..., object], Stand] = {specification.votes_at: counts.votes_at} if counts else {}
+    saying, deciding = Lifter(standing_in), Lifter(standing_in)
+    decision = specification.resolve if counts else resolve.resolve
+    inputs = any_configuration(count)
+    other = None
+    verdict = _lifted(deciding, decision, *inputs.configuration, semantics)
+    case_of: tuple[Value, ...] = (inputs.configuration, verdict)
+    if isinstance(prop, PairProperty):
+        other = any_configuration(count, "other_")
+        second = _lifted(saying, prop.second, *case_of, other.configuration, case)
+        case_of = (*case_of, second, _lifted(deciding, decision, *second, semantics))
+    known = [*inputs.domain, *(other.domain if other else ())]
+    if semantics.counted_masters and prop not in INTERSECTION:  # master_count.py reduces other counts to these
+        known += [equal(saying.lift(with_raised_count, case), case) for case in case_of[::2]]
+    given = _truth(saying.lift(prop.given, *case_of))
+    to_show = [_truth(saying.lift(prop.holds, *case_of))]
+    if counts:
+        known += [*counts.facts(), *_defined(deciding)]
+        if other:
+            to_show.append(_truth(saying.lift(a_past_of_these_members, *case_of)))  # the second must be valid too
+    else:
+        to_show += _defined(deciding)
+    return Question(inputs, other, (*known, given), conjunction(*to_show, *_defined(saying)))
+
+
+def _defined(lifter: Lifter) -> list[Truth]:
+    """Return the conditions that the lifted code never raises."""
+    return [negation(demanded.when) for demanded in lifter.demanded]
+
+
+def _lifted(lifter: Lifter, function: Callable[..., object], *arguments: object) -> tuple[Value, ...]:
+    """Lift a function that returns a record."""
+    record = lifter.lift(function, *arguments)
+    if not isinstance(record, tuple):
+        raise TypeError(f"{function.__name__} returns no record")
+    return record
+
+
+def _truth(x: Value) -> Truth:
+    if isinstance(x, bool) or z3.is_bool(x):
+        return x
+    raise TypeError(f"{x} is no condition")
+
+
+# ---------------------------------------------------------------- proofs
+
+COUNTED: Final = (msynced_means_that_all_masters_are_at_the_quorum,)
+"""MSYNCED compares two counts, so its property needs exact counting."""
+
+
+def obligations(prop: AnyProperty, semantics: Semantics, wanted: Wanted = anything) -> Iterator[Obligation]:
+    """Yield the wanted obligations that prove a property under these semantics."""
+
+    def reproduce(_: Read) -> str:
+        example = Search(prop, semantics).smallest()
+        if example is None:
+            raise NotReproduced(f"no example refutes {prop.name}, {describe(semantics)}")
+        return "\n".join(drawn(prop, example, semantics))
+
+    return _obligations(prop, semantics, f"{prop.name}, {describe(semantics)}", reproduce, wanted)
+
+
+def with_at_least(
+    prop: AnyProperty, repairs: Collection[str], refuted: Callable[[Semantics], object]
+) -> Iterator[Obligation]:
+    """Yield the obligations that prove a property for every superset of these repairs.
+
+    If one fails, ``refuted`` is called with the semantics of the solver's counterexample.
+    """
+    semantics = any_semantics(repairs)
+
+    def reproduce(read: Read) -> str:
+        found = Semantics(*(bool(read(switch)) for switch in semantics))
+        refuted(found)
+        return describe(found)
+
+    name = f"{prop.name}, with at least {' + '.join(repairs) or 'nothing'}"
+    return _obligations(prop, semantics, name, reproduce, lambda _: True)
+
+
+def _obligations(
+    prop: AnyProperty,
+    semantics: Semantics,
+    name: str,
+    reproduce: Callable[[Read], str],
+    wanted: Wanted,
+) -> Iterator[Obligation]:
+    if prop.holds is the_order_of_slots_decides_only_between_equals:
+        try:
+            exchanged = list(symmetry.obligations(semantics))
+        except symmetry.NotAFold:
+            pass  # an assertion can end a loop early, so check each size and position instead
+        else:
+            for obligation in exchanged:
+                yield replace(obligation, name=f"{name}: {obligation.name}", reproduce=reproduce)
+            return
+    for count in (0, MAXCLUSTER):
+        for case in cases(prop, count):
+            which = f"{name}: {count} slots" + (f", case {case}" if len(cases(prop, count)) > 1 else "")
+            if count == 0 and _impossible(question(prop, semantics, 0, case).given):
+                continue  # the hypothesis excludes empty clusters
+            if wanted(which):
+                asked = question(prop, semantics, count, case, None if prop.holds in COUNTED else Counts())
+                yield Obligation(which, asked.given, asked.holds, reproduce)
+
+
+def all_properties(semantics: Semantics, wanted: Wanted) -> Iterator[Obligation]:
+    """Yield the wanted obligations of all properties under these semantics."""
+    for prop in PROPERTIES:
+        yield from obligations(prop, semantics, wanted)
+
+
+def _impossible(conditions: Sequence[Truth]) -> bool:
+    solver = z3.SimpleSolver()
+    solver.add(*map(counting.formula, conditions))
+    return bool(solver.check() == z3.unsat)
+
+
+# ---------------------------------------------------------------- examples
+
+
+@dataclass
+class Search:
+    """A search for the smallest counterexample to a property."""
+
+    prop: AnyProperty
+    semantics: Semantics
+    undecided: bool = False
+    """Whether z3 gave up on any query."""
+
+    def smallest(self, up_to: int = MAXCLUSTER) -> Example | None:
+        """Return the smallest counterexample of up to ``up_to`` slots, or None.
+
+        Raises NotReproduced if CPython does not confirm it.
+        """
+        for count in range(up_to + 1):
+            for case in cases(self.prop, count):
+                asked = question(self.prop, self.semantics, count, case)
+                solver = z3.SimpleSolver()
+                solver.set("rlimit", RESOURCES)
+                solver.add(*map(counting.formula, asked.given), counting.formula(negation(asked.holds)))
+                answer = solver.check()
+                self.undecided |= answer == z3.unknown
+                if answer == z3.sat:
+                    return self._reproduced(self._minimal(solver, asked, case))
+        return None
+
+    def _minimal(self, solver: z3.Solver, asked: Question, case: int) -> Example:
+        """Minimize a model, one number at a time."""
+        for inputs in (asked.inputs, asked.other):
+            if inputs is not None:
+                for x in _ordered(inputs.configuration):
+                    self.undecided |= not _least(solver, x)
+        model = solver.model()
+
+        def evaluate(term: z3.ExprRef) -> z3.ExprRef:
+            return model.eval(term, model_completion=True)
+
+        def read(inputs: Inputs | None) -> Any:  # noqa: ANN401 - a concrete configuration
+            return concrete(inputs.configuration, evaluate) if inputs else None
+
+        return Example(read(asked.inputs), read(asked.other), case)
+
+    def _reproduced(self, example: Example) -> Example:
+        judged = judge(self.prop, example, self.semantics)
+        if judged.holds:
+            raise NotReproduced(f"{self.prop.name} should not hold of {example}")
+        return example
+
+
+def _ordered(configuration: Configuration) -> Iterator[z3.ArithRef]:
+    """Yield a configuration's numbers in order of importance, encoded so that smaller is simpler."""
+    slots, pfs_nmasters, prior, flags = cast("Any", configuration)
+    if isinstance(pfs_nmasters, Optional):  # no PFS sorts last
+        yield z3.If(counting.formula(pfs_nmasters.none), 256, pfs_nmasters.value)
+    if isinstance(prior, Optional):  # none, a slot, foreign
+        place = prior.value
+        yield z3.If(counting.formula(prior.none), -1, z3.If(place == FOREIGN, MAXCLUSTER, place))
+    for slot in slots:
+        yield z3.If(counting.formula(slot.present), 1, 0)
+        yield slot.type
+        yield slot.tid
+        yield z3.If(slot.error > 0, 2 * slot.error - 1, -2 * slot.error)  # 0, 1, -1, 2, -2, ...
+    if isinstance(flags, Bits):
+        for _, bit in sorted(flags.bit.items(), reverse=True):
+            yield z3.If(counting.formula(bit), 1, 0)
+
+
+def _least(solver: z3.Solver, x: z3.ArithRef) -> bool:
+    """Fix a number at its minimum. Return False if the solver gave up, so that a smaller value may exist."""
+    best = solver.model().eval(x, model_completion=True).as_long()
+    for guess in (-1, 0, 1, 2, 3):
+        if guess >= best:
+            break
+        if solver.check(x == guess) == z3.sat and solver.check(x < guess) == z3.unsat:
+            best = guess
+            break
+    while (answer := solver.check(x < best)) == z3.sat:
+        best = solver.model().eval(x, model_completion=True).as_long()
+    solver.add(x == best)
+    return bool(solver.check() == z3.sat and answer == z3.unsat)
+
+
+# ---------------------------------------------------------------- results
+
+
+class PropertyStatus(Enum):
+    """The status of a property under some semantics."""
+
+    HOLDS = "holds"
+    REFUTED = "refuted"
+    UNDECIDED = "undecided"
+
+
+class Judgement(NamedTuple):
+    """A property's status, with its counterexample if it is refuted."""
+
+    standing: PropertyStatus
+    example: Example | None = None
+    detail: str = ""
+
+
+def proved(prop: AnyProperty, semantics: Semantics, timeout: float = TIMEOUT_SECONDS) -> Judgement:
+    """Try to prove a property, with ``timeout`` CPU seconds per query. A failure is UNDECIDED, never REFUTED."""
+    for obligation in obligations(prop, semantics):
+        result = discharge(replace(obligation, reproduce=None), timeout=timeout)
+        if result.status is not Status.PROVED:
+            return Judgement(PropertyStatus.UNDECIDED, detail=f"{result.name}: {result.status.value} {result.detail}")
+    return Judgement(PropertyStatus.HOLDS)
+
+
+FEW: Final = 4
+"""The largest size searched for a counterexample before a proof is tried. All known ones are smaller."""
+
+
+def judgement(prop: AnyProperty, semantics: Semantics) -> Judgement:
+    """Refute a property by its smallest example, or prove it."""
+    search = Search(prop, semantics)
+    example = search.smallest(FEW)
+    if example is not None:
+        if search.undecided:
+            return Judgement(PropertyStatus.UNDECIDED, example, "refuted, but maybe there is a smaller example")
+        return Judgement(PropertyStatus.REFUTED, example)
+    held = proved(prop, semantics)
+    if held.standing is PropertyStatus.HOLDS:
+        return held
+    example = search.smallest()
+    return Judgement(PropertyStatus.REFUTED, example) if example and not search.undecided else held

@@ -1,0 +1,499 @@
+"""Runs operations on the model, checks the rules common to all of them, and computes the expected results.
+
+``Judge`` is the base of the checking clients: ``Reader`` adds the operations that read, and ``Client`` those that
+write. Between operations, each chain's references and locks must equal the sum over the clusters that hold it, so a
+leak is reported at the operation that causes it. Expected verdicts come from the specification of resolve, applied to
+the model's state.
+
+The *deciding* members are those whose answer settles an operation: a quorum of masters, or one member of a type in
+``ALONE``. A *bad answer* is a fault or another unusual result that the model's chain layer gives.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from functools import cache, lru_cache
+from inspect import signature
+from typing import Any, Final, NamedTuple, Protocol, TypeGuard
+
+from icontract import ViolationError
+
+from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.original import lookups
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.membership import SOFT_AND_SUPROOT
+from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
+from hammer2_proofs.original.operations.frame_rules import Frame
+from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.decision import resolve as specification
+from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
+from hammer2_spec.original.decision.resolve import majority
+from hammer2_spec.original.semantics import REPAIRED, VERSION_2_REPAIRS, Semantics
+from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType
+
+
+class Violation(AssertionError):
+    """A rule was violated. It names the rule and the operation."""
+
+    def __init__(self, rule: str, operation: str, detail: str = "") -> None:
+        super().__init__(f"{rule}; violated after {operation}{': ' if detail else ''}{detail}")
+        self.rule = rule
+        self.operation = operation
+
+
+class Observer(Protocol):
+    """Receives a client's operations as they run."""
+
+    def begins(self, operation: str, args: dict[str, object]) -> None:
+        """Note the start of an operation."""
+
+    def ends(self, result: object) -> None:
+        """Note its result."""
+
+    def fails(self, end: Exception) -> None:
+        """Note its exception."""
+
+
+class NullObserver:
+    """An observer that ignores everything."""
+
+    def begins(self, operation: str, args: dict[str, object]) -> None:
+        """Do nothing."""
+
+    def ends(self, result: object) -> None:
+        """Do nothing."""
+
+    def fails(self, end: Exception) -> None:
+        """Do nothing."""
+
+
+def is_cluster(result: object) -> TypeGuard[Cluster]:
+    """Return whether a value is a cluster."""
+    return isinstance(result, Cluster)
+
+
+@cache
+def parameters(operation: Callable[..., Any]) -> list[str]:
+    """Return the names of an operation's parameters."""
+    return list(signature(operation).parameters)
+
+
+ALONE: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
+"""The types that decide without a quorum (C37-C39), in order of precedence."""
+
+
+ALWAYS: Final = (
+    rules.is_referenced,
+    rules.the_focus_is_none_or_a_member,
+    rules.slots_beyond_nchains_are_empty,
+    rules.no_slot_holds_a_released_chain,
+)
+"""The invariants of every cluster."""
+
+
+class Write(NamedTuple):
+    """The state before a write."""
+
+    decides: int
+    """The PfsType of the deciding members."""
+    granted: int
+    """The WROK bits that all clusters involved have."""
+    able: int
+    """The number of deciding members that can take the write."""
+    others: Mapping[Chain, tuple[tuple[object, ...], bytes | None]]
+    """The state of the members that must not be written."""
+
+
+@lru_cache(maxsize=4096)
+def specified(slots: tuple[Slot, ...], nmasters: int | None) -> Verdict:
+    """Return the specified verdict."""
+    return specification.resolve(slots, nmasters, None, 0, REPAIRED)
+
+
+class LoggingRunner(Sequential):
+    """A sequential runner that logs the members that leave a cluster."""
+
+    def __init__(self, chains: ChainLayer, semantics: Semantics, notes: list[tuple[object, ...]]) -> None:
+        super().__init__(chains, semantics)
+        self._notes = notes
+
+    def left(self, chain: Chain) -> None:
+        """Log that a member has left."""
+        self._notes.append(("left", chain))
+
+
+class Judge:
+    """Performs operations and checks the rules after each."""
+
+    slot_by_slot = True
+    """Whether each node starts its step only after the previous slot's has ended."""
+    unread_leave = False
+    """Whether unreadable members leave their cluster at the next decision."""
+
+    def __init__(self, specs: Sequence[NodeSpec], nmasters: int | None, semantics: Semantics, chooser: Chooser) -> None:
+        self.model = Model(specs, nmasters, chooser)
+        self.checks_version_2 = any(getattr(semantics, name) for name in VERSION_2_REPAIRS)
+        """Whether the properties that repaired-2 added apply. Earlier semantics are known to violate them."""
+        if self.checks_version_2 and nmasters is not None:  # quorums intersect only if every master counts
+            nmasters = self.model.nmasters = max(nmasters, sum(spec.type == PfsType.MASTER for spec in specs))
+        self.nmasters = nmasters
+        self.on: Runner = LoggingRunner(self.model, semantics, self.model.notes)
+        self.observer: Observer = NullObserver()
+        self.doing = "nothing"
+        self._broken = False
+        self.bad = 0
+        """The number of bad answers from the chain layer during the last operation."""
+
+    # ---- performing
+
+    def demand(self, holds: object, rule: str, detail: str = "") -> None:
+        """Raise Violation for the rule unless it holds."""
+        if not holds:
+            self._broken = True
+            raise Violation(rule, self.doing, detail)
+
+    def obeys(self, rule: Callable[[Any], bool], cluster: Cluster) -> None:
+        """Raise Violation unless the cluster obeys a rule of the specification."""
+        if not rule(cluster):
+            self.demand(False, " ".join((rule.__doc__ or "").split()), f"cluster {cluster.id}")
+
+    def perform(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
+        """Run one operation, and check the common rules."""
+        bad_before = self.bad_answers()
+        clusters = {*self.model.clusters}
+        given = [arg for arg in args if is_cluster(arg)]
+        members = [(cluster, [item.chain for item in cluster.array]) for cluster in given]
+        if parameters(operation)[-1] == "semantics":
+            args = (*args, self.on.semantics)
+        frame = Frame(operation, args) if self.checks_version_2 else None
+        result = self.do(operation, *args)
+        if frame:
+            for rule in frame.violations(result):
+                self.demand(False, rule)
+        if operation is lookups.next:  # next refills its second cluster
+            members = members[:1]
+        for cluster, chains in members:
+            self._check_departures_are_reported(cluster, chains)
+        self.bad = self.bad_answers() - bad_before
+        results = result if isinstance(result, tuple) else (result,)
+        returned = {cluster.id for cluster in results if is_cluster(cluster)}
+        leaked = {*self.model.clusters} - clusters - returned
+        self.demand(not leaked, "Every cluster that is made is given to the caller or given back", f"{sorted(leaked)}")
+        self.judge()
+        return result
+
+    def _check_departures_are_reported(self, cluster: Cluster, before: Sequence[Chain | None]) -> None:
+        """Check that every member that left the cluster was queued for resynchronization (C81)."""
+        if cluster.refs == 0:
+            return
+        for i, old_chain in enumerate(before):
+            if old_chain is not None and cluster.array[i].chain is None:
+                reported = {chain.hmp for (chain,) in self.noted("left") if isinstance(chain, Chain)}
+                self.demand(
+                    old_chain.hmp in reported,
+                    "A member that leaves a cluster is reported for resynchronization",
+                    f"{i}",
+                )
+
+    def do(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
+        """Run one operation, and check only that it ends normally."""
+        self.doing = operation.__name__
+        names = parameters(operation)
+        if names[0] == "on":
+            args = (self.on, *args)
+        self.model.notes.clear()
+        self.observer.begins(
+            self.doing, {name: arg for name, arg in zip(names, args, strict=False) if name != "semantics"}
+        )
+        try:
+            result = operation(*args)
+            if isinstance(result, Coroutine):
+                result = self.run(result)
+        except Fatal as end:
+            raise self._failed("No operation faults, asserts or panics", end) from end
+        except Misuse as end:
+            raise self._failed("The chain layer's preconditions are met", end) from end
+        except ViolationError as end:
+            raise self._failed("Every contract is kept", end) from end
+        self.observer.ends(result)
+        if self.model.misuses:
+            raise Violation("The chain layer's preconditions are met", self.doing, self.model.misuses[0])
+        return result
+
+    def _failed(self, rule: str, end: Exception) -> Violation:
+        self._broken = True
+        self.observer.fails(end)
+        return Violation(rule, self.doing, str(end).splitlines()[0])
+
+    def behind(self) -> AbstractContextManager[None]:
+        """Keep late members late across the operations in the block, and check the rules afterwards."""
+        return nullcontext()
+
+    def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
+        """Run an operation's coroutine and return its result."""
+        assert isinstance(self.on, Sequential)  # noqa: S101 - subclasses with other runners override this
+        return self.on.run(operation)
+
+    def had_answered(self, cluster: Cluster, i: int) -> bool:  # noqa: ARG002 - all members answer here
+        """Return whether member i had answered when the last operation resolved the cluster."""
+        return True
+
+    def was_late(self, i: int) -> bool:  # noqa: ARG002 - no member is late here
+        """Return whether member i of any cluster was late for some decision of the last operation."""
+        return False
+
+    def bad_answers(self) -> int:
+        """Count the chain layer's bad answers so far."""
+        return sum(count for (question, answer), count in self.model.given.items() if answer != QUESTIONS[question][0])
+
+    def noted(self, what: str) -> list[tuple[object, ...]]:
+        """Return the arguments of the model's log entries of one kind from the last operation."""
+        return [tuple(arguments) for kind, *arguments in self.model.notes if kind == what]
+
+    def passes_on(self, what: str, *arguments: object) -> None:
+        """Check that the last operation passed the caller's arguments on to all calls of one kind."""
+        noted = self.noted(what)
+        self.demand(
+            all(passed == arguments for passed in noted), "The caller's arguments are passed on", f"{what}: {noted}"
+        )
+
+    @property
+    def sound(self) -> bool:
+        """Whether no rule has been violated."""
+        return not self._broken
+
+    def judge(self) -> None:
+        """Check that every reference and lock belongs to exactly one cluster, and that the invariants hold."""
+        refs: dict[Chain, int] = {}
+        locks: dict[Chain, int] = {}
+        for cluster in self.model.clusters.values():
+            locked = rules.is_locked(cluster)
+            for chain in self.model.members_of(cluster):
+                refs[chain] = refs.get(chain, 0) + cluster.refs
+                locks[chain] = locks.get(chain, 0) + locked
+            for rule in ALWAYS:
+                self.obeys(rule, cluster)
+            if self.checks_version_2:
+                self.obeys(rules.access_needs_a_focus, cluster)
+        for chain in self.model.chains:
+            if chain.refs != refs.get(chain, 0) or chain.locks != locks.get(chain, 0):
+                where = f"chain {chain.id} of node {chain.hmp}: {chain.refs} refs, {chain.locks} locks"
+                self.demand(chain.refs == refs.get(chain, 0), "Every reference taken is released exactly once", where)
+                self.demand(False, "Every lock taken is released exactly once", where)
+
+    def is_gone(self, cluster: Cluster, last: bool) -> None:
+        """Check a cluster after a reference was dropped. ``last``: it was the only one."""
+        freed = cluster.id in self.model.freed
+        self.demand(last == freed, "The last reference, and no other, destroys the cluster")
+        left = cluster.focus is not None or any(item.chain is not None for item in cluster.array)
+        self.demand(not freed or not left, "A destroyed cluster refers to nothing")
+
+    # ---- expected results
+
+    def type_in(self, cluster: Cluster, i: int) -> int:
+        """Return a member's PfsType, which is SUPROOT without a PFS."""
+        return PfsType.SUPROOT if cluster.pmp is None else self.model.types[i]
+
+    def verdict_on(self, cluster: Cluster) -> Verdict:
+        """Return the specified verdict on the members that have answered, using their inodes' tids."""
+        slots = [ABSENT] * cluster.nchains
+        for i, chain in cluster.members():
+            slots[i] = Slot(True, self.type_in(cluster, i), self.tid(chain), chain.error)
+        return specified(tuple(slots), None if cluster.pmp is None else self.nmasters)
+
+    def deciding_type(self, cluster: Cluster) -> int:
+        """Return the deciding PfsType: soft master, soft slave, super-root or master, in that order."""
+        present_types = {self.model.types[i] for i, _ in cluster.members()}
+        return next((pfs_type for pfs_type in ALONE if pfs_type in present_types), PfsType.MASTER)
+
+    def needed(self, pfs_type: int = PfsType.MASTER) -> int:
+        """Return how many deciding members are needed: a quorum of masters, or one of any other type."""
+        return majority(self.nmasters) if pfs_type == PfsType.MASTER and self.nmasters is not None else 1
+
+    def deciding(self, cluster: Cluster, pfs_type: int | None = None) -> list[tuple[Node, Chain]]:
+        """Return the error-free members of the deciding type. Masters must be at the quorum's tid."""
+        wanted = self.deciding_type(cluster) if pfs_type is None else pfs_type
+        nodes = self.model.nodes
+        types = self.model.types
+        sound = [(nodes[i], member) for i, member in cluster.members() if types[i] == wanted and not member.error]
+        if wanted != PfsType.MASTER:
+            return sound
+        tids = Counter(self.tid(chain) for _, chain in sound)
+        agreed = max((tid for tid, count in tids.items() if count >= self.needed()), default=None)
+        return [(node, chain) for node, chain in sound if self.tid(chain) == agreed]
+
+    def tid(self, chain: Chain) -> int:
+        """Return the tid of a chain or, for a block table, of its inode."""
+        return self.inode_of(chain).bref.mirror_tid
+
+    def is_out_of_the_pfs(self, chain: Chain | None) -> bool:
+        """Return whether a chain belongs to the super-root topology above the world's PFS."""
+        return chain is not None and chain.pmp is self.model.spmp
+
+    def inode_of(self, chain: Chain) -> Chain:
+        """Return the inode above a block table, or else the chain itself."""
+        while chain.bref.type == BrefType.INDIRECT and chain.parent is not None:
+            chain = chain.parent
+        return chain
+
+    def enough(self, cluster: Cluster) -> bool:
+        """Return whether the cluster has enough deciding members."""
+        return len(self.deciding(cluster)) >= self.needed(self.deciding_type(cluster))
+
+    def answer_counts(self, cluster: Cluster, chain: Chain) -> bool:
+        """Return whether a member's answer counts. Among members that decide alone, only the focus's does."""
+        return self.deciding_type(cluster) == PfsType.MASTER or chain is cluster.focus
+
+    def may_be_read(self, cluster: Cluster) -> list[int]:
+        """Return the members that the specified verdict allows to be read."""
+        flags = self.verdict_on(cluster).flags
+        types = self.model.types
+        hard = (PfsType.MASTER, PfsType.SLAVE, PfsType.SUPROOT) if flags & ClusterFlag.RDHARD else ()
+        soft = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE) if flags & ClusterFlag.RDSOFT else ()
+        return [i for i, member in cluster.members() if types[i] in (*hard, *soft) and self.is_trusted(cluster, member)]
+
+    def may_be_written(self, cluster: Cluster) -> list[Chain]:
+        """Return the members that the specified verdict allows to be written."""
+        flags = self.verdict_on(cluster).flags
+        types: set[int] = {PfsType.MASTER, PfsType.SUPROOT} if flags & ClusterFlag.WRHARD else set()
+        if flags & ClusterFlag.WRSOFT:
+            types.add(PfsType.SOFT_MASTER)
+        return [chain for pfs_type in sorted(types) for _, chain in self.deciding(cluster, pfs_type)]
+
+    def is_trusted(self, cluster: Cluster, chain: Chain) -> bool:
+        """Return whether a member is trustworthy: error-free, and soft or at the tid of an error-free majority."""
+        pfs_type = self.type_in(cluster, self.model.node_of(chain).number)
+        if chain.error or pfs_type in SOFT_AND_SUPROOT:
+            return not chain.error
+        masters = self.deciding(cluster, PfsType.MASTER)
+        tids = {self.tid(master) for _, master in masters}
+        return pfs_type in (PfsType.MASTER, PfsType.SLAVE) and len(masters) >= self.needed() and self.tid(chain) in tids
+
+    def first_of_quorum(self, cluster: Cluster, beg: int, end: int) -> tuple[bool, Chain | None]:
+        """Return whether the deciding members agree on the first element of a range, and that element."""
+        answers: Counter[object] = Counter()
+        found: dict[object, Chain | None] = {}
+        decides = self.deciding_type(cluster)
+        for node, chain in self.deciding(cluster):
+            if not self.answer_counts(cluster, chain):
+                continue
+            first = self.first_of(node, chain, beg, end)
+            element = None if first is None else lookups.element(first)
+            answers[element] += 1
+            found[element] = first
+        agreed = [element for element, count in answers.items() if count >= self.needed(decides)]
+        return bool(agreed), found[agreed[0]] if agreed else None
+
+    def first_of(self, node: Node, parent: Chain, beg: int, end: int) -> Chain | None:
+        """Return a node's first element in a range. A file with embedded data is its own element."""
+        inode = self.inode_of(parent)
+        if inode.data is not None and inode.data[0x051] & 1:
+            return inode
+        held = node.elements(inode)
+        return next(
+            (
+                element
+                for element in held
+                if beg < element.bref.key + 2**element.bref.keybits and element.bref.key <= end
+            ),
+            None,
+        )
+
+    def anywhere(self, key: int) -> bool:
+        """Return whether any node has an element with this key."""
+        return any(chain.bref.key == key for node in self.model.nodes for chain in node.elements())
+
+    def holders(self, key: int, pfs_type: int) -> int:
+        """Count the nodes of a type that hold this key. Masters must be at the majority's tid."""
+        true_tid = self.model.true_tid()
+        types = self.model.types
+        nodes = [candidate for candidate in self.model.nodes if types[candidate.number] == pfs_type]
+        nodes = [candidate for candidate in nodes if pfs_type != PfsType.MASTER or candidate.spec.tid == true_tid]
+        return sum(any(element.bref.key == key for element in node.elements()) for node in nodes)
+
+    # ---- checks after particular operations
+
+    def check_resolved(self, cluster: Cluster, follows: int | None = None) -> None:
+        """Check a resolved cluster against the specification.
+
+        follows: the slot that must be the focus if it is as good as the one that resolve chooses.
+        """
+        self.obeys(rules.what_is_locked_holds_its_chains_locked, cluster)
+        verdict = self.verdict_on(cluster)
+        self.demand(
+            cluster.error == verdict.error,
+            "A cluster has an error exactly if its members cannot serve it",
+            f"error {cluster.error}, expected {verdict.error}",
+        )
+        self.demand(
+            cluster.flags & CLUSTER_ZFLAGS == verdict.flags & CLUSTER_ZFLAGS,
+            "A cluster's flags say what its members allow",
+            f"{cluster.flags:#x}, expected {verdict.flags:#x}",
+        )
+        if cluster.error:
+            could_be_served = Judge.verdict_on(self, cluster).error == 0
+            self.demand(not could_be_served, "A cluster does not fail because a member is merely late")
+        else:
+            self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
+            slot = cluster.slot_of(cluster.focus)
+            chosen = verdict.focus
+            assert chosen is not None  # noqa: S101 - without an error there is a focus
+            if follows is not None and self.type_in(cluster, follows) == self.type_in(cluster, chosen):
+                candidate = cluster.array[follows].chain
+                fit = candidate is not None and candidate.error == 0 and self.is_trusted(cluster, candidate)
+                if fit and self.had_answered(cluster, follows):
+                    chosen = follows
+            self.demand(
+                slot == chosen,
+                "The focus is the member that resolve chooses, or follows another cluster's",
+                f"member {slot}, expected {chosen}",
+            )
+
+    def check_unservable(self, cluster: Cluster) -> None:
+        """Check that a refused cluster really could not be served."""
+        self.demand(self.verdict_on(cluster).error, "A cluster whose quorum, or soft member, responds can be locked")
+
+    def check_usable(self, cluster: Cluster) -> None:
+        """Check that a cluster's chains are locked, and that it has a focus or an error."""
+        self.obeys(rules.what_is_locked_holds_its_chains_locked, cluster)
+        self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
+        self.obeys(rules.an_error_grants_no_access, cluster)
+
+    def check_derived(self, cluster: Cluster, like: Cluster, refs: int = 1, *, is_above: bool = False) -> None:
+        """Check that a derived cluster has the PFS and the slots of its source.
+
+        is_above: it may instead be a cluster of super-roots above the PFS.
+        """
+        above = is_above and any(self.is_out_of_the_pfs(chain) for _, chain in cluster.members())
+        rule = "A cluster belongs to the PFS of the one that it is made from, or to none above it"
+        self.demand(cluster.pmp is (None if above else like.pmp), rule)
+        self.demand(cluster.nchains == like.nchains, "A cluster has the slots of the one that it is made from")
+        self.demand(
+            cluster.refs == refs, "A new cluster has one reference, others those that were taken", f"{cluster.refs}"
+        )
+
+    def check_refused(self, cluster: Cluster, error: int, write: "Write") -> None:
+        """Check that a failed write really was impossible, and that it reported the cause."""
+        fit = write.able - self.bad >= self.needed(write.decides)
+        self.demand(not fit, "A write succeeds where a quorum of nodes is fit for it", f"{write.able} are")
+        self.demand(not cluster.flags & write.granted, "A write fails only where a quorum cannot be written")
+        self.demand(error == (cluster.error or Error.INCOMPLETE), "A write that fails says why", f"error {error}")
+
+    def flags_are_kept(self, before: int, cluster: Cluster, *, locked: bool) -> None:
+        """Check that LOCKED is as expected, and that no other flag outside the verdict has changed."""
+        others = ~(CLUSTER_ZFLAGS | ClusterFlag.LOCKED)
+        self.demand(rules.is_locked(cluster) == locked, "LOCKED says whether a cluster is locked")
+        self.demand(cluster.flags & others == before & others, "Flags that are no verdict stay", f"{cluster.flags:#x}")
+
+    # Released names.
+    who_decides = deciding_type
+    speaks = answer_counts
+    standing = is_trusted
+    judge_resolved = check_resolved
+    judge_unservable = check_unservable
+    judge_usable = check_usable
+    judge_new = check_derived
+    judge_refused = check_refused

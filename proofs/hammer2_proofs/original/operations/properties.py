@@ -1,0 +1,104 @@
+"""The operations' rules as a judge for mutation testing: runs of the programs, and precondition violations.
+
+Of the runs with the same world and the same branch coverage, only the first few are kept. That keeps the set small
+enough to run for every mutant.
+
+A *judge* is a set of test cases that may kill mutants. A *program* is a short sequence of operations, and a *world* the
+small cluster on which it starts. A *bad answer* is a fault or another unusual result of the chain layer. A ``Way`` is
+one direction of a branch.
+"""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from hammer2_proofs.original.operations.misuses import MISUSES, Misused
+from hammer2_proofs.original.operations.probes import Way, note_ways
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Case, Coverage, cases, late_cases, runs
+from hammer2_proofs.support.isolation import in_subprocess
+from hammer2_spec.original.semantics import REPAIRED_2
+
+MAX_BAD: Final = 1
+"""The most bad answers in one run."""
+WORLDS_WITH_MORE_BAD: Final = ("two masters", "three masters")
+"""The worlds that get one more."""
+LATE_WORLDS: Final = (
+    "three masters",
+    "three masters, the first lacks a key",
+    "three masters, the first has a key too many",
+    "three masters, the last is behind",
+    "three masters, the last with older elements",
+    "three masters, indirect blocks on two",
+    "two masters and a cache",
+    "a master and a slave",
+    "a soft master and a master",
+    "two soft masters",
+)
+"""The worlds that are also run with late members."""
+ALIKE: Final = 2
+"""The number of runs kept for each world and coverage."""
+
+
+class CoveringRun(NamedTuple):
+    """A case, and the chain layer's answers."""
+
+    case: Case
+    picks: tuple[int, ...]
+
+    def wrong_in(self) -> str | None:
+        """Return the operation after which a rule is violated, if any."""
+        violation = self.case.run(REPAIRED_2, self.picks)[2]
+        return None if violation is None else violation.operation
+
+
+def covering_runs(every: Sequence[Case], most_bad: int) -> list[CoveringRun | Misused]:
+    """Select the runs to keep, in a subprocess."""
+
+    def work() -> list[tuple[int, tuple[int, ...]]]:
+        seen: set[Way] = set()
+        note_ways(seen)
+        number = {(case.program_name, case.world_name): n for n, case in enumerate(every)}
+        alike: Counter[tuple[str, frozenset[Way]]] = Counter()
+        kept = []
+        for run in runs(every, REPAIRED_2, most_bad, Coverage()):
+            key = run.case.world_name, frozenset(seen)
+            seen.clear()
+            alike[key] += 1
+            if alike[key] <= ALIKE:
+                kept.append((number[run.case.program_name, run.case.world_name], run.picks))
+        return kept
+
+    return [CoveringRun(every[n], picks) for n, picks in in_subprocess(work)]
+
+
+class Properties:
+    """The selected runs, simplest first, then the misuses, then the runs with a late member."""
+
+    name = "properties"
+    semantics = REPAIRED_2
+    straight = False
+
+    def __init__(self, most_bad: int = MAX_BAD) -> None:
+        some = {name: WORLDS[name] for name in WORLDS_WITH_MORE_BAD}
+        others = {name: world for name, world in WORLDS.items() if name not in some}
+        late = late_cases(PROGRAMS, {name: WORLDS[name] for name in LATE_WORLDS})
+        self._cases: list[CoveringRun | Misused] = covering_runs(cases(PROGRAMS, others), most_bad)
+        self._cases += covering_runs(cases(PROGRAMS, some), most_bad + 1)
+        self._parts = {"runs": len(self._cases)}
+        self._cases += MISUSES
+        self._parts["misuses"] = len(self._cases)
+        self._cases += covering_runs(late, most_bad)
+        self._parts["runs with a member that is late"] = len(self._cases)
+
+    def parts(self) -> Mapping[str, int]:
+        """Return the index at which each kind of case ends."""
+        return self._parts
+
+    def count(self) -> int:
+        """Return the number of cases."""
+        return len(self._cases)
+
+    def wrong_in(self, case: int) -> str | None:
+        """Return the operation that violates a rule or fails to report a misuse, if any."""
+        return self._cases[case].wrong_in()

@@ -1,0 +1,141 @@
+"""The scenarios of the simulation as a Hypothesis state machine.
+
+Each Hypothesis rule is a whole *scenario*: a few related steps, such as a fault and the calls that it disturbs. Each
+step calls a method of ``System``. The machine declares no invariants, because the system's checkers run during the
+steps. ``teardown`` ends all faults, and requires the store to recover.
+"""
+
+import sys
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
+from typing import Any, Final
+
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
+
+from hammer2_proofs.store.stateful import scenarios
+from hammer2_proofs.store.stateful.programs import SCENARIOS_PER_PROGRAM, Program
+from hammer2_proofs.store.stateful.scenarios import Choose, Scenario, Setup, Step, choose_setup, opening_steps, steps_of
+from hammer2_proofs.store.stateful.system import System
+from hammer2_proofs.support.cpu_timer import check_cpu_limit, restart_cpu_limit
+
+__all__ = ["ClusterMachine", "Program", "Setup"]  # the names in a printed failure
+
+
+def _chooser(draw: st.DrawFn) -> Choose:
+    return lambda values: draw(st.sampled_from(values))
+
+
+@st.composite
+def _openings(draw: st.DrawFn) -> Program:
+    setup = choose_setup(_chooser(draw))
+    return Program(setup, opening_steps(setup, _chooser(draw)))
+
+
+@st.composite
+def _steps(draw: st.DrawFn, scenario: Scenario) -> tuple[Step, ...]:
+    machine: ClusterMachine = draw(st.runner())
+    return steps_of(scenario, machine.setup, _chooser(draw))
+
+
+def _rule(scenario: Scenario) -> Callable[..., Any]:
+    """Return the rule that draws the steps of a scenario, and takes them."""
+
+    def take_steps(machine: "ClusterMachine", steps: Sequence[Step]) -> None:
+        for step in steps:
+            machine.take(step)
+
+    def is_possible(machine: "ClusterMachine") -> bool:
+        return machine.setup.layout == "network" or scenario not in scenarios.ON_A_NETWORK
+
+    take_steps.__name__ = scenario.__name__
+    return precondition(is_possible)(rule(steps=_steps(scenario))(take_steps))
+
+
+class ClusterMachine(RuleBasedStateMachine):
+    """Interleaves lock, modify, failure and resync on the shipped stack. A failure carries a runnable program."""
+
+    rules_per_run: Final = 1 + SCENARIOS_PER_PROGRAM
+    """For ``stateful_step_count``. Many short programs find more than a few long ones."""
+    setup = Setup()
+    program = Program(setup, ())
+    """The steps so far."""
+    _system: System | None = None
+
+    def __init__(self) -> None:
+        """Start without a store."""
+        super().__init__()
+        self.counts: Final = Counter[str]()
+        """The steps of the run, its calls and its rare events."""
+
+    @initialize(opening=_openings())
+    def open_store(self, opening: Program) -> None:
+        """Create a store, and take the first steps."""
+        self.setup = Setup(*opening.setup)
+        self.program = Program(self.setup, ())
+        self._system = System(*self.setup)
+        for step in opening.steps:
+            self.take(step)
+
+    fault_free_use = _rule(scenarios.fault_free_use)
+    random_faults = _rule(scenarios.random_faults)
+    fault_between_clients = _rule(scenarios.fault_between_clients)
+    concurrent_puts = _rule(scenarios.concurrent_puts)
+    lagging_node = _rule(scenarios.lagging_node)
+    client_without_resources = _rule(scenarios.client_without_resources)
+    two_failing_disks = _rule(scenarios.two_failing_disks)
+    rotting_blocks = _rule(scenarios.rotting_blocks)
+    restored_backup = _rule(scenarios.restored_backup)
+    deleted_image = _rule(scenarios.deleted_image)
+    slow_downloads = _rule(scenarios.slow_downloads)
+    faults_in_commits = _rule(scenarios.faults_in_commits)
+    power_loss_between_headers = _rule(scenarios.power_loss_between_headers)
+    faults_in_repairs = _rule(scenarios.faults_in_repairs)
+    rotating_absences = _rule(scenarios.rotating_absences)
+    slow_nodes = _rule(scenarios.slow_nodes)
+    users_of_one_engine = _rule(scenarios.users_of_one_engine)
+    raw_blocks = _rule(scenarios.raw_blocks)
+    renames_and_partial_writes = _rule(scenarios.renames_and_partial_writes)
+    interrupted_renames = _rule(scenarios.interrupted_renames)
+    rot_in_a_moved_block = _rule(scenarios.rot_in_a_moved_block)
+    waiting_for_a_quorum = _rule(scenarios.waiting_for_a_quorum)
+    race_for_one_file = _rule(scenarios.race_for_one_file)
+    partitioned_clients = _rule(scenarios.partitioned_clients)
+
+    def take(self, step: Step) -> None:
+        """Call a rule of the system."""
+        if self._system is not None:
+            self.program = self.program._replace(steps=(*self.program.steps, step))
+            self.counts["steps"] += 1
+            with self._reported(self._system):
+                rule_name, arguments = step
+                getattr(self._system, rule_name)(*arguments)
+                check_cpu_limit()
+            restart_cpu_limit()  # many costly steps are no endless loop
+
+    def teardown(self) -> None:
+        """Check that the store recovers completely, unless Hypothesis has abandoned the run."""
+        if self._system is not None:
+            with closing(self._system) as system, self._reported(system):
+                if sys.exception() is None:
+                    system.finish()
+                    self.counts.update(system.world.events.counts)
+
+    @contextmanager
+    def _reported(self, system: System) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as error:
+            error.add_note(f"\n# This program repeats the failure.\n{self.program}\n")
+            self._system = None
+            system.close()
+            raise
+
+    # ---- released names
+
+    def start(self, shape: tuple[int, int], seed: int, layout: str = "local") -> None:
+        """Create a store with so many masters and slaves."""
+        self.open_store(Program(Setup(*shape, seed, layout), ()))
+
+    lock = modify = modify_concurrently = fail = tamper = resync = take

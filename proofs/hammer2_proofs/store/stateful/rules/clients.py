@@ -1,0 +1,151 @@
+"""Clients that run beside the API's own, one event at a time, so that any rule can interrupt them.
+
+The API gives an engine only one user, so its calls never compete for the locks of chains. These clients are coroutines
+on the same engine, below the API. ``advance`` runs a number of random events and then pauses them, perhaps in the
+middle of a commit. They report their outcomes to the same model as the API's calls.
+"""
+
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
+from functools import partial
+from random import Random
+from typing import Any, Final
+
+from hammer2_cluster.core.retry import Cancelled, RetryPolicy
+from hammer2_cluster.original.lookups import lookup_done
+from hammer2_cluster.store.files.directory import ExistsError, FilesystemError, NotFoundError, lock_again
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.store.replication.sessions import LOST, Unwritten
+from hammer2_cluster.store.runners.inline import Inline
+from hammer2_cluster.store.runners.simulated import Event
+from hammer2_proofs.store.stateful.model import Change, Model, require
+from hammer2_proofs.support.references import unaccounted
+from hammer2_spec.vocabulary import Lookup
+
+CLIENTS: Final = (1, 2)
+_MAX_EVENTS: Final = 100_000
+
+
+async def _make(change: Change, files: Filesystem) -> None:
+    name = change.name.encode()
+    match change.kind:
+        case "put":
+            await files.put(name, [change.data], len(change.data))
+        case "overwrite":
+            await files.write(name, 0, change.data)
+        case "remove":
+            await files.remove(name)
+        case "rename":
+            await files.rename(name, change.other.encode())
+        case "snapshot":
+            await files.snapshot(name)
+        case _:
+            await files.remove_snapshot(name)
+
+
+class Clients:
+    """The extra clients of one engine. They die with it."""
+
+    def __init__(self, engine: Engine[Inline], model: Model, chance: Random) -> None:
+        """Report outcomes to ``model``, and draw schedules from ``chance``."""
+        self.engine: Final = engine
+        self._runner: Final = engine.runner
+        self._model: Final = model
+        self._chance: Final = chance
+        self._holds_locks = False
+
+    def _start(self, operation: Callable[[int], Coroutine[Any, Any, None]]) -> None:
+        self._check()
+        for c in [*filter(self._runner.has_ended, CLIENTS)][:1]:
+            self._runner.paused.discard(c)
+            self._runner.start(c, operation(c))
+
+    def _retry_policy(self) -> RetryPolicy:
+        return RetryPolicy(again=self._chance.random() < 0.3, ticks=20 * self.engine.grace)
+
+    def lock(self, *, shared: bool) -> None:
+        """Let an idle client lock the root directory until ``finish``."""
+        self._holds_locks = True
+        self._start(partial(self._lock, Lookup.SHARED if shared else 0))
+
+    async def _lock(self, flags: int, c: int) -> None:
+        on, _, _, root = self.engine.clients[c]
+
+        async def hold() -> None:
+            locked = await lock_again(on, root, flags)
+            await on.wait(lambda: not self._holds_locks, "the rule that unlocks")
+            await lookup_done(on, locked)
+
+        with suppress(FilesystemError, Cancelled):
+            await on.perform(hold, LOST, self._retry_policy())
+
+    def modify(self, change: Change) -> None:
+        """Let an idle client begin a change."""
+        self._start(partial(self._modify, change))
+
+    async def _modify(self, change: Change, c: int) -> None:
+        on, session, files, _ = self.engine.clients[c]
+        self._model.begin(change)
+        try:
+            await on.perform(session.writing(partial(_make, change, files)), LOST, self._retry_policy())
+        except (NotFoundError, ExistsError):
+            self._model.answered(change, succeeded=False)
+        except (Unwritten, Cancelled, GeneratorExit):
+            self._model.unknown(change)
+        except FilesystemError:
+            self._model.refused(change)
+        else:
+            self._model.answered(change, succeeded=True)
+
+    def advance(self, events: int) -> None:
+        """Let random events happen, including those of the resync workers, then pause the clients."""
+        self._runner.paused.clear()
+        for _ in range(events):
+            if possible := self._possible():
+                self._runner.take(self._chance.choice(possible))
+            elif not self._runner.await_media():
+                break
+        self._runner.paused.update(CLIENTS)
+        self._check()
+
+    def _possible(self) -> list[Event]:
+        return [event for event in self._runner.events() if event.what != "tick"]
+
+    def interleave(self) -> None:
+        """Sometimes let another node or client move during a call of a device. Only released programs call this."""
+        if self._chance.random() < 0.1 and (free := [*filter(self._runner.is_free_for, self._runner.events())]):
+            self._runner.take(self._chance.choice(free))
+
+    def finish(self, *, cancel: bool) -> None:
+        """Run or cancel the clients to their end. No lock or reference may remain (C02, C22, C25)."""
+        runner = self._runner
+        engine = self.engine
+        self._holds_locks = False
+        runner.paused.clear()
+        if cancel:
+            for c in CLIENTS:
+                runner.cancel(c)
+        runner.stalled.clear()
+        runner.happened.clear()
+        while (events := runner.events()) or runner.await_media():
+            if self._possible() or (events and not runner.await_media()):  # a tick must not overtake the media
+                runner.take(self._pick(runner.events()))
+        runner.settle(self._pick)
+        self._check()
+        nodes = engine.control.now.nodes()
+        for n, node in enumerate(nodes):
+            if node.eligible and (volume := engine.failures.root(n).volume).failed is None:
+                require(volume.header.mirror_tid == node.durable_tid, f"the control state misjudges node {n}")
+        roots = [engine.failures.root(n) for n, node in enumerate(nodes) if node.eligible]
+        held = [*unaccounted([root.volume for root in roots], roots, [client.root for client in engine.clients])]
+        require(not held, f"idle clients hold {held}")
+
+    def _pick(self, events: Sequence[Event]) -> Event:
+        require(len(self._runner.happened) < _MAX_EVENTS, "the clients and the resync workers never come to rest")
+        return self._chance.choice(events)
+
+    def _check(self) -> None:
+        for client, error in self._runner.died():
+            if client != 0:  # the API has reported its own
+                raise error

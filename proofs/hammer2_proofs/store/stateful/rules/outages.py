@@ -1,0 +1,102 @@
+"""The rule that tests ``wait_for_quorum``: a call must outlast the loss of the quorum.
+
+The rule reopens one client with that option, starts a call, takes a majority away, and brings it back. At the end it
+reopens the client without the option. Other rules wait for their calls to return, and would hang if a call waited for a
+quorum that only a later rule restores.
+"""
+
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+import hammer2_cluster
+from hammer2_cluster.store.api.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
+from hammer2_proofs.store.stateful.model import Promise
+from hammer2_proofs.store.stateful.rules.faults import Faults, fault
+from hammer2_proofs.store.stateful.rules.reads import Read
+from hammer2_proofs.store.stateful.simulator.events import Rare
+from hammer2_proofs.store.stateful.simulator.history import AFTERMATH_SECONDS
+
+PROMISE: Final = Promise("a call that waits for a quorum gets its answer once a sound majority is back")
+OUTAGES: Final = ("write", "away", "power", "requests", "replies")
+"""The masters fail writes or are switched off, or their links lose messages. With "power", the other nodes restart too,
+so that no view survives. Local images can only fail writes."""
+PATIENT_SECONDS: Final = 200
+"""A call with this timeout outlasts an outage and the recovery from it."""
+_SECONDS_PER_STEP: Final = 0.0005
+_PAUSE_OF_A_DOWNLOAD: Final = 0.5
+
+
+class Outages(Faults):
+    """The quorum is lost and returns, during a call that waits for it."""
+
+    @fault
+    def outage(
+        self,
+        client: int,
+        kind: str,
+        name: str,
+        size: int,
+        node: int,
+        how: str,
+        after: int,
+        seconds: float,
+        timeout: float,
+    ) -> None:
+        """End all faults, and make a change or a slow "get" that waits for a quorum, in one of the OUTAGES.
+
+        The outage strikes just too many masters, from ``node`` on. It begins ``after`` so many disk calls or short
+        steps of time, and lasts so many seconds.
+        """
+        world = self.world
+        client = self._client(client)
+        self._end_faults()
+        self._reopen_to_wait(client)
+        outcomes: list[object] | list[hammer2_cluster.ClusterError | None]
+        if kind == "get":
+            outcomes = self._look(client, Read("download", "", name, _PAUSE_OF_A_DOWNLOAD), 0, timeout)
+        else:
+            outcomes = self._request(client, self._new_change(kind, name, size, offset=1), wait=0, timeout=timeout)
+        calls = [*world.calls]  # none, if the model has too many open changes
+        self._take_quorum_away(client, node, how, after)
+        world.wait(seconds)
+        has_waited = bool(world.calls)
+        self._end_faults()
+        calm_from = world.now + max(AFTERMATH_SECONDS.values())
+        world.end_calls()
+        for call, outcome in zip(calls, outcomes, strict=True):
+            PROMISE.require(not isinstance(outcome, NoQuorumError), f"{call} did not wait: {outcome!r}")
+            if not isinstance(outcome, TimedOutError | UnknownOutcomeError):
+                if has_waited:
+                    world.events.met(Rare.OUTLASTED_OUTAGE)
+            elif timeout >= PATIENT_SECONDS:
+                rest_of_call = replace(call, began=calm_from)
+                PROMISE.require(not self.checks.answers.must_succeed(rest_of_call), f"{call} ended with {outcome!r}")
+        self.reopen(client, kill=False)
+
+    def _reopen_to_wait(self, client: int) -> None:
+        """Open the store anew, and begin a session, so that the outage can strike the commit itself."""
+        site = self.site
+        self._close_client(client)
+        directory = site.directory(client)
+        site.start_client(
+            client, partial(hammer2_cluster.open, directory, auto_resync=site.auto_resync, wait_for_quorum=True)
+        )
+        self._request(client, self._new_change("put", "dd", 8), timeout=PATIENT_SECONDS)
+
+    def _take_quorum_away(self, client: int, first: int, how: str, after: int) -> None:
+        world = self.world
+        masters = len(world.masters)
+        nodes = [(first + step) % masters for step in range(masters - world.majority + 1)]
+        served = [node for node in nodes if node in self.site.served and how != "write"]
+        for node in nodes:
+            if node not in served:
+                self.fail(node, "write", after)
+        world.wait(after * _SECONDS_PER_STEP)
+        for node in served:
+            if how in ("away", "power"):
+                self.away(node)
+            else:
+                self.link(client, 1 << node, how)
+        if how == "power":
+            self.restart_nodes(loses_power=True)

@@ -1,0 +1,1 @@
+"""The checks of upstream's vote and resynchronization thread."""

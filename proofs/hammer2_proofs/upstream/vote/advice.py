@@ -1,0 +1,136 @@
+"""Check that the groups of repairs make no call or scan of the model worse, and that no smaller groups would do.
+
+An input gets *worse* if a property holds on it before a group of repairs, and fails after it. The planner of
+``support.safe_repairs`` needs such inputs. They come from a sample of cases, then from z3 for single calls of
+``cluster_check``, and last from a breadth-first search of *scans*, which are sequences of feeds and collects.
+"""
+
+from collections import deque
+from collections.abc import Iterator
+from functools import cache
+from typing import Any, Final, cast
+
+import z3
+
+from hammer2_cluster.upstream import xop
+from hammer2_cluster.upstream.cluster_check import check
+from hammer2_proofs.engines.smt.lift import Lifter
+from hammer2_proofs.engines.smt.regressions import witness
+from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, negation
+from hammer2_proofs.original.decision.counting import formula
+from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
+from hammer2_proofs.upstream.vote.cases import cases
+from hammer2_proofs.upstream.vote.evaluation import Case, violated
+from hammer2_proofs.upstream.vote.exploration import BOUNDS, Bounds, enabled
+from hammer2_proofs.upstream.vote.obligations import SIZES, any_call
+from hammer2_proofs.upstream.vote.shrinking import shrink
+from hammer2_spec.upstream.vote import check as of_check
+from hammer2_spec.upstream.vote.advice import GROUPS, HARMED
+from hammer2_spec.upstream.vote.calls import Call, Run
+from hammer2_spec.upstream.vote.collect import PROPERTIES, History, empty_history
+from hammer2_spec.upstream.vote.findings import FINDINGS
+from hammer2_spec.upstream.vote.notation import arguments
+from hammer2_spec.upstream.vote.repairs import REPAIRED, Repairs, describe
+
+SCANS: Final = tuple(bounds._replace(faults=min(bounds.faults, 2)) for bounds in BOUNDS if len(bounds.types) <= 3)
+"""The bounds within which two sets of repairs are explored side by side."""
+SWITCHES: Final = tuple(dict.fromkeys(finding.repair for finding in FINDINGS.values()))
+
+
+@cache
+def with_repairs(switches: Switches) -> Repairs:
+    """Convert a set of names."""
+    return Repairs(**dict.fromkeys(switches, True))
+
+
+def _violated(case: Case, switches: Switches) -> set[str]:
+    return violated(case, with_repairs(switches))
+
+
+def _holding(call: Call, repairs: Repairs) -> list[Truth]:
+    lift: Any = Lifter().lift
+    result = lift(check, call, repairs)
+    others = [lift(check, other, repairs) for other in of_check.reorderings(call)]
+    in_any_order = conjunction(*(lift(of_check.slot_order_is_irrelevant, result, other) for other in others))
+    return [*(lift(holds, call, result) for holds in of_check.PROPERTIES), in_any_order]
+
+
+def worse_calls(before: Repairs, after: Repairs) -> Iterator[Call]:
+    """Ask z3 for a call of each size on which a property stops holding."""
+    for size in SIZES:
+        call, domain = any_call(size)
+        given = conjunction(*domain, cast("Truth", Lifter().lift(of_check.assumed, call)))
+        pairs = zip(_holding(call, before), _holding(call, after), strict=True)
+        worse = [conjunction(was, negation(now)) for was, now in pairs if not formula(was).eq(formula(now))]
+        if read := witness(z3.And(formula(given), formula(disjunction(*worse)))):
+            yield cast("Call", read(call))
+
+
+def compared_scans(bounds: Bounds, before: Repairs, after: Repairs) -> Iterator[Run]:
+    """Explore both sets of repairs on the same events, and yield each run that may have become worse."""
+
+    @cache
+    def failing(history: History) -> frozenset[object]:
+        return frozenset(prop for prop in PROPERTIES if not prop(history))
+
+    empty = Run(bounds.types, bounds.nmasters)
+    start = xop.start(bounds.types, bounds.nmasters), empty_history(empty)
+    frontier = deque([(empty, start, start, frozenset[object](), bounds.faults)])
+    seen = set()
+    while frontier:
+        # `old` and `new` are pairs of a state and a history. `excused` has the properties that already failed with the
+        # old repairs, and `budget` is the number of faults left.
+        run, old, new, excused, budget = frontier.popleft()
+        # A scan that has ended is compared with its batch form, which the histories do not show.
+        if failing(new[1]) - excused or new[1].ending is not None:
+            yield run
+        for event, cost in dict.fromkeys((*enabled(old[1], bounds, budget), *enabled(new[1], bounds, budget))):
+            one, other = xop.step(old[0], event, before), xop.step(new[0], event, after)
+            was = old[1].after(event, one.answer)
+            now = new[1].after(event, other.answer)
+            identity = was, one.cursor, now, other.cursor, excused | failing(was)
+            if identity not in seen:
+                seen.add(identity)
+                longer = run._replace(events=(*run.events, event))
+                frontier.append((longer, (one, was), (other, now), identity[-1], budget - cost))
+
+
+@cache
+def _sample() -> list[Case]:
+    return [*cases("check", 1, 1500, DEFAULT_SEED), *cases("collect", 1, 300, DEFAULT_SEED)]
+
+
+def _suspects(old: Switches, new: Switches) -> Iterator[Case]:
+    before, after = with_repairs(old), with_repairs(new)
+
+    def is_worse(case: Case) -> bool:
+        return bool((failing := violated(case, after)) and failing - violated(case, before))
+
+    yield from (shrink(case, is_worse) for case in _sample() if is_worse(case))
+    if after != REPAIRED:  # the steps prove and explore show that nothing fails with all repairs
+        for call in worse_calls(before, after):
+            if not is_worse(call):
+                raise AssertionError(f"CPython does not reproduce the regression that z3 found: {call}")
+            yield shrink(call, is_worse)
+        for bounds in SCANS:
+            yield from compared_scans(bounds, before, after)
+
+
+def planner() -> Planner[Case]:
+    """Return a planner that starts from the inputs that the findings show."""
+    return Planner(Checker(_violated, _suspects), HARMED.values())
+
+
+def _command(case: Case, switches: Switches) -> str:
+    return " ".join(["hammer2-cluster resolve --semantics", describe(with_repairs(switches)), *arguments(case)])
+
+
+def problems(groups: tuple[tuple[str, ...], ...] = GROUPS) -> Iterator[str]:
+    """Yield whatever is wrong with the advice."""
+    for name in Repairs._fields:
+        if (name,) != groups[0] and not (
+            name in HARMED and _violated(HARMED[name], frozenset({name})) - _violated(HARMED[name], frozenset())
+        ):
+            yield f"no input is shown that {name} alone makes worse"
+    yield from planner().problems(groups, SWITCHES, _command)

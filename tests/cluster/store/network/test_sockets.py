@@ -1,0 +1,41 @@
+"""A link that is not in use cannot block the other links of its process."""
+
+import gc
+import select
+import socket
+from contextlib import closing
+from unittest.mock import patch
+
+import pytest
+
+from hammer2_cluster.store.network.address import Address
+from hammer2_cluster.store.network.sockets import SocketLink
+
+
+@pytest.fixture
+def listener():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        yield server
+
+
+def test_an_idle_link_does_not_reconnect(listener):
+    """Each attempt would queue events that nothing reads. The queue of a dead node's link is full in two minutes."""
+    with closing(SocketLink(Address(*listener.getsockname()))) as link:
+        link.send(b"request")
+        listener.accept()[0].close()
+        waiting, _, _ = select.select([listener], [], [], 0.6)  # by default, ZeroMQ tries again within 0.2 s
+        assert not waiting
+
+
+@pytest.mark.parametrize("after_an_interrupted_close", [False, True])
+def test_a_dropped_link_is_closed(listener, after_an_interrupted_close):
+    link = SocketLink(Address(*listener.getsockname()))
+    link.send(b"request")
+    sockets = link._sockets  # noqa: SLF001 - keeps ZeroMQ's own finalizers, which run in any order, from closing them
+    if after_an_interrupted_close:
+        with patch("zmq.Socket.disable_monitor", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+            link.close()
+    link.cycle = link
+    del link
+    gc.collect()
+    assert [end.closed for end in sockets] == [True, True]

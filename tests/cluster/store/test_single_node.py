@@ -1,0 +1,26 @@
+"""A single-node filesystem uses no task and no queue (C08)."""
+
+import threading
+
+import pytest
+
+from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.runners.front_end import FrontEnd
+from hammer2_cluster.store.runners.node import Node
+from tests.support.sim_kit import FILES, devices_with
+from tests.support.store_kit import content_of, put
+
+
+@pytest.mark.claims("C08")
+def test_single_node_needs_no_task_and_no_queue(monkeypatch: pytest.MonkeyPatch) -> None:
+    def never(*_args: object, **_more: object) -> None:
+        raise AssertionError("a task or a queue")
+
+    monkeypatch.setattr(threading.Thread, "start", never)
+    monkeypatch.setattr(Node, "accept", never)
+    monkeypatch.setattr(FrontEnd, "ask", never)
+    store = Store.open(devices_with(1), lambda: bytes(16))
+    filesystem = store.mount()
+    put(store, filesystem, b"c", b"new")
+    store.run(filesystem.flush())
+    assert content_of(store, store.mount()) == {**FILES, b"c": b"new"}

@@ -1,0 +1,42 @@
+"""Quorums intersect under repaired-2 whatever pfs_nmasters is, and the released set keeps its meaning."""
+
+import json
+
+import pytest
+from click.testing import CliRunner
+from hypothesis import given
+
+from hammer2_cluster.original.checked import decide
+from hammer2_oracle.cli import main
+from hammer2_oracle.testing import configurations
+from hammer2_proofs.original.decision import naive
+from hammer2_proofs.original.decision.property_proofs import Search
+from hammer2_spec.original.decision.master_count import INTERSECTION
+from hammer2_spec.original.semantics import REPAIRED_2, all_but
+
+
+@pytest.mark.parametrize(
+    ("semantics", "slots", "writable"),
+    [
+        ("repaired", "master:6 master:5", True),
+        ("repaired-2", "master:6 master:5", False),
+        ("repaired-2", "master:6 master:6/1", False),
+        ("repaired-2", "master:6 master:5 master:5", True),
+        ("repaired-2", "master:6 slave:5", True),
+    ],
+)
+def test_writability_with_a_master_count_of_zero(semantics, slots, writable):
+    result = CliRunner().invoke(main, f"resolve --json --semantics {semantics} --nmasters 0 {slots}")
+    assert json.loads(result.stdout)["writable"] is writable
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("index", [0, 1])
+def test_without_the_repair_z3_finds_two_masters_with_disjoint_quorums(index):
+    example = Search(INTERSECTION[index], all_but("counted_masters")).smallest()
+    assert len(example.first.slots) == 2 > example.first.pfs_nmasters
+
+
+@given(configurations())
+def test_specification_implementation_and_naive_reference_agree(configuration):
+    assert decide(configuration, REPAIRED_2) == naive.decide(*configuration, REPAIRED_2)

@@ -1,0 +1,150 @@
+"""The machine and its search pass on the repaired code, and each of their checks can fail."""
+
+from functools import partial
+
+import pytest
+from hypothesis import settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from hammer2_cluster.reference import KernelAssert
+from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, exhaustive, search
+
+TWO_FAULTS = Bounds(faults=2, phases=())
+
+
+def run(steps, bounds=TWO_FAULTS, *, recovers=True):
+    machine = InterleavingMachine()
+    machine.start(bounds)
+    with machine.cluster:
+        for step in steps.split("; "):
+            rule, *words = step.split()
+            getattr(machine, rule)(*({"yes": True}.get(word, int(word) if word.isdigit() else word) for word in words))
+            machine.check()
+        if recovers:
+            machine.recover()
+        return machine.cluster.nodes
+
+
+def test_the_rules_are_the_six_steps():
+    names = {rule.function.__name__ for rule in InterleavingMachine().rules}
+    assert names == {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
+
+
+def test_random_runs_keep_the_invariants():
+    run_state_machine_as_test(InterleavingMachine, settings=settings(max_examples=8, deadline=None))
+
+
+def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
+    nodes = run(
+        "lock 0 yes; fail 1 blocks; fail 0 blocks; lock 1; unlock 1; reconnect 0; reconnect 1; lock 1; unlock 0; "
+        "resync 2 yes; fail 0 blocks; unlock 1",
+        Bounds(masters=2, slaves=1, clients=3),
+        recovers=False,
+    )
+    assert nodes[2].state != "in sync"
+
+
+@pytest.mark.slow
+def test_a_resync_does_not_wait_for_a_superseded_session():
+    nodes = run("lock 0; unlock 0; lock 0 yes; lock 1; resync 1; unlock 1; unlock 0", Bounds(masters=1, slaves=1))
+    assert nodes[0].state == "in sync"
+
+
+def test_a_copy_may_end_while_a_new_session_opens():
+    steps = "lock 0; unlock 0; resync 3 yes; lock 0; unlock 0; lock 0; lock 1; resync 3"
+    assert {node.data for node in run(steps, Bounds(slaves=1))[:3]} == {b"write 2"}
+
+
+def test_a_lone_master_is_not_taken_out_for_a_repair_from_a_slave_that_lags(monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.reference.stepping.SteppedEngine.forget_read_errors", lambda *_: None)
+    nodes = run(
+        "fail 1 header; fail 0 promise; lock 1; reconnect 0; lock 0 yes; lock 1; unlock 1; lock 1 yes; reconnect 1; "
+        "resync 1 yes; unlock 0; lock 0; fail 1 blocks; fail 0 read; unlock 1; reconnect 0; lock 0; lock 1; resync 1",
+        Bounds(masters=1, slaves=1),
+    )
+    assert [node.state for node in nodes] == ["in sync"] * 2
+
+
+def test_two_masters_that_both_crashed_in_a_read_get_in_sync():
+    steps = "fail 0; reconnect 0; lock 0; fail 0 read; unlock 0; fail 1 read; lock 0 yes"
+    assert [node.state for node in run(steps, Bounds(masters=2))] == ["in sync"] * 2
+
+
+async def succeeds(*_):
+    return 0
+
+
+@pytest.mark.parametrize(
+    ("target", "replacement", "steps", "invariant"),
+    [
+        ("store.files.directory.modsync", succeeds, "lock 0; modify 0", "nothing_is_written"),
+        ("store.tree.locks.ChainLock._is_free_for", lambda *_: True, "lock 0 yes; lock 1", "an_exclusive_lock"),
+        ("reference.disk.Disk.sync", succeeds, "lock 0; modify 0; unlock 0", "an_acknowledged_write"),
+        (
+            "store.replication.engine.Engine.is_in_sync",
+            lambda *_: True,
+            "fail 0; lock 1; unlock 1; reconnect 0",
+            "a_resynchronized",
+        ),
+        ("store.replication.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
+        ("store.tree.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),
+    ],
+)
+def test_each_invariant_can_fail(monkeypatch, target, replacement, steps, invariant):
+    run(steps)
+    monkeypatch.setattr(f"hammer2_cluster.{target}", replacement)
+    with pytest.raises(AssertionError, match=rf"^{invariant}\w+ is violated"):
+        run(steps)
+
+
+def test_a_focus_on_a_stale_master_violates_the_invariant(monkeypatch):
+    machine = InterleavingMachine()
+    machine.start(TWO_FAULTS)
+    machine.fail(0)
+    for take_step in (machine.lock, machine.modify, machine.unlock, machine.reconnect):
+        take_step(0)
+    monkeypatch.setattr("hammer2_cluster.original.locking.tid_of", lambda *_: 0)
+    machine.lock(0, shared=True)
+    with machine.cluster, pytest.raises(AssertionError, match=r"only masters \[0\] have the tid of the focus"):
+        machine.the_focus_is_at_the_quorums_tid()
+
+
+@pytest.mark.slow
+def test_the_program_of_the_search_runs_as_printed():
+    result = search(TWO_FAULTS, "repaired-2,-rechecked_write")
+    assert result.depth == 4
+    with pytest.raises(KernelAssert, match="L1274"):
+        exec(result.program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.slow
+def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
+    run("check")
+    monkeypatch.setattr("hammer2_cluster.store.tree.chains.StoredChains.unlock", lambda *_: None)
+    limits = settings(deadline=None, database=None, report_multiple_bugs=False, stateful_step_count=6)
+    with pytest.raises(AssertionError) as caught:
+        run_state_machine_as_test(partial(InterleavingMachine, "repaired-2"), settings=limits)
+    [program] = [note for note in caught.value.__notes__ if note.startswith("\n# ")]
+    assert program.count("machine.") == 2
+    with pytest.raises(AssertionError, match="unlocking_releases_everything"):
+        exec(program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.parametrize("bounds", ["original", Bounds(faults=-1), Bounds(phases="header"), Bounds(phases=("x",))])
+def test_wrong_bounds_are_an_error_and_not_a_finding(bounds):
+    with pytest.raises((TypeError, ValueError), match="must be"):
+        search(bounds, depth=1)
+
+
+def test_a_summary_that_forgets_too_much_is_reported(monkeypatch):
+    monkeypatch.setattr(exhaustive, "summary", lambda machine: len(machine.attempts))
+    assert "different successors" in search(Bounds(faults=0), depth=2, lookahead=1).error
+
+
+@pytest.mark.slow
+def test_the_exact_search_reaches_the_same_states():
+    bounds = Bounds(masters=1, faults=0)
+    merged = search(bounds, depth=3)
+    exact = search(bounds, depth=3, lookahead=3)
+    assert (exact.error, exact.states) == ("", merged.states)
+    assert exact.steps > merged.steps

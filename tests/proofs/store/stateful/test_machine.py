@@ -1,0 +1,198 @@
+"""The packaged state machine passes on the store, and fails usefully on broken code."""
+
+import inspect
+import re
+from collections import Counter
+from contextlib import closing, nullcontext
+
+import pytest
+from click.testing import CliRunner
+from hypothesis import HealthCheck, Phase, settings
+from hypothesis.stateful import run_state_machine_as_test
+
+import find_injected_bugs
+from hammer2_oracle.conform.searching import BACKEND
+from hammer2_proofs import hunt_survivors
+from hammer2_proofs.store.stateful import __main__ as command
+from hammer2_proofs.store.stateful import scenarios
+from hammer2_proofs.store.stateful.injected_bugs import BUGS, Edit, injected, stored
+from hammer2_proofs.store.stateful.machine import ClusterMachine
+from hammer2_proofs.store.stateful.model import READ, Change, Model, Violation
+from hammer2_proofs.store.stateful.programs import Program, drawn
+from hammer2_proofs.store.stateful.scenarios import RULES
+from hammer2_proofs.store.stateful.simulator import scheduler, thresholds
+from hammer2_proofs.store.stateful.system import System
+from tests.support.paths import ROOT
+
+
+def without_the_last_sync():
+    return injected("no sync before the acknowledgement")
+
+
+def test_every_rule_is_drawn_with_all_its_arguments():
+    rules = {name for name in dir(System) if not name.startswith("_")} - {"finish", "close"}
+    assert rules == {*RULES} == {rule for seed in range(900) for rule, _ in drawn(seed).steps}
+    for rule, arguments in RULES.items():
+        assert [*inspect.signature(getattr(System, rule)).parameters][1:] == [*arguments]
+
+
+def test_every_situation_is_a_rule_of_the_machine():
+    rules = {rule.function.__name__ for rule in ClusterMachine.setup_state().rules}
+    assert rules == {situation.__name__ for situation in scenarios.ANYWHERE + scenarios.ON_A_NETWORK}
+
+
+def test_failure_carries_a_program_that_reproduces_it():
+    limits = settings(
+        phases=[Phase.generate],
+        database=None,
+        report_multiple_bugs=False,
+        stateful_step_count=ClusterMachine.rules_per_run,
+        backend=BACKEND,
+        suppress_health_check=[*HealthCheck],
+        deadline=None,
+    )
+    with without_the_last_sync():
+        with pytest.raises(Violation) as caught:
+            run_state_machine_as_test(ClusterMachine, settings=limits)
+        text = caught.value.__notes__[0]
+        program = find_injected_bugs.program_in(text)
+        assert text.strip() == f"# This program repeats the failure.\n{program}"
+        assert "system = System(masters=" in text
+        assert isinstance(program.failure(), Violation)
+    names = {}
+    exec(text, names)  # noqa: S102 - the program passes without the bug
+    names["system"].close()
+
+
+def test_exhaustive_search_reports_a_failure():
+    with without_the_last_sync():
+        result = CliRunner().invoke(command.main)
+    assert (result.exit_code, result.output.startswith("Reproduce with:")) == (1, True)
+
+
+@pytest.mark.parametrize(("lost", "status"), [(1, 0), (len(BUGS) // 2, 1)])
+def test_a_few_stored_programs_may_lose_their_bug_without_a_search(monkeypatch, lost, status):
+    monkeypatch.setattr(command, "is_still_exposed", lambda bug, _: bug not in [*BUGS][:lost])
+    result = CliRunner().invoke(command.main, ["--depth=0", "--runs=0", "--bugs"])
+    assert (result.exit_code, result.output.count("no longer exposes it")) == (status, lost)
+
+
+def test_a_livelock_is_a_failure_that_the_store_cannot_catch(monkeypatch):
+    with closing(System()) as system:
+        monkeypatch.setattr(scheduler, "MAX_TURNS", 5)
+        with pytest.raises(Violation, match="livelock"):
+            system.change("put", "aa")
+
+
+def test_the_failure_of_a_checker_is_not_taken_for_that_of_a_disk():
+    with closing(System()) as system:
+        system.world.events.written.listeners.append(lambda *_: 1 // 0)
+        with pytest.raises(ZeroDivisionError):
+            system.change("put", "aa")
+
+
+def test_an_excuse_expires_and_is_counted():
+    def strict_and_all(*steps):
+        counts = Counter()
+        assert Program((3, 0, 0), steps).outcome(len(steps) + 1, counts).error is None
+        return counts["strict changes"], counts["changes"]
+
+    put, failures = ("change", ("put", "aa")), [("fail", (node, "write")) for node in (0, 1)]
+    assert strict_and_all(failures[0], put, put) == (2, 2)
+    assert strict_and_all(*failures, put, ("recover", ()), ("idle", (1,)), put) == (1, 2)
+
+
+def test_small_thresholds_reach_the_store_and_are_taken_back():
+    from hammer2_cluster.store.files import file_data
+
+    usual = file_data.RUN_BLOCKS
+    with thresholds.applied({place: values[0] for place, values in thresholds.SMALL_VALUES.items()}):
+        assert file_data.RUN_BLOCKS == 1
+    assert usual == file_data.RUN_BLOCKS > 1
+
+
+@pytest.mark.parametrize("outcome", ["refused", "superseded", "lost"])
+def test_model_rejects_impossible_reads(outcome):
+    model, first, second = Model({}), Change(1, "put", "a", b"1"), Change(2, "put", "a", b"2")
+    model.begin(first)
+    (model.refused if outcome == "refused" else model.unknown)(first)
+    if outcome != "refused":
+        model.begin(second)
+        model.answered(second, succeeded=True)
+    with pytest.raises(Violation):
+        model.observed(({} if outcome == "lost" else {("", "a"): b"1"}).__eq__, outcome)
+
+
+@pytest.mark.slow
+def test_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
+    assert hunt_survivors.bad_day(2, 0) == ("", 2)
+    monkeypatch.setattr(System, "finish", lambda _: 1 // 0)
+    assert hunt_survivors.bad_day(2, 0)[0].startswith("ZeroDivisionError")
+
+
+def test_a_read_that_takes_time_may_see_any_moment_since_it_began():
+    for seen, is_possible in ((b"0", False), (b"1", True), (b"2", True)):
+        model, read = Model({("", "a"): b"0"}), Change(3, READ, "a", b"")
+        for change in (Change(1, "put", "a", b"1"), read, Change(2, "put", "a", b"2")):
+            model.begin(change)
+            if change is not read:
+                model.answered(change, succeeded=True)
+        with nullcontext() if is_possible else pytest.raises(Violation):
+            model.returned(read, {("", "a"): seen}.__eq__, seen)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(4))
+def test_a_seed_reproduces_a_run_to_the_byte(seed):
+    def outcome():
+        with closing(System(*(program := drawn(seed + 1, 8)).setup)) as system:
+            for rule, arguments in program.steps:
+                getattr(system, rule)(*arguments)
+            return system.site.scheduler.now, [disk.image.chunks for disk in system.world.disks()]
+
+    assert outcome() == outcome()
+
+
+def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_host():
+    direct = re.compile(r"\btime\.\w+\(|threading\.(Thread|R?Lock|Condition|Event)\(|urandom|uuid4")
+    package = ROOT / "impl" / "hammer2_cluster"
+    users = {str(file.relative_to(package)) for file in package.rglob("*.py") if direct.search(file.read_text())}
+    below_the_host = {"core/host.py", "store/network/sockets.py"}
+    of_service = {
+        "store/service.py",
+        "store/runners/threaded.py",
+        "store/replication/soft.py",
+        "store/device/delays.py",
+    }
+    assert users == below_the_host | of_service | {
+        "store/replication/engine.py"
+    }  # its mutex is never held during a wait
+
+
+def test_every_injected_bug_has_a_stored_program():
+    assert sorted(stored()) == sorted(BUGS)
+
+
+def test_a_bug_that_no_longer_fits_is_named(monkeypatch):
+    monkeypatch.setitem(BUGS, "stale", (Edit("hammer2_cluster.store.tree.flush:confirm", "no_such_name", "None"),))
+    with (
+        pytest.raises(ValueError, match=r"'stale' in injected_bugs.toml .*flush.confirm has 0 times"),
+        injected("stale"),
+    ):
+        pass
+
+
+@pytest.mark.parametrize("bug", BUGS)
+def test_edits_of_an_injected_bug_apply(bug):
+    with injected(bug):
+        pass
+
+
+def test_a_new_mount_does_not_wait_for_a_hung_image():
+    with closing(System(3, 0, 2, "local")) as system:
+        system.change("put", "aa")
+        system.slow_disk(2, 1000, hangs=True)
+        system.start(0, "put", "bb", 700, 30, timeout=0.0003)
+        system.change("put", "aa")
+        assert 1 < system.site.scheduler.now < 2
+        system.finish()

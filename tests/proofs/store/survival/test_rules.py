@@ -1,0 +1,77 @@
+"""The step ``survival`` refutes a store or a specification that lacks a rule for mounting or snapshots."""
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_cluster.store.replication import reclaim
+from hammer2_cluster.store.tree import making
+from hammer2_cluster.store.tree.volume_header import Generations
+from hammer2_proofs.store.schedules.injected_bugs import edited
+from hammer2_proofs.store.survival import __main__ as step
+from hammer2_proofs.store.survival import ablations, conformance
+from hammer2_proofs.store.survival.masters import Bounds, Exploration
+
+
+def refutation(part):
+    result = CliRunner().invoke(step.main, [part])
+    assert result.exit_code == 1, result.output
+    return result.output
+
+
+def without(edits):
+    function, _, old, new = edits[0]
+    return ablations.in_place(function, ablations.edited(function, old, new))
+
+
+@pytest.mark.slow
+def test_unsettled_choice_that_votes_is_refuted_by_a_run():
+    with without(ablations.MOUNTING):
+        output = refutation("mounting")
+        assert "lets a majority vote for a generation before 2" in Exploration(Bounds(3, 1, False)).refuting_run()
+    for line in ("prepare(): slots [2 0 1 1]", "mount(adopt)", "vote()", "breaks: votes never go back"):
+        assert line in output
+
+
+def test_slave_that_counts_as_a_holder_is_refuted_by_a_run():
+    with without(ablations.SNAPSHOTS):
+        output = refutation("snapshots")
+    assert "do_without(n = 0): masters [none], slaves [copy (counted)" in output
+    assert "breaks: acknowledged snapshots survive" in output
+
+
+@pytest.mark.slow
+def test_store_that_votes_with_an_unsettled_choice_is_refuted(monkeypatch):
+    monkeypatch.setattr(step, "_prove", lambda *_: None)
+    monkeypatch.setattr(making, "_unsettled_header", lambda _found, chosen: chosen)
+    assert "the store votes with generation" in refutation("mounting")
+
+
+@pytest.mark.slow
+def test_store_that_counts_slaves_is_refuted(monkeypatch):
+    monkeypatch.setattr(reclaim, "counts_as_holder", lambda n, full_node, _masters: n != full_node)
+    assert "1 do without a copy, and in the model 0" in refutation("snapshots")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "function", "old", "new"),
+    [
+        (reclaim.Reclaimer, "_is_spare", "may_do_without(holders, ", "may_do_without(holders + 1, "),
+        (reclaim, "_is_copy", "return (", "return root.key == other.key or ("),
+        (reclaim.Reclaimer, "_count_copies", "waiting[:1] == [steps.target]", "True"),
+    ],
+    ids=["one holder too many", "a reused label", "two nodes at once"],
+)
+def test_store_that_miscounts_the_holders_is_refuted(owner, function, old, new):
+    with edited(owner, function, ((old, new),)):
+        assert "do without a copy, and in the model" in next(filter(None, conformance.drops()))
+
+
+def test_store_that_undoes_a_counted_flush_is_refuted():
+    with edited(Generations, "current", (("tid > latest_tid", "tid >= latest_tid"),)):
+        assert "the store votes with generation" in next(filter(None, conformance.mounts()))
+
+
+def test_rule_that_gives_up_a_majority_is_refuted():
+    with without(ablations.PARTICIPATION):
+        assert "refuted: participation: a majority remains" in refutation("participation")
