@@ -141,6 +141,9 @@ def _conclusion(campaign: Campaign) -> Iterator[str]:
     ]
     if shares:
         yield f"fuzz: share of calls that had to succeed, because no fault permitted a failure: {', '.join(shares)}"
+    if whole_runs := campaign.counts.get("whole runs"):
+        share = campaign.counts.get("productive runs", 0) / whole_runs
+        yield f"fuzz: share of the runs of interleavings with at least two commits and two crashes: {share:.0%}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     if steps := sum(campaign.steps.values()):
         counts += f", steps per second: {steps / max(campaign.seconds, 0.1):,.0f}"

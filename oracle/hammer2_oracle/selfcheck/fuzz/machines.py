@@ -20,7 +20,7 @@ from unittest.mock import patch
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.core import decode_failure, encode_failure
-from hypothesis.errors import DidNotReproduce, InvalidArgument, UnsatisfiedAssumption
+from hypothesis.errors import DidNotReproduce, HypothesisException, InvalidArgument, UnsatisfiedAssumption
 from hypothesis.reporting import with_reporter
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
@@ -154,18 +154,24 @@ def _run(
     is_over: Callable[[int], bool],
     counts: Counter[str],
 ) -> None:
-    """Run a machine. It may set its own ``rules_per_run``, and keep ``counts`` of its own, with those of its steps."""
+    """Run a machine.
+
+    It may set its own ``rules_per_run``, keep ``counts`` of its own, with those of its steps, and offer a
+    ``shortened_error`` that improves on Hypothesis's shrinking.
+    """
     machine_class = resolve_name(MACHINES[name])
     passed = 0
     failed = False
+    latest: Any = None
     limits = settings(limits, stateful_step_count=getattr(machine_class, "rules_per_run", limits.stateful_step_count))
 
     def make() -> RuleBasedStateMachine:
+        nonlocal latest
         check_interrupts()
         if not failed and is_over(passed):
             raise _TurnOver
         restart_cpu_limit()
-        machine = machine_class()
+        machine = latest = machine_class()
         teardown = machine.teardown
         check_invariants = machine.check_invariants
 
@@ -196,7 +202,18 @@ def _run(
         return cast("RuleBasedStateMachine", machine)
 
     with insistent_interrupts() as check_interrupts, cpu_limit(RUN_CPU_SECONDS, EndlessLoopError):
-        run_state_machine_as_test(source(make), settings=limits)
+        try:
+            run_state_machine_as_test(source(make), settings=limits)
+        except (EndlessLoopError, HypothesisException):
+            raise
+        except Exception as error:
+            may_shorten = Phase.shrink in limits.phases and hasattr(latest, "shortened_error")
+            shorter = latest.shortened_error() if may_shorten else None
+            if shorter is None or shorter is error:
+                raise
+            for blob in filter(BLOB.fullmatch, error.__notes__):
+                shorter.add_note(blob)
+            raise shorter from None
 
 
 def _failure(name: str, error: Exception, fallback: str, printed: Sequence[str] = ()) -> Failure:

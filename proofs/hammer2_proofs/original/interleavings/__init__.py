@@ -1,10 +1,28 @@
-"""Lock, modify, unlock, fail, reconnect and resync on the reference cluster, in random order and in every order.
+"""Lock, modify, unlock, fail, reconnect and resync: in random order, and in every order.
 
-Start with ``machine``, which has the six rules and the invariants. ``exhaustive`` enumerates the same rules.
+Read ``subject``, ``rules`` and ``invariants`` first. Three subjects share them:
+
+- ``model``: the real operations over plain values, which ``fixed_point`` explores completely.
+- ``reference_subject``: the real engine, in random runs (``reference_machine``) and short sequences (``exhaustive``).
+- ``implementation_subject``: another implementation, in random runs (``implementation``).
 """
 
 from hammer2_proofs.original.interleavings.bounds import Bounds
 from hammer2_proofs.original.interleavings.exhaustive import SearchResult, search
-from hammer2_proofs.original.interleavings.machine import InterleavingMachine
+from hammer2_proofs.original.interleavings.implementation import ImplementationMachine, Report, check_implementation
+from hammer2_proofs.original.interleavings.implementation_subject import Implementation, Refused
+from hammer2_proofs.original.interleavings.machine import Machine
+from hammer2_proofs.original.interleavings.reference_machine import InterleavingMachine
 
-__all__ = ["Bounds", "InterleavingMachine", "SearchResult", "search"]
+__all__ = [
+    "Bounds",
+    "Implementation",
+    "ImplementationMachine",
+    "InterleavingMachine",
+    "Machine",
+    "Refused",
+    "Report",
+    "SearchResult",
+    "check_implementation",
+    "search",
+]

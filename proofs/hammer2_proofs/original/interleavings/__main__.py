@@ -1,72 +1,140 @@
 """Check lock, modify, unlock, fail, reconnect and resync in every order. This is a step of `make verify`."""
 
-# The search merges runs whose states have equal summaries, and continues only one of them. That equal summaries have
-# equal futures is not proved, so the deep plans check it with a ``lookahead``.
-
+import gc
 import sys
+from collections import Counter
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 import click
 
-from hammer2_proofs.original.interleavings import Bounds, search
+from hammer2_proofs.original.interleavings import repairs
+from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
+from hammer2_proofs.original.interleavings.model.values import World
+from hammer2_proofs.original.interleavings.prepared import PREPARED
 from hammer2_proofs.support.status import ExitStatus
 
+COMMAND: Final = "python -m hammer2_proofs.original.interleavings"
 
-class Plan(NamedTuple):
-    """The arguments of one search."""
 
-    bounds: Bounds
+class Refuted(Exception):
+    """A part has failed. The message is its report."""
+
+
+class Explore(NamedTuple):
+    """The fixed point of a world."""
+
+    world: World
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        result = explore(self.world)
+        totals.update(worlds=1, states=len(result.points))
+        print(f"model, {self.world}: {result}", flush=True)
+
+
+class Replay(NamedTuple):
+    """Every sequence on the real engine, from each prepared state."""
+
     depth: int
-    """The most steps in a run."""
-    lookahead: int = 0
 
-    def __str__(self) -> str:
-        bounds = self.bounds
-        inside = f" or during {'/'.join(bounds.phases)}" if bounds.phases else ""
-        merging = "; exact" if self.lookahead == self.depth else "; every merge checked"
-        return (
-            f"{bounds.masters} masters, {bounds.clients} clients, writes: {bounds.writes}, "
-            f"faults: {bounds.faults} between steps{inside}{merging if self.lookahead else ''}"
-        )
+    def run(self, totals: Counter[str]) -> None:
+        """Print the results, and replace those of a lower depth in the totals."""
+        totals["depth"], totals["runs"] = self.depth, 0
+        for prepared in PREPARED:
+            result = prepared.search(self.depth)
+            if result.error:
+                raise Refuted(f"{result.program}\n\nreal engine, from {prepared.name}: {result.error}")
+            totals["runs"] += result.states
+            print(f"real engine, from {prepared.name}: {result}", flush=True)
 
 
-STANDARD: Final = (Plan(Bounds(phases=("reply",)), depth=6),)
-DEEP: Final = (
-    Plan(Bounds(phases=()), depth=4, lookahead=4),
-    Plan(Bounds(phases=()), depth=5, lookahead=1),
-    Plan(Bounds(writes=2, faults=2, phases=()), depth=6),
+class CompareRenumbering(NamedTuple):
+    """The same world with and without renumbering."""
+
+    world: World
+
+    def run(self, _totals: Counter[str]) -> None:
+        """Print the result."""
+        print(f"model, {self.world}: {compare_without_renumbering(self.world)}", flush=True)
+
+
+class RemoveRepairs:
+    """The traces in the manual's table of repairs."""
+
+    def run(self, _totals: Counter[str]) -> None:
+        """Print the result."""
+        if outdated := repairs.outdated():
+            raise Refuted(f"the traces without {', '.join(outdated)} have changed; store them with --write-repairs")
+        detections = repairs.stored().values()
+        print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
+
+
+Part = Explore | Replay | CompareRenumbering | RemoveRepairs
+
+# The cheap parts come first, so that most bugs show within seconds.
+STANDARD: Final[Sequence[Part]] = (
+    Explore(World("MM")),
+    Explore(World("SMMM", clients=1, writes=1, faults=2)),
+    Replay(depth=1),
+    *map(Explore, repairs.SMALL_WORLDS.values()),
+    Explore(World("MMMM", writes=1, faults=2)),
+    Replay(depth=2),
+    Explore(World("SMMM", writes=2, faults=2)),
+    Explore(World("MMM")),
+)
+DEEP: Final[Sequence[Part]] = (
+    CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
+    RemoveRepairs(),
+    Explore(World("MMM", writes=2, faults=2, all_routes=True)),
+    Explore(World("MMM", half_copies=True)),
+    Replay(depth=3),
 )
 
 
-def finds_the_originals_assertion() -> bool:
-    """Search the original's semantics, which shows that the search can fail."""
-    result = search(Bounds(faults=2, phases=()), "original", depth=4)
-    print(f"the original, which must fail at L1274: {result}", flush=True)
-    return "L1274" in result.error
+def summary(totals: Counter[str]) -> str:
+    """Return the last line of a run that has passed."""
+    results = []
+    if totals["worlds"]:
+        results.append(f"{totals['worlds']} fixed points with {totals['states']:,} states, where commit and copy are a model")
+    if totals["runs"]:
+        results.append(f"the real commit and copy in {totals['runs']:,} runs, to depth {totals['depth']} from prepared states")
+    return "; ".join(results) or "passed"
 
 
-def holds(plan: Plan) -> bool:
-    """Run a search with all repairs, and print its result."""
-    result = search(plan.bounds, depth=plan.depth, lookahead=plan.lookahead)
-    if result.error:
-        print(f"Reproduce with:\n{result.program}\n")
-    print(f"{plan}: {result.error or result}", flush=True)
-    return not result.error
+def verify(*, deep: bool, only: int | None) -> ExitStatus:
+    """Run the parts in order, until one fails."""
+    parts = dict(enumerate(DEEP if deep else STANDARD, start=1))
+    if only is not None and only not in parts:
+        raise click.BadParameter(f"the parts are 1 to {len(parts)}", param_hint="--part")
+    totals = Counter[str]()
+    for number in parts if only is None else [only]:
+        try:
+            parts[number].run(totals)
+        except (Counterexample, Refuted) as failure:
+            print(failure.report() if isinstance(failure, Counterexample) else failure)
+            print(f"Reproduce with: {COMMAND}{' --deep' if deep else ''} --part {number}")
+            return ExitStatus.DIFFER
+    print(summary(totals))
+    return ExitStatus.AGREE
 
 
 @click.command(help=__doc__)
 @click.option("--deep", is_flag=True, help="Run the larger searches, and the checks of the search itself, instead.")
-def main(deep: bool) -> None:
-    """Exit with status 1 at the first search that does not end as expected."""
+@click.option("--part", type=int, help="Run only the part of this number.")
+@click.option("--write-repairs", is_flag=True, help="Store a shortest trace for each missing repair instead.")
+def main(deep: bool, part: int | None, write_repairs: bool) -> None:
+    """Exit with status 1 at the first part that fails."""
     try:
-        if deep and not finds_the_originals_assertion():
-            sys.exit(ExitStatus.DIFFER)
-        if not all(map(holds, DEEP if deep else STANDARD)):
-            sys.exit(ExitStatus.DIFFER)
+        if write_repairs:
+            repairs.store()
+        else:
+            sys.exit(verify(deep=deep, only=part))
     except KeyboardInterrupt:
         print("interleavings: interrupted")
         sys.exit(ExitStatus.UNDECIDED)
 
 
 if __name__ == "__main__":
+    gc.set_threshold(50_000)  # the states are many small tuples, and none of them is garbage
     main()

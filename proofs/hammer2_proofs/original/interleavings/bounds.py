@@ -2,12 +2,12 @@
 
 from typing import Final, NamedTuple
 
-from hypothesis import strategies as st
-
 from hammer2_cluster.reference import Phase
 from hammer2_cluster.reference.arguments import check_number, phase_named
+from hammer2_proofs.original.interleavings.subject import Feature
 
 MAX_STEPS: Final = 1000
+EXTRAS: Final = tuple(map(str, (Feature.SIZES, Feature.ENTRIES, Feature.ROLLBACK, Feature.RESTART)))
 
 
 class Bounds(NamedTuple):
@@ -19,11 +19,13 @@ class Bounds(NamedTuple):
     soft_slaves: int = 0
     clients: int = 2
     writes: int = 1
-    """The most ``modify`` steps."""
+    """The most steps that change the file or the directory."""
     faults: int = 1
-    """The most ``fail`` steps."""
+    """The most ``fail`` and ``restart`` steps."""
     phases: tuple[str, ...] = tuple(map(str, Phase))
     """The phases of its own work at which a node may fail. It may always fail between two steps."""
+    extras: tuple[str, ...] = ()
+    """The steps beyond the six basic rules: any of "sizes", "entries", "rollback" and "restart"."""
 
     def __repr__(self) -> str:
         changed = [f"{name}={value!r}" for name, value in self._asdict().items() if value != self._field_defaults[name]]
@@ -40,19 +42,5 @@ def check_bounds(bounds: object) -> None:
         raise TypeError(f"phases must be a tuple of names, not {bounds.phases!r}")
     for name in bounds.phases:
         phase_named(name)
-
-
-def drawn_bounds() -> st.SearchStrategy[Bounds]:
-    """Draw clusters with all member types. Failures shrink towards three masters alone."""
-    rarely_one = st.sampled_from([0, 0, 0, 1])
-    return st.builds(
-        Bounds,
-        masters=st.sampled_from([3, 3, 3, 2, 4, 5, 1]),
-        slaves=rarely_one,
-        soft_masters=rarely_one,
-        soft_slaves=rarely_one,
-        clients=st.sampled_from([2, 3]),
-        writes=st.just(20),
-        faults=st.just(10),
-        phases=st.just(Bounds().phases),
-    )
+    if type(bounds.extras) not in (tuple, list) or any(extra not in EXTRAS for extra in bounds.extras):
+        raise ValueError(f"extras must be a tuple of names from {EXTRAS}, not {bounds.extras!r}")

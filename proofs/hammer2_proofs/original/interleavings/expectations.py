@@ -1,38 +1,90 @@
-"""The results that the clients may expect, given the answers that they have had. No code under test reads this."""
+"""The contents that the clients may expect, given only the answers that they have had.
 
-from dataclasses import dataclass, field
+The specification of the file, and that of the directory, is a register with atomic writes.
+"""
 
-from hammer2_cluster.reference import LockedFile
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+from hammer2_proofs.original.interleavings.subject import Answer, Content, Feature, Reply, Target
+from hammer2_spec.transition_system import replaced
 
 
-@dataclass
-class Attempt:
+class Attempt(NamedTuple):
     """One client's way from lock to unlock."""
 
-    file: LockedFile
-    reliable_masters: set[int]
-    """The masters that were in sync when the lock was requested or granted, and have not failed since."""
-    granted_at: int | None = None
-    """The number of the step that has granted the lock."""
-    written: bytes | None = None
-    """The data of its last successful ``modify``."""
+    target: Target
+    read: Content
+    written: Content = None
+
+    @property
+    def content(self) -> Content:
+        """The content that the lock must show."""
+        return self.read if self.written is None else self.written
 
 
-@dataclass
-class Contents:
-    """A register with atomic writes, as the specification of the file."""
+class Register(NamedTuple):
+    """The legal contents of one target."""
 
-    possible: set[bytes] = field(default_factory=lambda: {b""})
-    """The last data that was acknowledged or read, and that of each later write whose outcome is unknown."""
-    submitted: set[bytes] = field(default_factory=lambda: {b""})
-    """All data whose commit has begun."""
+    possible: tuple[Content, ...]
+    """The last content that was acknowledged or read, and then that of each later write of unknown outcome."""
+    submitted: frozenset[Content]
+    """Every content whose commit has begun."""
 
-    def submit(self, data: bytes) -> None:
-        """Note that a commit begins. It may take effect even if it is never acknowledged."""
-        self.submitted.add(data)
-        self.possible.add(data)
+    def after_read(self, content: Content, *, is_final: bool) -> "Register":
+        """A read rules out all older contents. An impossible content is left to the invariants."""
+        if content not in self.possible:
+            return self
+        possible = (content,) if is_final else self.possible[self.possible.index(content) :]
+        return Register(possible, self.submitted)
 
-    def confirm(self, data: bytes) -> None:
-        """Note that a client has read this data, or had it acknowledged. Impossible data is left to the invariants."""
-        if data in self.possible:
-            self.possible = {data}
+    def after_commit(self, attempt: Attempt, *, is_acknowledged: bool) -> "Register":
+        """A commit may take effect even without an acknowledgement, unless another write has overtaken it."""
+        submitted = self.submitted | {attempt.written}
+        if is_acknowledged:
+            return Register((attempt.written,), submitted)
+        if attempt.read in self.possible:
+            return Register((*self.possible, attempt.written), submitted)
+        return Register(self.possible, submitted)
+
+
+class Expectations(NamedTuple):
+    """A summary of all answers so far."""
+
+    registers: tuple[Register, ...]
+    """By Target."""
+    attempts: tuple[Attempt | None, ...]
+    """By client."""
+
+    @classmethod
+    def at_start(cls, contents: Iterable[Content], clients: int) -> "Expectations":
+        """Return the expectations of a new cluster."""
+        return cls(tuple(Register((content,), frozenset({content})) for content in contents), (None,) * clients)
+
+    def acknowledged_change(self, answer: Answer) -> Attempt | None:
+        """Return the attempt that an answer acknowledges, if it has changed anything."""
+        if answer.reply is not Reply.ACKNOWLEDGED or answer.client is None:
+            return None
+        attempt = self.attempts[answer.client]
+        return attempt if attempt and attempt.written is not None else None
+
+    def after(self, answer: Answer, features: Collection[Feature]) -> "Expectations":
+        """Return the expectations after one more answer."""
+        if answer.client is None:
+            return self
+        register = self.registers[answer.target]
+        attempt = self.attempts[answer.client]
+        match answer.reply:
+            case Reply.GRANTED:
+                register = register.after_read(answer.content, is_final=Feature.FINAL_READS in features)
+                attempt = Attempt(answer.target, answer.content)
+            case Reply.MODIFIED if attempt:
+                attempt = attempt._replace(written=answer.content)
+            case Reply.ACKNOWLEDGED | Reply.UNKNOWN if attempt and attempt.written is not None:
+                register = register.after_commit(attempt, is_acknowledged=answer.reply is Reply.ACKNOWLEDGED)
+                attempt = None
+            case _:
+                attempt = None
+        return Expectations(
+            replaced(self.registers, answer.target, register), replaced(self.attempts, answer.client, attempt)
+        )

@@ -1,85 +1,73 @@
-"""Hypothesis rules whose arguments come from short lists, so that they can be drawn and also enumerated.
+"""The rules: which steps can be taken in a state.
 
-A Hypothesis strategy cannot list its values. ``finite_rule`` therefore takes, for each argument, a function that lists
-them, and derives the strategy and the precondition from it. Random testing and exhaustive search thus share one
-definition of the rules. Each call is recorded, so that a failure can be printed as a program.
+Every argument comes from a short list. Hypothesis draws from these lists, and both searches enumerate them.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import wraps
+from collections.abc import Iterator, Sequence
 from itertools import product
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Final, NamedTuple
 
-from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
+from hammer2_cluster.reference import NodeState
+from hammer2_proofs.original.interleavings.subject import Feature, Observation, Step, Target
+from hammer2_spec.vocabulary import EMBEDDED_BYTES
 
-Method = TypeVar("Method", bound=Callable[..., None])
-Choices = Callable[[Any], Sequence[object]]
-"""Returns the values that an argument may take in the machine's present state."""
+Choices = dict[str, Sequence[object]]
+"""The values that each argument of a rule may take. The simplest value comes first."""
 
-
-class Step(NamedTuple):
-    """One call of a rule."""
-
-    rule: str
-    arguments: tuple[tuple[str, object], ...]
-
-    def __str__(self) -> str:
-        return f"{self.rule}({', '.join(f'{name}={value!r}' for name, value in self.arguments)})"
+WRITES: Final = ("modify", "create", "delete", "rename")
+FAULTS: Final = ("fail", "restart")
+SIZES: Final = (None, 0, 1, 65, 300, EMBEDDED_BYTES)
+ENTRIES_AT_ONCE: Final = (1, 2, 9)
+"""Nine entries do not fit into an inode's block table, so they need an indirect block."""
 
 
-def finite_rule(**choices: Choices) -> Callable[[Method], Method]:
-    """Declare a Hypothesis rule, which is enabled while each of its arguments has a choice."""
+class Limits(NamedTuple):
+    """The part of a run's bounds that is still open."""
 
-    def is_enabled(machine: FiniteMachine) -> bool:
-        return all(values(machine) for values in choices.values())
-
-    def decorate(method: Method) -> Method:
-        @wraps(method)
-        def recorded(machine: FiniteMachine, *positional: object, **named: object) -> None:
-            arguments = dict(zip(choices, positional, strict=False)) | named
-            in_order = tuple((name, arguments[name]) for name in choices if name in arguments)
-            machine.steps.append(Step(method.__name__, in_order))
-            method(machine, *positional, **named)
-            machine.observe()
-
-        vars(recorded)["choices"] = choices
-        strategies: dict[str, Any] = {
-            name: st.runner().map(values).flatmap(st.sampled_from) for name, values in choices.items()
-        }
-        as_rule: Callable[..., Any] = rule(**strategies)
-        return cast("Method", precondition(is_enabled)(as_rule(recorded)))
-
-    return decorate
+    clients: int
+    features: frozenset[Feature]
+    may_write: bool
+    may_fail: bool
+    phases: tuple[str, ...] = ()
 
 
-class FiniteMachine(RuleBasedStateMachine):
-    """A state machine of finite rules, which a search can drive as Hypothesis does."""
+def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
+    """Return the rules that have a choice for each of their arguments."""
+    features = limits.features
+    busy_clients = [lock.client for lock in seen.locks]
+    idle_clients = [client for client in range(limits.clients) if client not in busy_clients]
+    exclusive = [lock for lock in seen.held_locks if not lock.shared]
+    halfway = [False, True] if Feature.HALF_COPIES in features else [False]
+    running_nodes = seen.nodes_in(NodeState.IN_SYNC, NodeState.OUT_OF_SYNC, NodeState.RESYNCING)
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.steps: list[Step] = []
-        """The steps so far."""
+    rules: dict[str, Choices] = {
+        "fail": {"node": running_nodes, "during": [None, *limits.phases]},
+        "lock": {"client": idle_clients, "shared": [False, True] if Feature.SHARED_LOCKS in features else [False]},
+        "modify": {"client": [lock.client for lock in exclusive if lock.target is Target.FILE]},
+        "reconnect": {"node": seen.nodes_in(NodeState.FAILED)},
+        "resync": {"node": seen.lagging_nodes, "halfway": halfway},
+        "unlock": {"client": busy_clients},
+    }
+    if Feature.SIZES in features:
+        rules["modify"]["size"] = SIZES
+    if Feature.ENTRIES in features:
+        directories = [lock for lock in exclusive if lock.target is Target.DIRECTORY]
+        with_entries = [lock.client for lock in directories if lock.content]
+        rules["lock_directory"] = rules["lock"]
+        rules["create"] = {"client": [lock.client for lock in directories], "entries": ENTRIES_AT_ONCE}
+        rules["delete"] = {"client": with_entries, "entries": ENTRIES_AT_ONCE}
+        rules["rename"] = {"client": with_entries}
+    if Feature.ROLLBACK in features:
+        rules["rollback"] = {"client": [lock.client for lock in exclusive]}
+    if Feature.RESTART in features:
+        rules["restart"] = {}
 
-    def observe(self) -> None:
-        """Take note of the effects of a step, before the invariants are checked."""
+    used_up = (() if limits.may_write else WRITES) + (() if limits.may_fail else FAULTS)
+    return {rule: choices for rule, choices in rules.items() if rule not in used_up and all(choices.values())}
 
-    def enabled_steps(self) -> Iterator[Step]:
-        """Yield every step that Hypothesis could draw next."""
-        for declared in self.rules:
-            choices: Mapping[str, Choices] = declared.function.choices
-            for values in product(*(values_of(self) for values_of in choices.values())):
-                yield Step(declared.function.__name__, tuple(zip(choices, values, strict=True)))
 
-    def take(self, step: Step) -> None:
-        """Call a rule."""
-        getattr(self, step.rule)(**dict(step.arguments))
-
-    def check(self) -> None:
-        """Check all invariants. Raises AssertionError, with the name of the first one that is violated."""
-        for declared in self.invariants:
-            try:
-                declared.function(self)
-            except AssertionError as violation:
-                violation.args = (f"{declared.function.__name__} is violated: {violation}",)
-                raise
+def enabled_steps(seen: Observation, limits: Limits) -> Iterator[Step]:
+    """Yield each enabled rule with each combination of its arguments."""
+    for rule, choices in enabled_rules(seen, limits).items():
+        for values in product(*choices.values()):
+            yield Step(rule, tuple(zip(choices, values, strict=True)))

@@ -1,0 +1,55 @@
+"""A failing run, and the removal of its needless steps."""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
+
+from hammer2_proofs.original.interleavings.subject import Step
+
+
+class Failure(NamedTuple):
+    """A run that has violated an invariant or a contract, or has crashed."""
+
+    error: BaseException
+    steps: tuple[Step, ...]
+    program: str
+
+    @property
+    def kind(self) -> tuple[type, str]:
+        """The type of the error, and the part of its message that names the invariant or contract."""
+        return type(self.error), str(self.error).partition(":")[0]
+
+    def annotated(self) -> BaseException:
+        """Attach the program to the error, and return the error."""
+        note = f"\n# This program repeats the failure.\n{self.program}\n"
+        if note not in getattr(self.error, "__notes__", ()):
+            self.error.add_note(note)
+        return self.error
+
+
+def shortened(failure: Failure, replay: Callable[[Sequence[Step]], object]) -> Failure:
+    """Leave out one step, or two neighbours, for as long as the run still fails in the same way.
+
+    Hypothesis rarely removes steps that belong together. Here, a lock takes its modify and its unlock with it, because
+    ``replay`` skips the steps that are no longer enabled.
+    """
+    start = None
+    while failure is not start:
+        start = failure
+        for position in reversed(range(len(start.steps))):
+            for steps in _simplifications(failure.steps, position):
+                result = replay(steps)
+                if isinstance(result, Failure) and result.kind == failure.kind:
+                    failure = result
+                    break
+    return failure
+
+
+def _simplifications(steps: tuple[Step, ...], position: int) -> Iterator[tuple[Step, ...]]:
+    if position >= len(steps):
+        return
+    before, step, after = steps[:position], steps[position], steps[position + 1 :]
+    yield before + after
+    yield before + after[1:]
+    arguments = dict(step.arguments)
+    if arguments.get("size") is not None:  # the text of a plain write is easier to read
+        yield (*before, Step.of("modify", client=arguments["client"], size=None), *after)

@@ -1,0 +1,203 @@
+"""Another implementation as a subject.
+
+It only has to answer calls, so this module keeps the books: which clients hold a lock, and which nodes are sound. Where
+designs may differ, the books favour the implementation.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, Final, Protocol
+
+from hammer2_cluster import UnknownOutcomeError
+from hammer2_cluster.reference import Decision, NodeState
+from hammer2_proofs.original.interleavings.subject import (
+    Answer,
+    Feature,
+    Lock,
+    Member,
+    Node,
+    Observation,
+    Reply,
+    Step,
+    Vote,
+)
+from hammer2_spec.vocabulary import PfsType
+
+REQUIRED_METHODS: Final = ("lock", "modify", "unlock", "fail", "reconnect", "resync")
+OPTIONAL_METHODS: Final = (
+    Feature.SHARED_LOCKS,
+    Feature.ROLLBACK,
+    Feature.RESTART,
+    Feature.DISKS,
+    Feature.VOTES,
+    Feature.LEAKS,
+)
+
+
+class Refused(Exception):
+    """An implementation declines a call. The client's lock has ended, and its changes never take effect."""
+
+
+class Implementation(Protocol):
+    """A replicated file that starts empty. Clients and nodes are numbered from 0, and no call waits.
+
+    The how-to "Test a design in pytest" lists the optional methods.
+    """
+
+    def lock(self, client: int, /) -> bytes:
+        """Lock the file exclusively, and return its content. May raise Refused."""
+
+    def modify(self, client: int, data: bytes, /) -> object:
+        """Replace the content under the lock. May raise Refused."""
+
+    def unlock(self, client: int, /) -> object:
+        """Commit, and release the lock. May raise Refused or UnknownOutcomeError."""
+
+    def fail(self, node: int, /) -> object:
+        """Crash a node."""
+
+    def reconnect(self, node: int, /) -> object:
+        """Restart a failed node."""
+
+    def resync(self, node: int, /) -> object:
+        """Bring a node up to date. May raise Refused."""
+
+
+class ImplementationSubject:
+    """Drives an Implementation. It offers a feature by having the method of that name."""
+
+    def __init__(self, implementation: Implementation, masters: int) -> None:
+        if missing := [name for name in REQUIRED_METHODS if not _has_method(implementation, name)]:
+            raise TypeError(f"{type(implementation).__name__} must have the methods {', '.join(missing)}")
+        optional = {feature for feature in OPTIONAL_METHODS if _has_method(implementation, feature)}
+        if Feature.VOTES in optional and Feature.DISKS not in optional:
+            raise TypeError(f"{type(implementation).__name__} has the method vote, so it must have disk too")
+        self.offers = frozenset({Feature.SIZES, *optional})
+        self._implementation: Final[Any] = implementation
+        self._refusals: Final = (Refused, *getattr(implementation, "refusals", ()))
+        self._masters: Final = masters
+        self._locks: Final[dict[int, Lock]] = {}
+        self._running: Final = set(range(masters))
+        self._sound: Final = set(range(masters))
+        """The nodes that have met no fault since they were last known to be up to date."""
+        self._just_resynced: int | None = None
+
+    def take(self, step: Step) -> Sequence[Answer]:
+        """See ``Subject``."""
+        arguments = dict(step.arguments)
+        client = arguments.get("client")
+        sound_masters = self._masters_that_must_serve(client)
+        self._just_resynced = None
+        try:
+            answers: list[Answer] = getattr(self, f"_{step.rule}")(**arguments)
+        except (UnknownOutcomeError, *self._refusals) as error:
+            if step.rule in ("fail", "reconnect", "restart"):
+                raise
+            if client is not None:
+                self._locks.pop(client, None)
+            if isinstance(error, UnknownOutcomeError):
+                self._sound.clear()
+                return [Answer(Reply.UNKNOWN, client, sound_masters=sound_masters)]
+            return [Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
+        return answers
+
+    def observe(self) -> Observation:
+        """See ``Subject``."""
+        nodes = tuple(map(self._node, range(self._masters)))
+        seen = Observation(nodes, tuple(self._locks[client] for client in sorted(self._locks)))
+        if Feature.VOTES in self.offers:
+            members = tuple(Member(node, PfsType.MASTER, nodes[node].tid) for node in sorted(self._running))
+            quorum, focus, flags = self._implementation.vote()
+            decision = Decision(tuple(quorum), focus, tuple(flags))
+            seen = replace(seen, root_votes=(Vote(self._masters, members, decision),))
+        if Feature.LEAKS in self.offers:
+            seen = replace(seen, leaks=tuple(self._implementation.leaks()))
+        return seen
+
+    def cancel_planned_faults(self) -> None:
+        """Do nothing: its nodes fail only between steps."""
+
+    def close(self) -> None:
+        """See ``Subject``."""
+        if _has_method(self._implementation, "close"):
+            self._implementation.close()
+
+    # ---- the rules
+
+    def _lock(self, client: int, shared: bool) -> list[Answer]:
+        content = self._implementation.lock_shared(client) if shared else self._implementation.lock(client)
+        self._locks[client] = Lock(client, shared, frozenset(self._running))
+        return [Answer(Reply.GRANTED, client, _as_content(content, "lock"))]
+
+    def _modify(self, client: int, data: bytes) -> list[Answer]:
+        self._implementation.modify(client, data)
+        return [Answer(Reply.MODIFIED, client, data)]
+
+    def _unlock(self, client: int) -> list[Answer]:
+        del self._locks[client]
+        self._implementation.unlock(client)
+        return [Answer(Reply.ACKNOWLEDGED, client)]
+
+    def _rollback(self, client: int) -> list[Answer]:
+        del self._locks[client]
+        self._implementation.rollback(client)
+        return [Answer(Reply.RELEASED, client)]
+
+    def _fail(self, node: int, during: None) -> list[Answer]:  # noqa: ARG002 - it has no phases
+        self._implementation.fail(node)
+        self._running.discard(node)
+        self._sound.discard(node)
+        for client, lock in self._locks.items():  # any node may be the one that a lock depends on
+            self._locks[client] = lock._replace(nodes=frozenset())
+        return []
+
+    def _reconnect(self, node: int) -> list[Answer]:
+        self._implementation.reconnect(node)
+        self._running.add(node)
+        return []
+
+    def _resync(self, node: int, halfway: bool) -> list[Answer]:  # noqa: ARG002 - its copies take one step
+        self._implementation.resync(node)
+        if not self._locks:  # the commit of an earlier lock may leave the node out
+            self._sound.add(node)
+            self._just_resynced = node
+        return []
+
+    def _restart(self) -> list[Answer]:
+        self._implementation.restart()
+        answers = [Answer(Reply.RELEASED, client) for client in self._locks]
+        self._locks.clear()
+        self._sound.clear()
+        return answers
+
+    # ---- the books
+
+    def _masters_that_must_serve(self, client: int | None) -> frozenset[int]:
+        if any(other != client for other in self._locks):
+            return frozenset()
+        if client in self._locks:
+            return self._locks[client].nodes & self._sound
+        return frozenset(self._sound)
+
+    def _node(self, number: int) -> Node:
+        if number not in self._running:
+            state = NodeState.FAILED
+        elif number in self._sound:
+            state = NodeState.IN_SYNC
+        else:
+            state = NodeState.OUT_OF_SYNC
+        if Feature.DISKS not in self.offers:
+            return Node(PfsType.MASTER, state)
+        tid, content = self._implementation.disk(number)
+        # A design may write to a bare majority, so only a resync promises that a given node is up to date.
+        return Node(PfsType.MASTER, state, tid, (_as_content(content, "disk"),), may_lag=number != self._just_resynced)
+
+
+def _has_method(implementation: object, name: str) -> bool:
+    return callable(getattr(implementation, name, None))
+
+
+def _as_content(content: object, method: str) -> bytes:
+    if not isinstance(content, bytes | bytearray):
+        raise TypeError(f"{method} must return the content as bytes, not {type(content).__name__}")
+    return bytes(content)

@@ -1,0 +1,242 @@
+"""The invariants of every subject. Each yields a sentence for each violation that it finds."""
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import lru_cache
+from itertools import combinations
+from typing import Final, NamedTuple, TypeVar
+
+from hammer2_cluster.reference import NodeState
+from hammer2_proofs.original.interleavings.expectations import Expectations
+from hammer2_proofs.original.interleavings.subject import Answer, Feature, Member, Observation, Reply, Vote, majority_of
+from hammer2_spec.vocabulary import PfsType
+
+Checked = TypeVar("Checked")
+
+
+class Situation(NamedTuple):
+    """The result of one step."""
+
+    seen: Observation
+    expected: Expectations
+    answers: Sequence[tuple[Answer, Expectations]] = ()
+    """The answers of the step, each with the expectations just before it."""
+    running_before: Sequence[int] = ()
+    """The masters that were up when the step began."""
+
+    def after(self, answers: Sequence[Answer], seen: Observation, features: frozenset[Feature]) -> "Situation":
+        """Return the situation after the next step."""
+        expected = self.expected
+        history = []
+        for answer in answers:
+            history.append((answer, expected))
+            expected = expected.after(answer, features)
+        return Situation(seen, expected, history, self.seen.running_masters)
+
+    @property
+    def majority(self) -> int:
+        """The number of masters in a quorum."""
+        return majority_of(len(self.seen.masters))
+
+    @property
+    def votes(self) -> list[Vote]:
+        """The votes of all locks, and those outside any lock."""
+        return [*(lock.vote for lock in self.seen.locks if lock.vote), *self.seen.root_votes]
+
+
+# ---- the invariants of a vote
+
+
+def quorum_of(vote: Vote) -> list[Member]:
+    """Return the masters without an error that share a tid, if they are a majority of all masters."""
+    voters = [member for member in vote.members if member.type == PfsType.MASTER and not member.has_error]
+    for candidate in voters:
+        agreeing = [member for member in voters if member.tid == candidate.tid]
+        if len(agreeing) >= majority_of(vote.masters):
+            return agreeing
+    return []
+
+
+def _candidates_for_focus(vote: Vote) -> list[Member]:
+    """The best soft master takes precedence, then the best soft slave, and then the quorum."""
+    for soft_type in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
+        ranks = {member: (not member.has_error, member.tid) for member in vote.members if member.type == soft_type}
+        if ranks:
+            return [member for member, rank in ranks.items() if rank == max(ranks.values())]
+    return quorum_of(vote)
+
+
+def the_focus_is_at_the_quorums_tid(vote: Vote) -> Iterator[str]:
+    """A vote finds a quorum exactly if there is one, and focuses on one of its masters or on a soft member."""
+    quorum = [member.node for member in quorum_of(vote)]
+    if sorted(vote.decision.quorum) != quorum:
+        yield f"masters {sorted(vote.decision.quorum)} of {vote.masters} count as the quorum, expected {quorum}"
+    candidates = [member.node for member in _candidates_for_focus(vote)]
+    if vote.decision.focus not in (candidates or [None]):
+        yield f"the focus is {vote.decision.focus}, but the nodes that qualify are {candidates}"
+
+
+def the_flags_match_the_vote(vote: Vote) -> Iterator[str]:
+    """A vote grants exactly the access that its focus allows, and reports exactly whether members lag."""
+    quorum = quorum_of(vote)
+    quorum_tid = quorum[0].tid if quorum else None
+    focus_types = {member.type for member in _candidates_for_focus(vote) if not member.has_error}
+    lagging_types = {member.type for member in vote.members if member.has_error or member.tid != quorum_tid}
+    expected = {
+        "RDHARD": PfsType.MASTER in focus_types,
+        "WRHARD": PfsType.MASTER in focus_types,
+        "RDSOFT": PfsType.SOFT_MASTER in focus_types or PfsType.SOFT_SLAVE in focus_types,
+        "WRSOFT": PfsType.SOFT_MASTER in focus_types,
+        "MSYNCED": PfsType.MASTER not in lagging_types,
+        "SSYNCED": PfsType.SLAVE not in lagging_types,
+    }
+    for flag, is_expected in expected.items():
+        if (flag in vote.decision.flags) != is_expected:
+            yield f"{flag} is {'missing' if is_expected else 'set'} with the quorum {list(vote.decision.quorum)}"
+
+
+# ---- the invariants of the answers and locks
+
+
+def an_exclusive_lock_excludes(now: Situation) -> Iterator[str]:
+    """No node grants an exclusive lock together with another, and no commit overwrites a write that it did not see."""
+    for one, other in combinations(now.seen.held_locks, 2):
+        both = one.nodes & other.nodes
+        if both and one.target is other.target and not (one.shared and other.shared):
+            yield f"clients {one.client} and {other.client} both hold the lock on nodes {sorted(both)}"
+    for answer, before in now.answers:
+        change = before.acknowledged_change(answer)
+        if change and change.read not in before.registers[change.target].possible:
+            yield f"client {answer.client} has committed, although another write took effect under its lock"
+
+
+def an_acknowledged_write_survives(now: Situation) -> Iterator[str]:
+    """A new lock shows the last acknowledged write or a later one. From then on, only its holder changes it."""
+    for answer, before in now.answers:
+        possible = before.registers[answer.target].possible
+        if answer.reply is Reply.GRANTED and answer.content not in (None, *possible):
+            yield f"client {answer.client} reads {answer.content!r}, expected one of {list(possible)}"
+    for lock in now.seen.held_locks:
+        attempt = now.expected.attempts[lock.client]
+        if attempt and None not in (lock.content, attempt.content) and lock.content != attempt.content:
+            yield f"the lock of client {lock.client} shows {lock.content!r}, expected {attempt.content!r}"
+
+
+def nothing_is_written_without_a_quorum(now: Situation) -> Iterator[str]:
+    """A change succeeds only on a whole quorum, and a commit only while a majority of the masters is up."""
+    votes = {lock.client: lock.vote for lock in now.seen.locks}
+    for answer, before in now.answers:
+        if answer.reply is Reply.MODIFIED and answer.client is not None and (vote := votes.get(answer.client)):
+            quorum = quorum_of(vote)
+            written = [member.node for member in quorum if member.content in (None, answer.content)]
+            if len(written) < max(len(quorum), now.majority):
+                yield f"the change of client {answer.client} has succeeded, but only on masters {written}"
+        change = before.acknowledged_change(answer)
+        if change and change.written != change.read and len(now.running_before) < now.majority:
+            yield f"a commit was acknowledged, although only masters {now.running_before} were up"
+
+
+def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
+    """While a majority of the masters stays in sync, no call fails, and a lock waits only for a lock or a resync."""
+    for answer, _ in now.answers:
+        if answer.reply in (Reply.REFUSED, Reply.UNKNOWN) and len(answer.sound_masters) >= now.majority:
+            call = "a resync" if answer.client is None else f"a call of client {answer.client}"
+            yield f"{call} has failed, although masters {sorted(answer.sound_masters)} are sound"
+    seen = now.seen
+    if seen.locks and not seen.held_locks and not seen.nodes_in(NodeState.RESYNCING):
+        if len(set(seen.masters) & set(seen.nodes_in(NodeState.IN_SYNC))) >= now.majority:
+            yield f"clients {[lock.client for lock in seen.locks]} wait for nothing"
+
+
+def unlocking_releases_everything(now: Situation) -> Iterator[str]:
+    """While no client has a lock and no resync runs, no chain is locked or has a stray reference."""
+    if not now.seen.locks and not now.seen.nodes_in(NodeState.RESYNCING):
+        yield from now.seen.leaks
+
+
+# ---- the invariants of the disks
+
+
+def only_commits_reach_a_disk(now: Situation) -> Iterator[str]:
+    """No disk has a change that was refused, rolled back or not yet unlocked."""
+    for number, node in enumerate(now.seen.nodes):
+        for content, register in zip(node.contents, now.expected.registers, strict=False):
+            if content not in register.submitted:
+                yield f"node {number} has {content!r}, which was not committed"
+
+
+def every_majority_has_the_last_write(now: Situation) -> Iterator[str]:
+    """The newest disk of every majority of the masters has the last acknowledged write or a later one."""
+    for survivors in combinations(now.seen.masters, now.majority):
+        newest = max((now.seen.nodes[number] for number in survivors), key=lambda node: node.tid)
+        for content, register in zip(newest.contents, now.expected.registers, strict=False):
+            if content not in register.possible:
+                yield f"masters {list(survivors)} have {content!r}, expected one of {list(register.possible)}"
+
+
+def a_resynchronized_node_equals_the_quorum(now: Situation) -> Iterator[str]:
+    """Nodes at one tid have the same contents. A node in sync lacks no commit, and keeps no write that was lost."""
+    nodes = now.seen.nodes
+    for one, other in combinations(nodes, 2):
+        if one.tid == other.tid and one.contents != other.contents:
+            yield f"two nodes at one tid have {one.contents} and {other.contents}"
+    # A failed master has no vote: its last version may be one that it never reported, and will undo.
+    voters = [nodes[number] for number in now.seen.running_masters]
+    if len(voters) < now.majority:
+        return
+    quorum = sorted(voters, key=lambda node: node.tid)[-now.majority]
+    for number, node in enumerate(nodes):
+        if node.state is NodeState.IN_SYNC and not node.may_lag and node.contents != quorum.contents:
+            pairs = zip(node.contents, now.expected.registers, strict=False)
+            if node.tid < quorum.tid or any(content not in register.possible for content, register in pairs):
+                yield f"node {number} counts as in sync with {node.contents}, but the quorum has {quorum.contents}"
+
+
+# ---- checking
+
+OF_A_VOTE: Final = (the_focus_is_at_the_quorums_tid, the_flags_match_the_vote)
+OF_A_SITUATION: Final = {
+    an_exclusive_lock_excludes: None,
+    an_acknowledged_write_survives: None,
+    nothing_is_written_without_a_quorum: None,
+    only_commits_reach_a_disk: Feature.DISKS,
+    every_majority_has_the_last_write: Feature.DISKS,
+    a_resynchronized_node_equals_the_quorum: Feature.DISKS,
+    a_sound_quorum_serves_every_request: None,
+    unlocking_releases_everything: Feature.LEAKS,
+}
+"""Each with the observation without which it has nothing to check."""
+HEALING: Final = "every_state_can_heal"
+"""Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""
+
+
+def violation(name: str, reason: str) -> AssertionError:
+    """Return the error for a violated invariant."""
+    return AssertionError(f"{name} is violated: {reason}")
+
+
+def require(invariant: Callable[[Checked], Iterator[str]], checked: Checked) -> None:
+    """Raise AssertionError if one invariant is violated."""
+    for reason in invariant(checked):
+        raise violation(invariant.__name__, reason)
+
+
+@lru_cache(maxsize=1 << 14)
+def check_vote(vote: Vote) -> None:
+    """Raise AssertionError if a vote is wrong."""
+    for invariant in OF_A_VOTE:
+        require(invariant, vote)
+
+
+def check(now: Situation) -> None:
+    """Raise AssertionError for the first invariant that is violated."""
+    for vote in now.votes:
+        check_vote(vote)
+    for invariant in OF_A_SITUATION:
+        require(invariant, now)
+
+
+def unchecked(features: frozenset[Feature]) -> dict[str, str]:
+    """Return the invariants that a subject's features leave unchecked, each with the observation that it needs."""
+    needs = {invariant.__name__: Feature.VOTES for invariant in OF_A_VOTE}
+    needs |= {invariant.__name__: feature for invariant, feature in OF_A_SITUATION.items() if feature}
+    return {name: feature.value for name, feature in needs.items() if feature not in features}

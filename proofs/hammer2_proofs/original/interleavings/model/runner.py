@@ -1,0 +1,86 @@
+"""Run one real operation, and check all clusters after it."""
+
+from collections import Counter
+from collections.abc import Callable, Coroutine
+from functools import cache
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original import locking, membership
+from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.reference import Decision
+from hammer2_proofs.original.interleavings.invariants import check_vote, violation
+from hammer2_proofs.original.interleavings.model.memory import Memory
+from hammer2_proofs.original.interleavings.subject import Member, Vote
+from hammer2_proofs.original.operations.chain_model import inode_above
+from hammer2_proofs.original.operations.judge import ALWAYS
+from hammer2_spec.original import cluster_rules
+from hammer2_spec.original.semantics import semantics_of
+from hammer2_spec.vocabulary import BrefType, ClusterFlag, PfsType
+
+Arguments = ParamSpec("Arguments")
+Result = TypeVar("Result")
+
+_FLAGS: Final = {flag.name: flag.value for flag in ClusterFlag}
+_semantics_of: Final = cache(semantics_of)
+
+
+class CheckingRunner(Sequential):
+    """The sequential runner on the model's memory."""
+
+    def __init__(self, memory: Memory) -> None:
+        super().__init__(memory, _semantics_of(memory.world.semantics))
+        self._memory: Final = memory
+        self._focus_crashed: Final = [cluster for cluster in memory.clusters.values() if cluster_rules.is_locked(cluster) and cluster.focus is None]
+
+    async def known(self, *clusters: Cluster) -> None:
+        """Resolve a cluster again if the node of its focus has crashed, as the store's runner does."""
+        for cluster in clusters:
+            if cluster.focus is None and cluster in self._focus_crashed:
+                locking.resolve(self, cluster)
+
+    def call(
+        self,
+        operation: Callable[Concatenate[Runner, Arguments], Coroutine[Any, Any, Result]],
+        *arguments: Arguments.args,
+        **options: Arguments.kwargs,
+    ) -> Result:
+        """Return an operation's result. Raises AssertionError if it leaves any cluster or chain inconsistent."""
+        result = self.run(operation(self, *arguments, **options))
+        refs, locks = Counter[Chain](), Counter[Chain]()
+        for cluster in self._memory.clusters.values():
+            rules = [*ALWAYS, cluster_rules.an_error_grants_no_access]
+            if cluster not in self._focus_crashed:
+                rules.append(cluster_rules.access_needs_a_focus)
+            for rule in rules:
+                if not rule(cluster):
+                    raise violation(rule.__name__, f"after {operation.__name__}")
+            for _, chain in cluster.members():
+                refs[chain] += cluster.refs
+                locks[chain] += cluster_rules.is_locked(cluster)
+        for chain in self._memory.chains:
+            if (chain.refs, chain.locks) != (refs[chain], locks[chain]):
+                raise violation("every_reference_has_a_cluster", f"on node {chain.hmp} after {operation.__name__}")
+        return result
+
+    def vote_of(self, cluster: Cluster) -> Vote:
+        """Return a cluster's members, and the decision that the operations have left in it."""
+        world = self._memory.world
+        members = []
+        for node, chain in cluster.members():
+            inode = deref(inode_above(chain)) if chain.bref.type == BrefType.INDIRECT else chain
+            members.append(Member(node, world.type_of(node), inode.bref.mirror_tid, bool(chain.error)))
+        decision = Decision(
+            quorum=tuple(node for node in membership.believed(self, cluster) if world.type_of(node) == PfsType.MASTER),
+            focus=cluster.slot_of(cluster.focus),
+            flags=tuple(name for name, flag in _FLAGS.items() if cluster.flags & flag),
+        )
+        return Vote(world.masters, tuple(members), decision)
+
+    def check_success(self, cluster: Cluster) -> None:
+        """Check a cluster for which an operation has reported no error."""
+        check_vote(self.vote_of(cluster))
+        if cluster.focus is None or cluster.focus.error:
+            raise violation("success_needs_a_sound_focus", "an operation has reported no error")

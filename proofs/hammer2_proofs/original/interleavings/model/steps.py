@@ -1,0 +1,174 @@
+"""The six rules on the model. A step can end in several ways, so each rule yields all its outcomes."""
+
+from collections.abc import Iterator
+from itertools import combinations
+from typing import Final
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_proofs.original.interleavings.model.calls import Call, Calls, Outcome
+from hammer2_proofs.original.interleavings.model.client import Client, LockRoute, WriteRoute
+from hammer2_proofs.original.interleavings.model.values import (
+    EMPTY,
+    ClusterValue,
+    Copy,
+    NodeValue,
+    State,
+    Version,
+    World,
+)
+from hammer2_proofs.original.interleavings.subject import Answer, Feature, Reply, Step, majority_of
+from hammer2_spec.transition_system import replaced
+from hammer2_spec.vocabulary import ChainFlag, PfsType
+
+NEW: Final = 100
+"""Above every tid and stamp of a renumbered state."""
+
+
+class Model:
+    """The subject of the fixed point. It has no state of its own: each step gets one, and yields the next."""
+
+    def __init__(self, world: World) -> None:
+        self.world: Final = world
+        self.offers = frozenset({Feature.SHARED_LOCKS, Feature.DISKS, Feature.VOTES, Feature.LEAKS})
+        if world.half_copies:
+            self.offers |= {Feature.HALF_COPIES}
+        self._calls: Final = Calls(world)
+        self._majority: Final = majority_of(world.masters)
+
+    def take(self, state: State, step: Step) -> Iterator[Outcome]:
+        """Yield the outcomes of a step. It has none if it must wait."""
+        yield from getattr(self, step.rule)(state, **dict(step.arguments))
+
+    # ---- the real operations
+
+    def lock(self, state: State, client: int, shared: bool) -> Iterator[Outcome]:
+        """Lock the nodes that are free, stale or not. A node that would make the lock wait counts as absent."""
+        if client != state.holders.index(None):  # idle clients are alike
+            return
+        nodes = _free_nodes(state, shared=shared)
+        for route in LockRoute if self.world.all_routes else [LockRoute.LOOKUP]:
+            yield from self._calls.outcomes(state, client, Call(Client.lock, (route, shared), nodes, shared), route)
+
+    def modify(self, state: State, client: int) -> Iterator[Outcome]:
+        """Write a new stamp, once for each lock."""
+        holder = deref(state.holders[client])
+        if holder.write_tid:
+            return
+        tid = _new_tid(state)
+        for route in WriteRoute if self.world.all_routes else [WriteRoute.IN_PLACE]:
+            call = Call(Client.modify, (route, tid), holder.nodes)
+            for outcome in self._calls.outcomes(state.spending(writes=1), client, call, route):
+                holders = outcome.state.holders
+                if writer := holders[client]:
+                    holders = replaced(holders, client, writer._replace(write_tid=tid))
+                yield outcome._replace(state=outcome.state._replace(holders=holders))
+
+    def unlock(self, state: State, client: int) -> Iterator[Outcome]:
+        """Release the lock, and commit the chains that the operations have modified."""
+        holder = deref(state.holders[client])
+        [released] = self._calls.outcomes(state, client, Call(Client.release, (), holder.nodes, max_errors=0))
+        if released.error or not holder.write_tid:
+            yield released
+            return
+        versions = {
+            node: Version(holder.write_tid, chain.stamp)
+            for node, chain in state.chains_of(holder.file).items()
+            if chain.flags & ChainFlag.MODIFIED and not chain.error
+        }
+        yield from self._commit(released.state, client, versions)
+
+    # ---- the model of replication
+
+    def _commit(self, state: State, client: int, versions: dict[int, Version]) -> Iterator[Outcome]:
+        """A commit reaches all its disks, or, as one fault, any subset. A majority acknowledges it."""
+        most_missed = 0 if state.faults_left == 0 else len(versions)
+        for count in range(most_missed + 1):
+            for missed in combinations(versions, count):
+                stored = {node: version for node, version in versions.items() if node not in missed}
+                reply = Reply.ACKNOWLEDGED if len(stored) >= self._majority else Reply.UNKNOWN
+                faults = (f"the commit misses {' and '.join(map(str, missed))}",) if missed else ()
+                after = _with_disks(state, stored).spending(faults=len(faults))
+                yield Outcome(after, (Answer(reply, client),), faults=faults)
+
+    def fail(self, state: State, node: int, during: None) -> Iterator[Outcome]:  # noqa: ARG002 - the model has no phases
+        """A node loses its memory and leaves all clusters. A lock ends when its last node has failed."""
+        holders = list(state.holders)
+        answers = []
+        for client, holder in enumerate(state.holders):
+            if holder and holder.nodes == {node}:
+                holders[client] = None
+                answers.append(Answer(Reply.REFUSED, client))
+            elif holder:
+                directory, file = _without(holder.directory, node), _without(holder.file, node)
+                holders[client] = holder._replace(directory=directory, file=file)
+        after = state._replace(
+            nodes=replaced(state.nodes, node, NodeValue(False, state.nodes[node].disk)),
+            holders=tuple(holders),
+            copy=None if state.copy and state.copy.node == node else state.copy,
+        )
+        yield Outcome(after.spending(faults=1), tuple(answers))
+
+    def reconnect(self, state: State, node: int) -> Iterator[Outcome]:
+        """A node returns with its disk, and votes at once."""
+        yield Outcome(_with_disks(state, {node: state.nodes[node].disk}))
+
+    def resync(self, state: State, node: int, halfway: bool) -> Iterator[Outcome]:
+        """End the node's copy, or begin one. If the newest version has no quorum, a new session may recover it."""
+        if not halfway:
+            yield from self._recover(state)
+        if node not in _free_nodes(state, shared=False):
+            return
+        if state.copy is None:
+            yield from self._begin_copy(state, node, halfway)
+        elif state.copy.node == node and not halfway:
+            yield Outcome(_after_copy(state, state.copy))
+
+    def _begin_copy(self, state: State, node: int, halfway: bool) -> Iterator[Outcome]:
+        """The source is the focus of a real shared lock, which an additional client takes."""
+        hard_types = (PfsType.MASTER, PfsType.SLAVE)
+        sources = frozenset(free for free in _free_nodes(state, shared=True) if self.world.type_of(free) in hard_types)
+        call = Call(Client.lock, (LockRoute.LOOKUP, True), sources, shared=True, max_errors=0)
+        [locked] = self._calls.outcomes(state._replace(holders=(None, *state.holders)), 0, call)
+        if locked.error:
+            yield locked
+        elif reader := locked.state.holders[0]:
+            focus = locked.state.chains_of(reader.file)[reader.file.focus]
+            if state.nodes[node].disk.tid < focus.tid:
+                copy = Copy(node, Version(focus.tid, focus.stamp))
+                yield Outcome(state._replace(copy=copy) if halfway else _after_copy(state, copy))
+
+    def _recover(self, state: State) -> Iterator[Outcome]:
+        """A majority of the masters stores its newest version under a new tid."""
+        masters = [node for node in _free_nodes(state, shared=False) if self.world.type_of(node) == PfsType.MASTER]
+        disks = [state.nodes[node].disk for node in masters]
+        if len(disks) >= self._majority > disks.count(max(disks)):
+            recovered = Version(_new_tid(state), max(disks).stamp)
+            yield Outcome(_with_disks(state, dict.fromkeys(masters, recovered)), route="by a new session")
+
+
+def _new_tid(state: State) -> int:
+    tids = [node.disk.tid for node in state.nodes] + [holder.write_tid for holder in state.holders if holder]
+    return max(NEW, max(tids) + 1)
+
+
+def _free_nodes(state: State, *, shared: bool) -> frozenset[int]:
+    conflicts = [holder.nodes for holder in state.holders if holder and not (shared and holder.shared)]
+    return frozenset(number for number, node in enumerate(state.nodes) if node.is_up).difference(*conflicts)
+
+
+def _with_disks(state: State, versions: dict[int, Version]) -> State:
+    nodes = list(state.nodes)
+    for node, version in versions.items():
+        nodes[node] = NodeValue(True, version)
+    return state._replace(nodes=tuple(nodes))
+
+
+def _after_copy(state: State, copy: Copy) -> State:
+    """A copy never lowers a tid: a new session may have written the node in the meantime."""
+    newer = max(copy.version, state.nodes[copy.node].disk)
+    return _with_disks(state._replace(copy=None), {copy.node: newer})
+
+
+def _without(cluster: ClusterValue, node: int) -> ClusterValue:
+    focus = EMPTY if cluster.focus == node else cluster.focus
+    return cluster._replace(slots=replaced(cluster.slots, node, EMPTY), focus=focus)

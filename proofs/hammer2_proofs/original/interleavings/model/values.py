@@ -1,0 +1,164 @@
+"""The worlds of the model, and their states.
+
+Each node has a directory with the file. The content of the file is a *stamp*: a number that no other write has.
+"""
+
+from typing import Final, NamedTuple
+
+from hammer2_spec.vocabulary import PfsType
+
+NO_STAMP: Final = 0
+"""The content of a directory or of a new block."""
+FIRST: Final = 1
+"""The tid and the stamp of a new cluster."""
+EMPTY: Final = -1
+"""In place of an index: no chain, or no focus."""
+TYPES: Final = {"M": PfsType.MASTER, "S": PfsType.SLAVE, "m": PfsType.SOFT_MASTER, "s": PfsType.SOFT_SLAVE}
+
+
+class World(NamedTuple):
+    """The shape of a cluster, and the limits of a search. None means no limit."""
+
+    nodes: str = "MMM"
+    """A letter of TYPES for each node."""
+    clients: int = 2
+    writes: int | None = None
+    faults: int | None = None
+    """The crashes, I/O errors and interrupted commits in one run."""
+    half_copies: bool = False
+    """Whether other steps can come between the start and the end of a copy."""
+    all_routes: bool = False
+    """Whether clients take every route of ``client``, and node 0 has an indirect block."""
+    pfs_nmasters: int | None = None
+    """A wrong number of masters in the PFS."""
+    semantics: str = "repaired-2"
+
+    @property
+    def masters(self) -> int:
+        """The true number of masters."""
+        return self.nodes.count("M")
+
+    def type_of(self, node: int) -> PfsType:
+        """Return the type of a node."""
+        return TYPES[self.nodes[node]]
+
+    def __str__(self) -> str:
+        counts: dict[str, int | None] = {
+            pfs_type.name.lower().replace("_", " "): self.nodes.count(letter)
+            for letter, pfs_type in TYPES.items()
+            if letter in self.nodes
+        }
+        counts |= {"client": self.clients, "write": self.writes, "fault": self.faults}
+        parts = [_counted(count, noun) for noun, count in counts.items()]
+        if self.half_copies:
+            parts.append("half-done copies")
+        if self.all_routes:
+            parts.append("all routes")
+        if self.pfs_nmasters is not None:
+            parts.append(f"pfs_nmasters {self.pfs_nmasters}")
+        return ", ".join(parts)
+
+
+def _counted(count: int | None, noun: str) -> str:
+    if count is None:
+        return f"unlimited {noun}s"
+    return f"1 {noun}" if count == 1 else f"{count} {noun}s"
+
+
+class Version(NamedTuple):
+    """The file on one disk."""
+
+    tid: int
+    stamp: int
+
+
+class ChainValue(NamedTuple):
+    """A Chain."""
+
+    tid: int
+    stamp: int
+    has_data: bool
+    bref: tuple[int, ...]
+    """The fields of its blockref, with 0 for the tid."""
+    parent: int
+    """An index into the chains of its node."""
+    has_pfs: bool
+    is_shared: bool
+    bytes: int
+    flags: int
+    error: int
+    refs: int
+    locks: int
+
+
+class ClusterValue(NamedTuple):
+    """A Cluster."""
+
+    slots: tuple[int, ...]
+    """For each node, an index into its chains."""
+    focus: int
+    """A node."""
+    has_pfs: bool
+    refs: int
+    flags: int
+    nchains: int
+    error: int
+    ddflag: int
+
+
+class NodeValue(NamedTuple):
+    """A node. It has chains in memory only while a client refers to one of them."""
+
+    is_up: bool
+    disk: Version
+    chains: tuple[ChainValue, ...] = ()
+
+
+class Holder(NamedTuple):
+    """A client that has locked the directory and the file."""
+
+    shared: bool
+    directory: ClusterValue
+    file: ClusterValue
+    write_tid: int = 0
+    """The tid that its commit will have, or 0 before ``modify``."""
+
+    @property
+    def nodes(self) -> frozenset[int]:
+        """The nodes on which it holds a lock."""
+        slots = zip(self.directory.slots, self.file.slots, strict=True)
+        return frozenset(node for node, indexes in enumerate(slots) if indexes != (EMPTY, EMPTY))
+
+
+class Copy(NamedTuple):
+    """A resync that has read its source, but not yet written its node."""
+
+    node: int
+    version: Version
+
+
+class State(NamedTuple):
+    """A whole cluster."""
+
+    nodes: tuple[NodeValue, ...]
+    holders: tuple[Holder | None, ...]
+    """By client."""
+    copy: Copy | None
+    writes_left: int | None
+    faults_left: int | None
+
+    @classmethod
+    def at_start(cls, world: World) -> "State":
+        """Return a cluster whose nodes are all up and equal."""
+        nodes = (NodeValue(True, Version(FIRST, FIRST)),) * len(world.nodes)
+        return cls(nodes, (None,) * world.clients, None, world.writes, world.faults)
+
+    def spending(self, *, writes: int = 0, faults: int = 0) -> "State":
+        """Count writes and faults against the limits."""
+        writes_left = None if self.writes_left is None else self.writes_left - writes
+        faults_left = None if self.faults_left is None else self.faults_left - faults
+        return State(self.nodes, self.holders, self.copy, writes_left, faults_left)
+
+    def chains_of(self, cluster: ClusterValue) -> dict[int, ChainValue]:
+        """Return the members of a cluster, by node."""
+        return {node: self.nodes[node].chains[index] for node, index in enumerate(cluster.slots) if index != EMPTY}

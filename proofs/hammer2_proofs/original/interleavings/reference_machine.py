@@ -1,0 +1,49 @@
+"""The machine on the reference cluster."""
+
+from typing import Final
+
+from hypothesis.stateful import initialize
+
+from hammer2_cluster.reference import ReferenceCluster
+from hammer2_proofs.original.interleavings._released import ReleasedMachine
+from hammer2_proofs.original.interleavings.bounds import Bounds, check_bounds
+from hammer2_proofs.original.interleavings.drawing import drawn_bounds
+from hammer2_proofs.original.interleavings.reference_subject import ReferenceSubject
+
+
+class InterleavingMachine(ReleasedMachine):
+    """Clients lock, modify and unlock on the reference cluster, while nodes fail, reconnect and resynchronize.
+
+    Run it with ``hammer2-cluster fuzz --machine interleavings``, or with Hypothesis's ``run_state_machine_as_test``.
+    ``Machine`` has its steps.
+
+    Args:
+        semantics: the repairs of the operations, as for ``ReferenceCluster``.
+    """
+
+    def __init__(self, semantics: str = "repaired-2") -> None:
+        super().__init__()
+        self.semantics: Final = semantics
+
+    @initialize(bounds=drawn_bounds())
+    def start(self, bounds: Bounds) -> None:
+        """Create the cluster."""
+        check_bounds(bounds)
+        self.cluster = ReferenceCluster(
+            bounds.masters,
+            slaves=bounds.slaves,
+            soft_masters=bounds.soft_masters,
+            soft_slaves=bounds.soft_slaves,
+            clients=bounds.clients,
+            semantics=self.semantics,
+        )
+        opening_lines = [
+            "from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine",
+            f"machine = InterleavingMachine({self.semantics!r})",
+        ]
+        self._begin(ReferenceSubject(self.cluster), bounds, opening_lines)
+
+    def _restarted(self) -> "InterleavingMachine":
+        machine = InterleavingMachine(self.semantics)
+        machine.start(self.bounds)
+        return machine

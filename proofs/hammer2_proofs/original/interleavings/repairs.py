@@ -1,0 +1,54 @@
+"""Remove each repair of the operations in turn, and find a shortest run of the model that fails without it."""
+
+import json
+from typing import Final, TypedDict
+
+from hammer2_proofs.original.interleavings.fixed_point import Counterexample, explore
+from hammer2_proofs.original.interleavings.model.values import World
+from hammer2_proofs.support.paths import RESULTS
+from hammer2_spec.original.semantics import Semantics
+
+STORED: Final = RESULTS / "repair_traces.json"
+_SMALL: Final = World(clients=1, writes=1, faults=2)
+SMALL_WORLDS: Final = {
+    "three masters": _SMALL,
+    "soft members": _SMALL._replace(nodes="Mssm"),
+    "miscounted masters": _SMALL._replace(pfs_nmasters=1),
+    "all routes": _SMALL._replace(all_routes=True),
+}
+"""The standard run shows that each of them passes with all repairs."""
+
+
+class Detection(TypedDict):
+    """The failure in the first world that has one."""
+
+    world: str
+    trace: list[str]
+    error: str
+
+
+def detection_of(repair: str) -> Detection | None:
+    """Return how the model fails without a repair, or None if it passes."""
+    for name, world in SMALL_WORLDS.items():
+        try:
+            explore(world._replace(semantics=f"{world.semantics},-{repair}"))
+        except Counterexample as found:
+            return Detection(world=name, trace=found.trace, error=str(found))
+    return None
+
+
+def stored() -> dict[str, Detection | None]:
+    """Return the stored detection of each repair."""
+    detections: dict[str, Detection | None] = json.loads(STORED.read_text(encoding="utf-8"))
+    return detections
+
+
+def store() -> None:
+    """Find all detections again, and store them."""
+    detections = {repair: detection_of(repair) for repair in Semantics._fields}
+    STORED.write_text(json.dumps(detections, indent=1) + "\n", encoding="utf-8")
+
+
+def outdated() -> list[str]:
+    """Return the repairs whose stored detection the search no longer finds."""
+    return [repair for repair, detection in stored().items() if detection and detection != detection_of(repair)]

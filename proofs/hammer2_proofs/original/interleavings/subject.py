@@ -1,0 +1,188 @@
+"""The interface between the machine and its *subject*, the cluster under test.
+
+A subject takes a step, and reports the answers that its clients got. It can then be observed. Steps, answers and
+observations are plain values, and the rules and invariants read nothing else.
+"""
+
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from enum import Enum, IntEnum, StrEnum, auto
+from typing import Any, NamedTuple, Protocol
+
+from hammer2_cluster.reference import Decision, NodeState
+from hammer2_spec.vocabulary import PfsType
+
+Content = Hashable
+"""The data of the file, or the entries of the directory. None means that the subject does not show it."""
+
+
+class Feature(StrEnum):
+    """The steps, observations and guarantees that a subject may offer beyond the six basic rules."""
+
+    SHARED_LOCKS = "lock_shared"
+    HALF_COPIES = "halfway"
+    SIZES = "sizes"
+    ENTRIES = "entries"
+    ROLLBACK = "rollback"
+    RESTART = "restart"
+
+    DISKS = "disk"
+    VOTES = "vote"
+    LEAKS = "leaks"
+
+    FINAL_READS = "final_reads"
+    """A write of unknown outcome never takes effect after a read has missed it."""
+
+
+class Target(IntEnum):
+    """The objects that a client can lock."""
+
+    FILE = 0
+    DIRECTORY = 1
+
+
+class Step(NamedTuple):
+    """One call of a rule."""
+
+    rule: str
+    arguments: tuple[tuple[str, Any], ...]
+
+    @classmethod
+    def of(cls, rule: str, **arguments: object) -> "Step":
+        """Return the step that calls a rule with these arguments."""
+        return cls(rule, tuple(arguments.items()))
+
+    def __str__(self) -> str:
+        return f"{self.rule}({', '.join(f'{name}={value!r}' for name, value in self.arguments)})"
+
+
+class Reply(Enum):
+    """The kinds of answer. All but the first two end the client's lock."""
+
+    GRANTED = auto()
+    MODIFIED = auto()
+    ACKNOWLEDGED = auto()
+    """The client's changes are committed."""
+    UNKNOWN = auto()
+    """The commit has failed, but may still take effect."""
+    REFUSED = auto()
+    """The call has failed, and the client's changes never take effect."""
+    RELEASED = auto()
+    """The client has given up the lock without a commit."""
+
+
+class Answer(NamedTuple):
+    """The result of a call."""
+
+    reply: Reply
+    client: int | None
+    """None for a resync."""
+    content: Content = None
+    """The content that a new lock shows, or that the client has asked to write."""
+    target: Target = Target.FILE
+    sound_masters: frozenset[int] = frozenset()
+    """For a failure: the masters that no fault and no other lock kept from serving the call."""
+
+
+class Member(NamedTuple):
+    """One node's copy of an object, as it takes part in a vote."""
+
+    node: int
+    type: PfsType
+    tid: int
+    has_error: bool = False
+    content: Content = None
+
+
+class Vote(NamedTuple):
+    """The input and the output of one ``resolve``."""
+
+    masters: int
+    """The number of all masters, present or not."""
+    members: tuple[Member, ...]
+    decision: Decision
+
+
+class Lock(NamedTuple):
+    """A lock that a client holds or waits for."""
+
+    client: int
+    shared: bool
+    nodes: frozenset[int]
+    """The nodes on which it is known to be held."""
+    vote: Vote | None = None
+    content: Content = None
+    target: Target = Target.FILE
+    is_waiting: bool = False
+
+
+class Node(NamedTuple):
+    """A node. Its tid and contents are those on its disk, and need the feature DISKS."""
+
+    type: PfsType
+    state: NodeState
+    tid: int = 0
+    contents: tuple[Content, ...] = ()
+    """By Target."""
+    may_lag: bool = False
+    """Whether a commit may still be on its way to the node, although the node is in sync."""
+
+
+@dataclass(frozen=True)
+class Observation:
+    """The visible state of a subject between two steps."""
+
+    nodes: tuple[Node, ...]
+    locks: tuple[Lock, ...]
+    root_votes: tuple[Vote, ...] = ()
+    """The votes of the nodes that are up, outside any lock."""
+    leaks: tuple[str, ...] = ()
+    """The locks and references that an idle cluster would not have."""
+
+    @cached_property
+    def masters(self) -> list[int]:
+        """The numbers of the masters."""
+        return [number for number, node in enumerate(self.nodes) if node.type == PfsType.MASTER]
+
+    @cached_property
+    def running_masters(self) -> list[int]:
+        """The numbers of the masters that are up."""
+        return [number for number in self.masters if self.nodes[number].state is not NodeState.FAILED]
+
+    @property
+    def held_locks(self) -> list[Lock]:
+        """The locks that have been granted."""
+        return [lock for lock in self.locks if not lock.is_waiting]
+
+    @property
+    def lagging_nodes(self) -> list[int]:
+        """The numbers of the nodes that are up, but not in sync."""
+        return self.nodes_in(NodeState.OUT_OF_SYNC, NodeState.RESYNCING)
+
+    def nodes_in(self, *states: NodeState) -> list[int]:
+        """Return the numbers of the nodes that are in one of the states."""
+        return [number for number, node in enumerate(self.nodes) if node.state in states]
+
+
+class Subject(Protocol):
+    """A running cluster, as the machine drives it. Its file and its directory start empty."""
+
+    offers: frozenset[Feature]
+
+    def take(self, step: Step) -> Sequence[Answer]:
+        """Take a step, and return the answers in their order. One step can answer several clients."""
+
+    def observe(self) -> Observation:
+        """Return the present state, without changing it."""
+
+    def cancel_planned_faults(self) -> None:
+        """Take back each ``fail`` whose phase has not come yet."""
+
+    def close(self) -> None:
+        """Release the cluster's resources."""
+
+
+def majority_of(masters: int) -> int:
+    """Return the size of a quorum. The code under test has its own formula, which this one checks."""
+    return masters // 2 + 1
