@@ -52,6 +52,7 @@ pages: environment
 	@$(PY) -m hammer2_oracle.schemas docs/reference
 	@$(PY) tools/properties.py
 	@$(PY) tools/operations_table.py
+	@$(PY) tools/repairs_table.py
 	@$(PY) tools/findings.py
 	@$(PY) tools/sync_findings.py
 	@$(PY) tools/claims.py
@@ -62,6 +63,7 @@ pages: environment
 regenerate: environment
 	$(PY) -m hammer2_proofs.original.contracts.check --write
 	$(PY) -m hammer2_proofs.original.decision.matrix --renew
+	$(PY) -m hammer2_proofs.original.interleavings --write-repairs
 	$(PY) tools/store_findings.py
 	@$(MAKE) --no-print-directory pages
 

@@ -96,9 +96,13 @@ def summary(totals: Counter[str]) -> str:
     """Return the last line of a run that has passed."""
     results = []
     if totals["worlds"]:
-        results.append(f"{totals['worlds']} fixed points with {totals['states']:,} states, where commit and copy are a model")
+        results.append(
+            f"{totals['worlds']} fixed points with {totals['states']:,} states, where commit and copy are a model"
+        )
     if totals["runs"]:
-        results.append(f"the real commit and copy in {totals['runs']:,} runs, to depth {totals['depth']} from prepared states")
+        results.append(
+            f"the real commit and copy in {totals['runs']:,} runs, to depth {totals['depth']} from prepared states"
+        )
     return "; ".join(results) or "passed"
 
 

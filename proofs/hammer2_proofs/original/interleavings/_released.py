@@ -1,9 +1,11 @@
 """The methods of ``InterleavingMachine`` in 0.5.0 that only released programs use."""
 
 from collections.abc import Callable, Iterator
+from typing import cast
 
 from hammer2_proofs.original.interleavings import invariants
 from hammer2_proofs.original.interleavings.machine import Machine
+from hammer2_proofs.original.interleavings.reference_subject import ReferenceSubject
 
 
 def _checking(*selected: Callable[[invariants.Situation], Iterator[str]]) -> Callable[[Machine], None]:
@@ -36,5 +38,5 @@ class ReleasedMachine(Machine):
 
     def observe(self) -> None:
         """Look at the cluster again, after a call that bypassed the machine."""
-        self._now = self._now.after((), self._subject.observe(), self._features)
+        self._now = self._now.after((), cast("ReferenceSubject", self._subject).look_again(), self._features)
         self._unchecked.append(self._now)

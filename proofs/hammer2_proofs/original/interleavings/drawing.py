@@ -64,7 +64,7 @@ def step_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> Ste
     return Step.of(rule, **arguments)
 
 
-def _weights(now: Situation) -> dict[str, int]:
+def _weights(now: Situation) -> dict[str, float]:
     seen = now.seen
     has_quorum = len(seen.running_masters) >= now.majority
     writers = [now.expected.attempts[lock.client] for lock in seen.held_locks if not lock.shared]
@@ -91,5 +91,5 @@ def _weights(now: Situation) -> dict[str, int]:
         "delete": URGENT if is_change_next else RARE,
         "rename": OFTEN if is_change_next else RARE,
         "rollback": RARE,
-        "restart": RARE,
+        "restart": RARE / 2,
     }

@@ -7,7 +7,6 @@ from contextlib import closing
 from typing import Final, NamedTuple
 
 import hypothesis
-from hypothesis import strategies as st
 from hypothesis.stateful import initialize, run_state_machine_as_test
 
 from hammer2_cluster.reference.arguments import check_number
@@ -32,7 +31,9 @@ class Report(NamedTuple):
     """The name of each invariant that was not checked, with the method that it needs."""
 
     def __str__(self) -> str:
-        lines = [f"{self.runs} runs passed with seed {self.seed}; {self.productive_runs} had two commits and two crashes"]
+        lines = [
+            f"{self.runs} runs passed with seed {self.seed}; {self.productive_runs} had two commits and two crashes"
+        ]
         lines += [f"not checked without the method {method}: {name}" for name, method in self.unchecked.items()]
         return "\n".join(lines)
 

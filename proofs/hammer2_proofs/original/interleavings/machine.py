@@ -11,7 +11,6 @@ from contextlib import closing
 from hashlib import shake_128
 from typing import Final
 
-from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from hammer2_cluster.reference import NodeState
@@ -21,7 +20,7 @@ from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, step_f
 from hammer2_proofs.original.interleavings.expectations import Expectations
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
-from hammer2_proofs.original.interleavings.subject import Answer, Feature, Reply, Step, Subject
+from hammer2_proofs.original.interleavings.subject import Step, Subject
 
 _EMPTY_CONTENTS: Final = (b"", ())
 
@@ -210,7 +209,9 @@ class Machine(RuleBasedStateMachine):
         calls = [f"start({self.bounds!r})", *self.steps, f"{last_call}()"]
         return "\n".join([*self._opening_lines, *(f"machine.{call}" for call in calls)])
 
-    def replay(self, steps: Sequence[Step], *, prepared: Sequence[Step] = (), recovers: bool = True) -> Failure | list[Step]:
+    def replay(
+        self, steps: Sequence[Step], *, prepared: Sequence[Step] = (), recovers: bool = True
+    ) -> Failure | list[Step]:
         """Take the prepared steps, then those of the others that are enabled in their turn, and discard the cluster.
 
         Returns the failure, or else the steps that could have come next.

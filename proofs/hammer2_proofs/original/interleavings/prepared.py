@@ -1,6 +1,5 @@
 """States of the reference cluster that a search from the start would take too long to reach."""
 
-from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings.bounds import Bounds

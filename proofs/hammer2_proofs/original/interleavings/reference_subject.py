@@ -1,15 +1,17 @@
 """The reference cluster as a subject: the real operations, sessions, commit and resync, on disks in memory."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from itertools import count
+from typing import Final, cast
 
-from hammer2_cluster import NoQuorumError, UnknownOutcomeError
-from hammer2_cluster.reference import LockedFile, LockState, NodeState, ReferenceCluster, WouldBlockError
-from hammer2_proofs.original.interleavings import internals
-from hammer2_proofs.original.interleavings.subject import *
-from hammer2_spec.vocabulary import PfsType
+from hammer2_cluster import reference
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, UnknownOutcomeError, WouldBlockError
+from hammer2_proofs.original.interleavings.invariants import quorum_of
+from hammer2_proofs.original.interleavings.reference_observer import Entries, content_of, observation_of
+from hammer2_proofs.original.interleavings.subject import Answer, Feature, Observation, Reply, Step, Target
 
 REFUSALS: Final = (NoQuorumError, UnknownOutcomeError, WouldBlockError)
 """The errors that a correct cluster may raise. ``a_sound_quorum_serves_every_request`` says when."""
@@ -19,30 +21,33 @@ REFUSALS: Final = (NoQuorumError, UnknownOutcomeError, WouldBlockError)
 class _Request:
     """A lock, from the call that asks for it to its last answer."""
 
-    lock: LockedFile
+    lock: reference.Lock
     target: Target
     sound_masters: frozenset[int]
     """The masters that were in sync when it was requested or granted, and have not failed since."""
     reported: LockState = LockState.WAITING
     last_reply: Reply = Reply.RELEASED
     """The answer if it ends without an error."""
+    listing: Entries | None = None
+    """The entries that a locked directory has shown since its last change."""
 
 
 class ReferenceSubject:
     """Drives a ReferenceCluster through its public calls."""
 
-    offers = frozenset(Feature) - {Feature.ENTRIES, Feature.RESTART}
+    offers = frozenset(Feature)
 
-    def __init__(self, cluster: ReferenceCluster) -> None:
+    def __init__(self, cluster: reference.ReferenceCluster) -> None:
         self._cluster: Final = cluster
         self._requests: Final[dict[int, _Request]] = {}
-        self._seen = self._look()
+        self._entries_created = 0
+        self._seen = observation_of(cluster, {})
 
     def take(self, step: Step) -> Sequence[Answer]:
         """See ``Subject``."""
         answer = getattr(self, f"_{step.rule}")(**dict(step.arguments))
-        self._seen = self._look()
-        failed = self._seen.nodes_in(NodeState.FAILED)
+        self._list_directories()
+        failed = self.look_again().nodes_in(NodeState.FAILED)
         for request in self._requests.values():
             request.sound_masters = request.sound_masters.difference(failed)
         direct = [answer._replace(sound_masters=answer.sound_masters.difference(failed))] if answer else []
@@ -52,9 +57,15 @@ class ReferenceSubject:
         """See ``Subject``."""
         return self._seen
 
+    def look_again(self) -> Observation:
+        """Read the cluster, and keep the result for ``observe``."""
+        listings = {client: request.listing for client, request in self._requests.items()}
+        self._seen = observation_of(self._cluster, listings)
+        return self._seen
+
     def cancel_planned_faults(self) -> None:
         """See ``Subject``."""
-        internals.cancel_planned_faults(self._cluster)
+        self._cluster.cancel_planned_failures()
 
     def close(self) -> None:
         """See ``Subject``."""
@@ -63,16 +74,23 @@ class ReferenceSubject:
     # ---- the rules
 
     def _lock(self, client: int, shared: bool = False) -> Answer | None:
+        return self._request(client, Target.FILE, shared)
+
+    def _lock_directory(self, client: int, shared: bool = False) -> Answer | None:
+        return self._request(client, Target.DIRECTORY, shared)
+
+    def _request(self, client: int, target: Target, shared: bool) -> Answer | None:
+        call = self._cluster.lock if target is Target.FILE else self._cluster.lock_directory
         try:
-            lock = self._cluster.lock(client, shared=shared, queue=True)
+            lock = call(client, shared=shared, queue=True)
         except NoQuorumError:
             return Answer(Reply.REFUSED, client, sound_masters=self._masters_in_sync())
-        self._requests[client] = _Request(lock, Target.FILE, self._masters_in_sync())
+        self._requests[client] = _Request(lock, target, self._masters_in_sync())
         return None
 
     def _modify(self, client: int, data: bytes) -> Answer | None:
         with suppress(*REFUSALS):
-            self._requests[client].lock.modify(data)
+            cast("reference.LockedFile", self._requests[client].lock).modify(data)
             return Answer(Reply.MODIFIED, client, data)
         return None
 
@@ -83,7 +101,10 @@ class ReferenceSubject:
             request.last_reply = Reply.ACKNOWLEDGED
 
     def _rollback(self, client: int) -> None:
-        self._requests[client].lock.__exit__(Exception)
+        self._requests[client].lock.rollback()
+
+    def _restart(self) -> None:
+        self._cluster.restart()
 
     def _fail(self, node: int, during: str | None = None) -> None:
         self._cluster.fail(node, during=during)
@@ -101,6 +122,53 @@ class ReferenceSubject:
             return Answer(Reply.REFUSED, None, sound_masters=self._masters_in_sync())
         return None
 
+    # ---- the rules on the directory. Each also applies its change to the last listing, which gives the expected one.
+
+    def _create(self, client: int, entries: int) -> Answer | None:
+        def create(directory: reference.LockedDirectory, expected: Entries) -> None:
+            for _ in range(entries):
+                self._entries_created += 1
+                name = _unused_name(expected)
+                expected[name] = b"%d" % self._entries_created
+                directory.create(name, expected[name])
+
+        return self._change_directory(client, create)
+
+    def _delete(self, client: int, entries: int) -> Answer | None:
+        def delete(directory: reference.LockedDirectory, expected: Entries) -> None:
+            for name, _ in content_of(expected)[:entries]:
+                del expected[name]
+                directory.delete(name)
+
+        return self._change_directory(client, delete)
+
+    def _rename(self, client: int) -> Answer | None:
+        def rename(directory: reference.LockedDirectory, expected: Entries) -> None:
+            old_name, _ = content_of(expected)[-1]
+            new_name = _unused_name(expected)
+            expected[new_name] = expected.pop(old_name)
+            directory.rename(old_name, new_name)
+
+        return self._change_directory(client, rename)
+
+    def _change_directory(
+        self, client: int, change: Callable[[reference.LockedDirectory, Entries], None]
+    ) -> Answer | None:
+        request = self._requests[client]
+        expected, request.listing = deref(request.listing), None
+        with suppress(*REFUSALS):
+            change(cast("reference.LockedDirectory", request.lock), expected)
+            return Answer(Reply.MODIFIED, client, content_of(expected), Target.DIRECTORY)
+        return None
+
+    def _list_directories(self) -> None:
+        """Scan each directory that was just locked or changed. A scan that fails may pass the lock to a later request."""
+        for request in self._requests.values():
+            lock = request.lock
+            if isinstance(lock, reference.LockedDirectory) and lock.state is LockState.HELD and request.listing is None:
+                with suppress(*REFUSALS):
+                    request.listing = lock.entries()
+
     # ---- the answers that any step can bring
 
     def _ended_locks(self) -> list[Answer]:
@@ -110,7 +178,7 @@ class ReferenceSubject:
                 continue
             del self._requests[client]
             error = request.lock.error
-            if error is None:
+            if error is None or isinstance(error, reference.RestartedError):
                 reply = request.last_reply
             elif isinstance(error, REFUSALS):
                 reply = Reply.UNKNOWN if isinstance(error, UnknownOutcomeError) else Reply.REFUSED
@@ -134,19 +202,10 @@ class ReferenceSubject:
 
     def _blocked_nodes(self) -> set[int]:
         """A lock that has lost its quorum still blocks the nodes that are left to it."""
-        return {node for lock in self._seen.held_locks if lock.content is None for node in lock.nodes}
+        return {node for lock in self._seen.held_locks if not quorum_of(deref(lock.vote)) for node in lock.nodes}
 
-    def _look(self) -> Observation:
-        c = self._cluster
-        nodes = tuple(Node(n.type, n.state, n.tid, (n.data,), internals.is_late(c, i)) for i, n in enumerate(c.nodes))
-        m = sum(n.type == PfsType.MASTER for n in nodes)
-        hard = lambda i: PfsType.MASTER if i < m else PfsType.SLAVE
-        locks = []
-        for f in c.locks:
-            if f.state is LockState.WAITING:
-                locks.append(Lock(f.client, f.shared, frozenset(), is_waiting=True)); continue
-            cp = internals.locked_copies(f)
-            v = Vote(m, tuple(Member(i, hard(i), x.tid, False, x.data) for i, x in cp.items()), f._decision())
-            locks.append(Lock(f.client, f.shared, frozenset(cp), v, None if f.focus is None else f.data))
-        v = Vote(m, tuple(Member(i, n.type, n.tid) for i, n in enumerate(nodes) if n.state is not NodeState.FAILED), c.resolve(soft=True))
-        return Observation(nodes, tuple(locks), (v,), () if locks else tuple(internals.leaks(c)))
+
+def _unused_name(entries: Entries) -> bytes:
+    """Return the first free name, so that a new entry often takes the key of a deleted one."""
+    names = (b"e%d" % number for number in count())
+    return next(name for name in names if name not in entries)

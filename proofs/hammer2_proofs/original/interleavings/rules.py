@@ -59,7 +59,7 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
         rules["rename"] = {"client": with_entries}
     if Feature.ROLLBACK in features:
         rules["rollback"] = {"client": [lock.client for lock in exclusive]}
-    if Feature.RESTART in features:
+    if Feature.RESTART in features and running_nodes:
         rules["restart"] = {}
 
     used_up = (() if limits.may_write else WRITES) + (() if limits.may_fail else FAULTS)

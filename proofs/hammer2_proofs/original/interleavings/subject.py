@@ -6,8 +6,8 @@ observations are plain values, and the rules and invariants read nothing else.
 
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
-from functools import cached_property
 from enum import Enum, IntEnum, StrEnum, auto
+from functools import cached_property
 from typing import Any, NamedTuple, Protocol
 
 from hammer2_cluster.reference import Decision, NodeState

@@ -3,11 +3,14 @@
 from functools import partial
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.reference import KernelAssert
-from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, exhaustive, search
+from hammer2_oracle.selfcheck.fuzz.machines import Turn
+from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, search
+from hammer2_proofs.original.interleavings.prepared import PREPARED
+from tests.support.bug_kit import HALF_IS_A_QUORUM, RESYNC_KEEPS_A_NEWER_ELEMENT
 
 TWO_FAULTS = Bounds(faults=2, phases=())
 
@@ -25,13 +28,25 @@ def run(steps, bounds=TWO_FAULTS, *, recovers=True):
         return machine.cluster.nodes
 
 
-def test_the_rules_are_the_six_steps():
-    names = {rule.function.__name__ for rule in InterleavingMachine().rules}
-    assert names == {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
+@pytest.mark.slow
+def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productive():
+    machines = []
 
+    def new_machine():
+        machines.append(InterleavingMachine())
+        return machines[-1]
 
-def test_random_runs_keep_the_invariants():
-    run_state_machine_as_test(InterleavingMachine, settings=settings(max_examples=8, deadline=None))
+    limits = settings(
+        max_examples=25,
+        deadline=None,
+        stateful_step_count=InterleavingMachine.rules_per_run,
+        suppress_health_check=list(HealthCheck),
+    )
+    run_state_machine_as_test(new_machine, settings=limits)
+    assert sum(machine.counts["productive runs"] for machine in machines) > len(machines) / 2
+    basic = {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
+    extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename"}
+    assert {step.rule for machine in machines for step in machine.steps} == basic | extra
 
 
 def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
@@ -79,7 +94,7 @@ async def succeeds(*_):
     [
         ("store.files.directory.modsync", succeeds, "lock 0; modify 0", "nothing_is_written"),
         ("store.tree.locks.ChainLock._is_free_for", lambda *_: True, "lock 0 yes; lock 1", "an_exclusive_lock"),
-        ("reference.disk.Disk.sync", succeeds, "lock 0; modify 0; unlock 0", "an_acknowledged_write"),
+        ("reference.disk.Disk.sync", succeeds, "lock 0; modify 0; unlock 0", "every_majority"),
         (
             "store.replication.engine.Engine.is_in_sync",
             lambda *_: True,
@@ -105,7 +120,7 @@ def test_a_focus_on_a_stale_master_violates_the_invariant(monkeypatch):
         take_step(0)
     monkeypatch.setattr("hammer2_cluster.original.locking.tid_of", lambda *_: 0)
     machine.lock(0, shared=True)
-    with machine.cluster, pytest.raises(AssertionError, match=r"only masters \[0\] have the tid of the focus"):
+    with machine.cluster, pytest.raises(AssertionError, match=r"the_focus_is_at_the_quorums_tid is violated"):
         machine.the_focus_is_at_the_quorums_tid()
 
 
@@ -130,21 +145,50 @@ def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
         exec(program, {})  # noqa: S102 - our own output
 
 
-@pytest.mark.parametrize("bounds", ["original", Bounds(faults=-1), Bounds(phases="header"), Bounds(phases=("x",))])
+@pytest.mark.parametrize(
+    "bounds", ["original", Bounds(faults=-1), Bounds(phases="header"), Bounds(phases=("x",)), Bounds(extras=("x",))]
+)
 def test_wrong_bounds_are_an_error_and_not_a_finding(bounds):
     with pytest.raises((TypeError, ValueError), match="must be"):
         search(bounds, depth=1)
 
 
-def test_a_summary_that_forgets_too_much_is_reported(monkeypatch):
-    monkeypatch.setattr(exhaustive, "summary", lambda machine: len(machine.attempts))
-    assert "different successors" in search(Bounds(faults=0), depth=2, lookahead=1).error
+@pytest.mark.slow
+def test_the_search_merges_nothing():
+    # Two kinds of lock, an unlock after each, and two kinds of lock again.
+    result = search(Bounds(masters=1, clients=1, writes=0, faults=0), depth=3)
+    assert (result.error, result.steps) == ("", 2 + 2 + 4)
+
+
+def test_half_of_the_masters_is_no_quorum():
+    with HALF_IS_A_QUORUM.injected(), pytest.raises(AssertionError):
+        run("lock 0; fail 0; fail 1", Bounds(masters=4), recovers=False)
 
 
 @pytest.mark.slow
-def test_the_exact_search_reaches_the_same_states():
-    bounds = Bounds(masters=1, faults=0)
-    merged = search(bounds, depth=3)
-    exact = search(bounds, depth=3, lookahead=3)
-    assert (exact.error, exact.states) == ("", merged.states)
-    assert exact.steps > merged.steps
+def test_the_prepared_states_are_as_their_names_say():
+    def written_nodes(prepared):
+        machine = InterleavingMachine()
+        machine.start(prepared.bounds)
+        with machine.cluster:
+            for step in prepared.steps:
+                machine.take(step)
+            return [number for number, node in enumerate(machine.cluster.nodes) if node.data]
+
+    assert list(map(written_nodes, PREPARED)) == [[1, 2], [0], [0], [1, 2], [], [1, 2]]
+
+
+@pytest.mark.slow
+def test_a_resync_that_keeps_a_lost_write_is_found_from_a_prepared_state():
+    with RESYNC_KEEPS_A_NEWER_ELEMENT.injected():
+        assert any("is violated" in prepared.search(depth=0).error for prepared in PREPARED)
+
+
+@pytest.mark.slow
+def test_fuzz_shortens_a_failure_and_keeps_its_replay(monkeypatch):
+    monkeypatch.setattr("hammer2_oracle.selfcheck.fuzz.machines.SHRINK_SECONDS", 0)
+    turn = Turn("interleavings", seed=1)
+    with HALF_IS_A_QUORUM.injected():
+        turn.run(seconds=600)
+    assert turn.failure.report.count("\nmachine.") <= 8
+    assert "--replay" in turn.failure.command

@@ -145,7 +145,13 @@ class Client:
 
     # ---- writing
 
+    def _rely_on_directory(self) -> None:
+        """A master whose directory is unreadable cannot take part in a change below it."""
+        usable = {member.node for member in quorum_of(self._on.vote_of(self.directory))}
+        self._struck_nodes.update(self._quorum - usable)
+
     def _delete_file(self) -> None:
+        self._rely_on_directory()
         self._expect_success(self._on.call(topology.delete, self.directory, self.file, 0), self.file)
         self._check_file_keys([])
 
@@ -170,6 +176,7 @@ class Client:
         self._check_file_keys([FILE_KEY])
 
     def _resize_file(self) -> None:
+        self._rely_on_directory()
         same_radix = INODE_BYTES.bit_length() - 1
         self._expect_success(self._on.call(modifying.resize, None, self.directory, self.file, same_radix, 0), self.file)
 

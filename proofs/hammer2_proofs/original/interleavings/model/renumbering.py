@@ -35,7 +35,9 @@ def renumbered(point: Point) -> Point:
     if has_gaps:
         state = state._replace(
             nodes=tuple(_node(node, tids, stamps) for node in state.nodes),
-            holders=tuple(holder and holder._replace(write_tid=tids.index(holder.write_tid)) for holder in state.holders),
+            holders=tuple(
+                holder and holder._replace(write_tid=tids.index(holder.write_tid)) for holder in state.holders
+            ),
             copy=state.copy and Copy(state.copy.node, _version(state.copy.version, tids, stamps)),
         )
     return Point(state, _expectations(expected, stamps))

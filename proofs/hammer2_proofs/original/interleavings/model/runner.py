@@ -33,7 +33,11 @@ class CheckingRunner(Sequential):
     def __init__(self, memory: Memory) -> None:
         super().__init__(memory, _semantics_of(memory.world.semantics))
         self._memory: Final = memory
-        self._focus_crashed: Final = [cluster for cluster in memory.clusters.values() if cluster_rules.is_locked(cluster) and cluster.focus is None]
+        self._focus_crashed: Final = [
+            cluster
+            for cluster in memory.clusters.values()
+            if cluster_rules.is_locked(cluster) and cluster.focus is None
+        ]
 
     async def known(self, *clusters: Cluster) -> None:
         """Resolve a cluster again if the node of its focus has crashed, as the store's runner does."""

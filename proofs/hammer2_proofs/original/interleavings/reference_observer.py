@@ -1,0 +1,59 @@
+"""The reference cluster, as the rules and the invariants see it."""
+
+from collections.abc import Mapping, Sequence
+
+from hammer2_cluster import reference
+from hammer2_cluster.reference import FILE_NAME, LockState, NodeState
+from hammer2_proofs.original.interleavings.subject import Content, Lock, Member, Node, Observation, Target, Vote
+from hammer2_spec.vocabulary import PfsType
+
+Entries = dict[bytes, bytes]
+"""The data of each name in the directory."""
+
+
+def content_of(entries: Entries) -> tuple[tuple[bytes, bytes], ...]:
+    """Return the content of the directory. The file is a target of its own."""
+    return tuple((name, data) for name, data in sorted(entries.items()) if name != FILE_NAME)
+
+
+def observation_of(cluster: reference.ReferenceCluster, listings: Mapping[int, Entries | None]) -> Observation:
+    """Observe a cluster. A scan is a step, so the caller supplies each client's last listing of the directory."""
+    late_nodes = cluster.late_nodes
+    nodes = tuple(
+        Node(node.type, node.state, node.tid, (node.data, content_of(cluster.entries(number))), number in late_nodes)
+        for number, node in enumerate(cluster.nodes)
+    )
+    masters = sum(node.type == PfsType.MASTER for node in nodes)
+    locks = tuple(_lock(lock, masters, listings.get(lock.client)) for lock in cluster.locks)
+    leaks = () if locks else tuple(cluster.leaks())
+    return Observation(nodes, locks, _root_votes(cluster, nodes, masters), leaks)
+
+
+def _root_votes(cluster: reference.ReferenceCluster, nodes: Sequence[Node], masters: int) -> tuple[Vote, ...]:
+    """Return the vote as replication takes it, and the one in which soft members have their own types."""
+    running = {number: node for number, node in enumerate(nodes) if node.state is not NodeState.FAILED}
+    hard = tuple(Member(number, _replicated_type(number, masters), node.tid) for number, node in running.items())
+    soft = tuple(Member(number, node.type, node.tid) for number, node in running.items())
+    vote = Vote(masters, hard, cluster.resolve())
+    return (vote,) if soft == hard else (vote, Vote(masters, soft, cluster.resolve(soft=True)))
+
+
+def _lock(lock: reference.Lock, masters: int, listing: Entries | None) -> Lock:
+    target = Target.FILE if isinstance(lock, reference.LockedFile) else Target.DIRECTORY
+    if lock.state is LockState.WAITING:
+        return Lock(lock.client, lock.shared, frozenset(), target=target, is_waiting=True)
+    copies = lock.copies
+    members = [
+        Member(node, _replicated_type(node, masters), copy.tid, content=copy.data) for node, copy in copies.items()
+    ]
+    vote = Vote(masters, tuple(members), lock.decision)
+    content: Content = None
+    if listing is not None:
+        content = content_of(listing)
+    elif isinstance(lock, reference.LockedFile) and vote.decision.focus is not None:
+        content = lock.data
+    return Lock(lock.client, lock.shared, frozenset(copies), vote, content, target)
+
+
+def _replicated_type(node: int, masters: int) -> PfsType:
+    return PfsType.MASTER if node < masters else PfsType.SLAVE

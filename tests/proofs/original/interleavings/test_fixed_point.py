@@ -1,0 +1,112 @@
+"""The model reaches its fixed points, and fails with a bug in the operations or in its own replication."""
+
+import subprocess
+import sys
+from dataclasses import fields
+
+import pytest
+from click.testing import CliRunner
+
+import repairs_table
+from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_proofs.original.interleavings import repairs
+from hammer2_proofs.original.interleavings.__main__ import main
+from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
+from hammer2_proofs.original.interleavings.model.values import ChainValue, ClusterValue, World
+from hammer2_spec.original.semantics import Semantics
+from tests.support.bug_kit import HALF_IS_A_QUORUM, Bug
+from tests.support.paths import ROOT
+
+MODEL = "hammer2_proofs.original.interleavings.model"
+SMALL = World(clients=1, writes=1, faults=2)
+
+
+@pytest.mark.parametrize(("world", "states"), [(World("MM"), 34), pytest.param(SMALL, 737, marks=pytest.mark.slow)])
+def test_the_number_of_states(world, states):
+    assert len(explore(world).points) == states
+
+
+def test_the_values_have_every_field_of_the_objects():
+    def not_kept_by_name(objects, values):
+        return {field.name for field in fields(objects)} - set(values._fields)
+
+    assert not_kept_by_name(Chain, ChainValue) == {"id", "hmp", "pmp", "data"}
+    assert not_kept_by_name(Cluster, ClusterValue) == {"id", "pmp", "array", "iocb"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", ["HALF_IS_A_QUORUM", "A_MASTER_AHEAD_IS_BELIEVED"])
+def test_the_step_finds_a_wrong_vote_without_contracts(bug):
+    program = (
+        f"from tests.support.bug_kit import {bug}\n"
+        "from hammer2_proofs.original.interleavings.__main__ import main\n"
+        f"with {bug}.injected(): main()"
+    )
+    done = subprocess.run([sys.executable, "-O", "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert "the_focus_is_at_the_quorums_tid is violated" in done.stdout
+
+
+def test_the_last_line_of_a_failure_reproduces_it():
+    with HALF_IS_A_QUORUM.injected():
+        first = CliRunner().invoke(main)
+        arguments = first.output.split()[-2:]
+        again = CliRunner().invoke(main, arguments)
+    assert (first.exit_code, again.exit_code, again.output) == (1, 1, first.output)
+    assert CliRunner().invoke(main, arguments).exit_code == 0
+    assert CliRunner().invoke(main, ["--part", "0"]).exit_code == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("function", "right", "wrong", "invariant"),
+    [
+        ("Model._commit", ">= self._majority", ">= 1", "every_majority_has_the_last_write"),
+        ("Model._recover", "max(disks).stamp", "min(disks).stamp", "every_majority_has_the_last_write"),
+        ("Model.resync", "if not halfway:", "if False:", "every_state_can_heal"),
+        ("Model._begin_copy", "focus.stamp", "state.nodes[node].disk.stamp", "every_majority|a_resynchronized"),
+    ],
+)
+def test_a_bug_in_the_models_replication_is_found(function, right, wrong, invariant):
+    with Bug(f"{MODEL}.steps:{function}", right, wrong).injected(), pytest.raises(Counterexample, match=invariant):
+        explore(SMALL)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("function", "right", "wrong"),
+    [
+        ("modifying:copy_edited", "edited.extent()", "edited.extent() - 1"),
+        ("modifying:copy_edited", "edited.extent()", "edited.bytes"),
+        ("membership:release", "refs - locked", "refs - locked - 1"),
+        ("membership:writable", " & WRITABLE_TYPES", ""),
+        ("membership:refusal", "cluster.flags & granted", "cluster.flags & ClusterFlag.MSYNCED"),
+        ("topology:detach", "chain.parent is not None", "False"),
+        ("data:load_async", "another is not None", "False"),
+    ],
+)
+def test_a_bug_in_an_operation_is_found(function, right, wrong):
+    with Bug(f"hammer2_cluster.original.{function}", right, wrong).injected(), pytest.raises(Counterexample):
+        explore(SMALL._replace(nodes="MMMS", all_routes=True))
+
+
+def test_arithmetic_on_tids_shows_in_the_comparison_without_renumbering():
+    world = World("MM", clients=1, writes=2, faults=0)
+    compare_without_renumbering(world)
+    bug = Bug(
+        f"{MODEL}.steps:Model.modify", "if holder.write_tid:", "if holder.write_tid or state.nodes[0].disk.tid > 9:"
+    )
+    with bug.injected(), pytest.raises(Counterexample, match="renumbering adds or loses"):
+        compare_without_renumbering(world)
+
+
+def test_the_table_has_every_repair_and_is_current():
+    assert tuple(repairs.stored()) == Semantics._fields
+    assert repairs_table.PAGE.read_text() == repairs_table.page(), "make pages"
+
+
+@pytest.mark.slow
+def test_a_stored_trace_is_found_again_and_a_wrong_one_is_not(monkeypatch):
+    detection = repairs.stored()["majority_tid"]
+    monkeypatch.setattr(repairs, "stored", lambda: {"majority_tid": detection, "sound_votes": detection})
+    assert repairs.outdated() == ["sound_votes"]

@@ -1,0 +1,107 @@
+"""Each exemption of an invariant passes, and the situation beside it fails."""
+
+import pytest
+
+from hammer2_cluster.reference import Decision, NodeState
+from hammer2_proofs.original.interleavings.expectations import Expectations
+from hammer2_proofs.original.interleavings.invariants import Situation, check, check_vote
+from hammer2_proofs.original.interleavings.subject import Answer, Feature, Lock, Member, Node, Observation, Reply, Vote
+from hammer2_spec.vocabulary import PfsType
+
+MASTER = Node(PfsType.MASTER, NodeState.IN_SYNC)
+OLD = MASTER._replace(tid=1, contents=("old",))
+NEW = MASTER._replace(tid=2, contents=("new",))
+FAILED = MASTER._replace(state=NodeState.FAILED)
+
+
+def after(*answers, nodes=(MASTER,) * 3, locks=(), leaks=(), features=()):
+    seen = Observation(nodes, locks, leaks=leaks)
+    return Situation(seen, Expectations.at_start(["old"], 2)).after(answers, seen, frozenset(features))
+
+
+def read(content, client=0):
+    return Answer(Reply.GRANTED, client, content)
+
+
+def write(reply, content="new", client=0):
+    return read("old", client), Answer(Reply.MODIFIED, client, content), Answer(reply, client)
+
+
+def lock(client, *nodes, shared=False, **more):
+    return Lock(client, shared, frozenset(nodes), **more)
+
+
+COMMIT, DOUBT = write(Reply.ACKNOWLEDGED), write(Reply.UNKNOWN)
+RESYNCING = (MASTER, MASTER, MASTER._replace(state=NodeState.RESYNCING))
+WAITING = (lock(0, is_waiting=True),)
+CASES = {
+    "an_acknowledged_write_survives": [
+        (after(*DOUBT, read("old")), after(*COMMIT, read("old"))),
+        (after(*DOUBT, read("new")), after(*write(Reply.REFUSED), read("new"))),
+        (after(*DOUBT, read("old"), read("new")), after(*DOUBT, read("new"), read("old"))),
+        (
+            after(*DOUBT, read("old"), read("new")),
+            after(*DOUBT, read("old"), read("new"), features=[Feature.FINAL_READS]),
+        ),
+        (after(read("old"), locks=[lock(0)]), after(read("old"), locks=[lock(0, content="new")])),
+    ],
+    "an_exclusive_lock_excludes": [
+        (after(locks=[lock(0, 0), lock(1, 1, 2)]), after(locks=[lock(0, 0, 1), lock(1, 1, 2)])),
+        (
+            after(locks=[lock(0, 0, shared=True), lock(1, 0, shared=True)]),
+            after(locks=[lock(0, 0, shared=True), lock(1, 0)]),
+        ),
+        (
+            after(*DOUBT[:2], *write(Reply.ACKNOWLEDGED, "other", 1), DOUBT[2]),
+            after(*COMMIT[:2], *write(Reply.ACKNOWLEDGED, "other", 1), COMMIT[2]),
+        ),
+    ],
+    "nothing_is_written_without_a_quorum": [
+        (after(*write(Reply.ACKNOWLEDGED, "old"), nodes=(MASTER, FAILED)), after(*COMMIT, nodes=(MASTER, FAILED))),
+    ],
+    "only_commits_reach_a_disk": [
+        (after(*DOUBT, nodes=(OLD, OLD, NEW)), after(*write(Reply.RELEASED), nodes=(OLD, OLD, NEW))),
+    ],
+    "every_majority_has_the_last_write": [
+        (after(*DOUBT, nodes=(OLD, OLD, NEW)), after(*COMMIT, nodes=(OLD, OLD, NEW)))
+    ],
+    "a_resynchronized_node_equals_the_quorum": [
+        (after(*COMMIT, nodes=(OLD._replace(may_lag=True), NEW, NEW)), after(*COMMIT, nodes=(OLD, NEW, NEW))),
+        (after(*DOUBT, nodes=(OLD, NEW._replace(state=NodeState.FAILED), NEW)), after(*DOUBT, nodes=(OLD, NEW, NEW))),
+        (after(*DOUBT, nodes=(NEW._replace(tid=1), NEW, NEW)), after(*DOUBT, nodes=(OLD._replace(tid=2), NEW, NEW))),
+    ],
+    "a_sound_quorum_serves_every_request": [
+        (after(Answer(Reply.REFUSED, 0, sound_masters={0})), after(Answer(Reply.REFUSED, 0, sound_masters={0, 1}))),
+        (after(locks=WAITING, nodes=RESYNCING), after(locks=WAITING)),
+    ],
+    "unlocking_releases_everything": [
+        (after(leaks=["a lock"], locks=[lock(0)]), after(leaks=["a lock"])),
+        (after(leaks=["a lock"], nodes=RESYNCING), after(leaks=["a lock"])),
+    ],
+}
+
+
+@pytest.mark.parametrize(("name", "legal", "illegal"), [(name, *pair) for name in CASES for pair in CASES[name]])
+def test_an_invariant_separates_two_similar_situations(name, legal, illegal):
+    check(legal)
+    with pytest.raises(AssertionError, match=f"^{name} is violated"):
+        check(illegal)
+
+
+@pytest.mark.parametrize(
+    ("masters", "tids", "right"),
+    [
+        (3, [1, 1], Decision((0, 1), 1, ("RDHARD", "WRHARD", "MSYNCED", "SSYNCED"))),
+        (3, [2, 1, 1], Decision((1, 2), 1, ("RDHARD", "WRHARD", "SSYNCED"))),
+        (4, [1, 1], Decision((), None, ("SSYNCED",))),
+    ],
+)
+def test_any_wrong_part_of_a_vote_is_found(masters, tids, right):
+    members = tuple(Member(node, PfsType.MASTER, tid) for node, tid in enumerate(tids))
+    check_vote(Vote(masters, members, right))
+    flags = ("RDHARD", "WRHARD", "RDSOFT", "WRSOFT", "MSYNCED", "SSYNCED")
+    decisions = [right._replace(flags=tuple(set(right.flags) ^ {flag})) for flag in flags]
+    decisions += [right._replace(focus=focus) for focus in {None, 0, 1, 2} - {right.focus, *right.quorum}]
+    for wrong in [*decisions, right._replace(quorum=(0,))]:
+        with pytest.raises(AssertionError):
+            check_vote(Vote(masters, members, wrong))
