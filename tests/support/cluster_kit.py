@@ -28,8 +28,8 @@ from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.making import format_volume
+from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_cluster.store.tree.write_digest import Journal
-from hammer2_proofs.support.references import unaccounted
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import BrefType
 from tests.support.sim_kit import devices_with, open_on, read_all

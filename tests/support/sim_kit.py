@@ -20,8 +20,8 @@ from hammer2_cluster.store.tree import lock_order
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, at_once
 from hammer2_cluster.store.tree.making import open_volume
+from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
-from hammer2_proofs.support.references import unaccounted
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_kit import make, memory, put

@@ -6,21 +6,44 @@ replication code on disks in memory, in the calling thread. This package only st
 
 from hammer2_cluster.core.outcomes import KernelAssert, KernelPanic, NullDereference
 from hammer2_cluster.reference.cluster import ReferenceCluster
+from hammer2_cluster.reference.contents import FILE_NAME, MAX_DATA_BYTES, Version
+from hammer2_cluster.reference.directory import LockedDirectory
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
+from hammer2_cluster.reference.lock import Lock
 from hammer2_cluster.reference.status import Decision, Node, NodeState
-from hammer2_cluster.reference.transaction import LockState, WouldBlockError
+from hammer2_cluster.reference.transaction import LockState, RestartedError, WouldBlockError
+from hammer2_cluster.store.api.errors import (
+    ClusterError,
+    ExistsError,
+    NoQuorumError,
+    NoSpaceError,
+    NotFoundError,
+    UnknownOutcomeError,
+)
 
 __all__ = [
+    "FILE_NAME",
+    "MAX_DATA_BYTES",
+    "ClusterError",
     "Decision",
+    "ExistsError",
     "KernelAssert",
     "KernelPanic",
+    "Lock",
     "LockState",
+    "LockedDirectory",
     "LockedFile",
+    "NoQuorumError",
+    "NoSpaceError",
     "Node",
     "NodeState",
+    "NotFoundError",
     "NullDereference",
     "Phase",
     "ReferenceCluster",
+    "RestartedError",
+    "UnknownOutcomeError",
+    "Version",
     "WouldBlockError",
 ]

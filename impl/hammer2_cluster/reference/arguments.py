@@ -5,11 +5,16 @@ from collections.abc import Callable, Mapping, Sequence
 from types import UnionType
 from typing import Any, get_args, get_origin
 
+from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.reference.contents import MAX_DATA_BYTES
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_cluster.store.tree.chains import own
+from hammer2_cluster.store.tree.inode_data import NAME_MAX
+from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS
 from hammer2_cluster.store.tree.layout import MAX_RADIX, MIN_RADIX
-from hammer2_spec.vocabulary import ChainFlag
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Lookup, Resolve
 
 
 def check_number(name: str, value: object, least: int, most: int) -> None:
@@ -25,6 +30,23 @@ def check_switches(**switches: object) -> None:
     for name, value in switches.items():
         if not isinstance(value, bool):
             raise TypeError(f"{name} must be True or False, not {value!r}")
+
+
+def check_data(data: object) -> None:
+    """Raise TypeError or ValueError unless the data fits into an inode."""
+    if not isinstance(data, bytes | bytearray):
+        raise TypeError(f"data must be bytes, not {type(data).__name__}")
+    if len(data) > MAX_DATA_BYTES:
+        raise ValueError(f"data has {len(data)} bytes, and a file holds at most {MAX_DATA_BYTES}")
+
+
+def check_entry_name(name: object) -> None:
+    """Raise TypeError or ValueError unless an inode can have this name."""
+    if not isinstance(name, bytes):
+        raise TypeError(f"a name must be bytes, not {type(name).__name__}")
+    check_number("the length of a name", len(name), 1, NAME_MAX)
+    if b"\0" in name:
+        raise ValueError("a name cannot contain a zero byte")
 
 
 def phase_named(name: str) -> Phase:
@@ -61,16 +83,59 @@ def bind(
     return bound
 
 
+def locks_exclusively(operation: str, arguments: Mapping[str, Any]) -> bool:
+    """Return whether a call asks the nodes for an exclusive lock."""
+    if operation in ("lookup_init", "lookup", "next"):
+        return not arguments["flags"] & Lookup.SHARED
+    if operation == "lock":
+        return not arguments["how"] & Resolve.SHARED
+    return operation == "parent"
+
+
 def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None:
     """Refuse arguments that the operations pass on unchecked, as in C, and that would corrupt a node."""
     if operation in ("set_chainflags", "clr_chainflags") and arguments["flags"] & ~ChainFlag.UNLINKED:
         raise ValueError(f"{operation} may change only UNLINKED here, because the chain layer owns the other flags")
     if operation == "resize":
         check_number("nradix", arguments["nradix"], MIN_RADIX, MAX_RADIX)
+    if operation in ("lookup", "next"):
+        for name in ("key_next", "key_beg", "key_end"):
+            check_number(name, arguments[name], 0, KEY_MAX)
+    if operation == "snapshot":
+        check_entry_name(arguments["name"].encode("utf-8", "surrogateescape"))
+    if operation == "create":
+        _check_key_range(arguments["key"], arguments["keybits"])
+        if arguments["supplied"] is None:
+            _check_new_block(arguments["type"], arguments["bytes"])
+    if operation == "rename" and arguments["key"] is not None:
+        if len(arguments["key"]) != 2:
+            raise ValueError(f"key must be (key, keybits), not {arguments['key']!r}")
+        _check_key_range(*arguments["key"])
+    if operation in ("create", "rename") and arguments["cparent"] is not None:
+        _check_new_parent(arguments["cparent"])
     attached = arguments["cluster"] if operation == "rename" else arguments.get("supplied")
     if attached is not None:
         if all(chain.parent is not None for _, chain in attached.members()):
             raise ValueError(f"{operation} attaches a cluster that has no parent; call delete first")
+
+
+def _check_key_range(key: int, keybits: int) -> None:
+    check_number("key", key, 0, KEY_MAX)
+    check_number("keybits", keybits, 0, KEY_SPACE_BITS)
+    if key % (1 << keybits):
+        raise ValueError(f"key must be a multiple of 2**keybits, which is {1 << keybits}, not {key}")
+
+
+def _check_new_block(block_type: int, size: int) -> None:
+    if block_type not in (BrefType.INODE, BrefType.INDIRECT, BrefType.DATA):
+        raise ValueError(f"type must be INODE, INDIRECT or DATA, not {block_type!r}")
+    if size not in (1 << radix for radix in range(MIN_RADIX, MAX_RADIX + 1)):
+        raise ValueError(f"bytes must be a power of two from {1 << MIN_RADIX} to {1 << MAX_RADIX}, not {size}")
+
+
+def _check_new_parent(cparent: Cluster) -> None:
+    if any(chain.data is not None and not own(chain).has_table() for _, chain in cparent.members()):
+        raise ValueError("cparent holds data instead of a block table, so it cannot have elements")
 
 
 def _classes_in(annotation: object) -> tuple[type, ...]:

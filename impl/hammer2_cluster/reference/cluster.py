@@ -1,19 +1,22 @@
-"""The reference cluster: nodes that fail, return and resynchronize, and clients that lock one file."""
+"""The reference cluster: nodes that fail, return and resynchronize, and clients that lock its file or directory."""
 
 import weakref
-from contextlib import suppress
-from typing import Final, Self
+from itertools import count
+from typing import Final, NoReturn, Self
 
-from hammer2_cluster.core.errors import NoQuorumError, UnavailableError
+from hammer2_cluster.core.errors import NoQuorumError
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.reference.arguments import check_number, check_switches, phase_named
-from hammer2_cluster.reference.contents import new_disks, version_in
+from hammer2_cluster.reference.contents import FILE_NAME, contents_of, new_disks
+from hammer2_cluster.reference.directory import LockedDirectory
+from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
+from hammer2_cluster.reference.lock import Lock
 from hammer2_cluster.reference.status import Decision, Node, NodeState, decision_of, describe
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
-from hammer2_cluster.reference.transaction import LockState, Transaction, WouldBlockError
+from hammer2_cluster.reference.transaction import LockState, RestartedError, Target, Transaction, WouldBlockError
+from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_spec.original.semantics import Semantics, semantics_of
 from hammer2_spec.store.protocol.state import syncing
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
@@ -22,11 +25,11 @@ MAX_CLIENTS: Final = 4
 
 
 class ReferenceCluster:
-    """A cluster in memory that holds one file, which starts empty. Every call is one deterministic step.
+    """A cluster in memory whose directory starts with one empty file. Every call is one deterministic step.
 
     Nodes are numbered from 0: the masters first, then the slaves, the soft masters and the soft slaves. Replication
     treats a soft member as a slave, because the original does not say how its own writes would be merged. The class is
-    not thread-safe.
+    not thread-safe, and cannot be copied or pickled.
 
     Examples:
         >>> with ReferenceCluster(masters=3) as cluster:
@@ -73,10 +76,12 @@ class ReferenceCluster:
             + [PfsType.SOFT_MASTER] * soft_masters
             + [PfsType.SOFT_SLAVE] * soft_slaves
         )
-        self._engine: Final = SteppedEngine(new_disks(masters, len(self._types) - masters), clients, self._semantics)
-        self._files: Final[dict[int, LockedFile]] = {}
-        self._close_engine: Final = weakref.finalize(self, self._engine.close)  # suspended steps must end in order
-        self._open_session(client=0)  # a node counts as in sync only once a session has admitted it
+        self._disks: Final = new_disks(masters, len(self._types) - masters)
+        self._snapshot_ids: Final = count(1)
+        self._transactions: Final[dict[int, Transaction]] = {}
+        self._locks: Final[dict[int, Lock]] = {}
+        self._start_engine(clients)
+        self._engine.open_session(client=0)  # a node counts as in sync only once a session has admitted it
 
     def __enter__(self) -> Self:
         return self
@@ -87,7 +92,11 @@ class ReferenceCluster:
     def __repr__(self) -> str:
         if not self._close_engine.alive:
             return "a closed ReferenceCluster"
-        return "\n".join([*describe(self.nodes, self.resolve()), *map(repr, self.locks)])
+        planned = [f"node {node} will fail during {phase}" for node, phase in self.planned_failures.items()]
+        return "\n".join([*describe(self.nodes, self.resolve()), *planned, *map(repr, self.locks)])
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a ReferenceCluster cannot be copied or pickled; repeat its calls on a new one")
 
     # ---- steps
 
@@ -102,19 +111,29 @@ class ReferenceCluster:
         Raises:
             NoQuorumError: too few masters are up.
             WouldBlockError: the lock must wait for another lock or for a resync, or the client already has one.
+            NotFoundError: the file was deleted or renamed.
         """
-        self._require_open()
-        check_number("client", client, 0, len(self._engine.clients) - 1)
-        check_switches(shared=shared, queue=queue)
-        if client not in self._idle_clients():
-            raise WouldBlockError(f"client {client} already has a lock; unlock it, or use another client")
-        transaction = Transaction(self._engine, client, shared=shared)
-        self._engine.step()
-        if transaction.state is LockState.WAITING and not queue:
-            transaction.cancel(WouldBlockError(f"client {client} must wait for {self._obstacle()}, or pass queue=True"))
-        transaction.raise_error()
-        self._files[client] = LockedFile(transaction, owner=self)
-        return self._files[client]
+        file = LockedFile(self._begin(client, Target.FILE, shared=shared, queue=queue), owner=self)
+        self._locks[client] = file
+        return file
+
+    def lock_directory(self, client: int = 0, *, shared: bool = False, queue: bool = False) -> LockedDirectory:
+        """Lock and resolve the directory, to list, create, delete and rename its entries.
+
+        It conflicts with a lock on the file, unless both are shared.
+
+        Args:
+            client: as for ``lock``.
+            shared: as for ``lock``.
+            queue: as for ``lock``.
+
+        Raises:
+            NoQuorumError: as for ``lock``.
+            WouldBlockError: as for ``lock``.
+        """
+        directory = LockedDirectory(self._begin(client, Target.DIRECTORY, shared=shared, queue=queue), owner=self)
+        self._locks[client] = directory
+        return directory
 
     def fail(self, node: int, *, during: str | None = None) -> None:
         """Crash a node. It loses its memory, its locks and the writes that its disk has not synced.
@@ -125,10 +144,16 @@ class ReferenceCluster:
         """
         self._require_up(node)
         if during is None:
-            self._engine.disks[node].lose_power()
+            self._disks[node].lose_power()
             self._engine.step()
         else:
-            self._engine.disks[node].fails_during = phase_named(during)
+            self._disks[node].fails_during = phase_named(during)
+
+    def cancel_planned_failures(self) -> None:
+        """Take back each ``fail`` whose phase has not come yet."""
+        self._require_open()
+        for disk in self._disks:
+            disk.fails_during = None
 
     def reconnect(self, node: int) -> None:
         """Restart a failed node from its disk. It is out of sync until ``resync`` or a new session admits it.
@@ -141,7 +166,7 @@ class ReferenceCluster:
         """
         if self._state_of(node) is not NodeState.FAILED:
             raise ValueError(f"node {node} has not failed")
-        self._engine.disks[node].has_power = True
+        self._disks[node].has_power = True
         self._engine.forget_read_errors(node)
         self._engine.failures.returned(node)
         self._engine.step()
@@ -149,7 +174,8 @@ class ReferenceCluster:
     def resync(self, node: int, *, halfway: bool = False) -> bool:
         """Copy the quorum's version to a node, and return whether the node is in sync.
 
-        If a lock is in the way, the node stays in the state "resyncing", and the copy goes on after the unlock.
+        If a lock is in the way, the node stays in the state "resyncing", and the copy goes on after the unlock. If no
+        session is open then, it goes on with the next exclusive lock or ``resync``.
 
         Args:
             node: a node that is up.
@@ -165,8 +191,31 @@ class ReferenceCluster:
         self._engine.resyncs[node].request = Request.HALFWAY if halfway else Request.WHOLE
         self._engine.step()
         if self._lacks_a_source(node) and (idle_clients := self._idle_clients()):
-            self._open_session(idle_clients[0])
+            self._engine.open_session(idle_clients[0])
         return self._state_of(node) is NodeState.IN_SYNC
+
+    def restart(self) -> None:
+        """Crash all clients, and start again from the synced contents of the disks.
+
+        Every lock fails with RestartedError, and every resync ends. Failed nodes stay down, and planned failures wait
+        for a later step. The nodes are out of sync until the next exclusive lock or ``resync`` opens a session.
+
+        Raises:
+            NoQuorumError: no node is up. Nothing has happened then.
+        """
+        planned = self.planned_failures
+        if not any(disk.has_power for disk in self._disks):
+            raise NoQuorumError("no node is up; reconnect one first")
+        for lock in self.locks:
+            self._transactions[lock.client].error = RestartedError(f"client {lock.client} was restarted")
+        self.cancel_planned_failures()
+        self._close_engine()
+        for disk in self._disks:
+            disk.discard_cache()
+        self._start_engine(len(self._engine.clients))
+        self._engine.step()
+        for node, phase in planned.items():
+            self.fail(node, during=phase)
 
     def close(self) -> None:
         """Discard the cluster, and release all locks without a commit."""
@@ -177,15 +226,44 @@ class ReferenceCluster:
     @property
     def nodes(self) -> list[Node]:
         """The type and state of each node, and the tid and data on its disk."""
+        stored = [contents_of(disk.durable) for disk in self._disks]
         return [
-            Node(self._types[node], self._state_of(node), *version_in(disk.durable))
-            for node, disk in enumerate(self._engine.disks)
+            Node(self._types[node], self._state_of(node), tid, entries.get(FILE_NAME))
+            for node, (tid, entries) in enumerate(stored)
         ]
 
+    def entries(self, node: int) -> dict[bytes, bytes]:
+        """Return the content of each entry on a node's disk, by name.
+
+        Args:
+            node: any node, even a failed one.
+        """
+        self._check_node(node)
+        return dict(contents_of(self._disks[node].durable).entries)
+
     @property
-    def locks(self) -> list[LockedFile]:
+    def locks(self) -> list[Lock]:
         """The locks that are held or waiting, in the order of their clients."""
-        return [file for _, file in sorted(self._files.items()) if file.state in (LockState.WAITING, LockState.HELD)]
+        return [lock for client, lock in sorted(self._locks.items()) if self._transactions[client].is_open]
+
+    @property
+    def planned_failures(self) -> dict[int, Phase]:
+        """The phase of each ``fail`` that is still to come, by node."""
+        self._require_open()
+        return {node: disk.fails_during for node, disk in enumerate(self._disks) if disk.fails_during is not None}
+
+    @property
+    def late_nodes(self) -> list[int]:
+        """The nodes at which steps wait behind a lock."""
+        self._require_open()
+        return [node.number for node in self._engine.runner.nodes if node.owes]
+
+    def leaks(self) -> list[str]:
+        """Describe each chain that is locked or has a stray reference. Without a lock or a resync, there is none."""
+        self._require_open()
+        roots = list(self._engine.roots().values())
+        kept = [client.root for client in self._engine.clients]
+        return list(unaccounted([root.volume for root in roots], roots, kept))
 
     def resolve(self, *, soft: bool = False) -> Decision:
         """Return the vote of the nodes that are up on the root directory. This takes no lock, and changes nothing.
@@ -202,17 +280,37 @@ class ReferenceCluster:
         if soft:
             pfs = Pfs(pfs.id, self._types, pfs.pfs_nmasters)
         root = Cluster(0, pfs, refs=1, nchains=len(self._types))
-        for node in range(root.nchains):
-            if self._engine.failures.is_mounted(node):
-                root.array[node].chain = self._engine.failures.root(node)
+        for node, chain in self._engine.roots().items():
+            root.array[node].chain = chain
         return decision_of(root, self._semantics)
 
     # ---- internals
 
-    def _state_of(self, node: int) -> NodeState:
+    def _start_engine(self, clients: int) -> None:
+        self._engine = SteppedEngine(self._disks, clients, self._semantics, self._snapshot_ids)
+        self._close_engine = weakref.finalize(self, self._engine.close)  # suspended steps must end in order
+
+    def _begin(self, client: int, target: Target, *, shared: bool, queue: bool) -> Transaction:
+        self._require_open()
+        check_number("client", client, 0, len(self._engine.clients) - 1)
+        check_switches(shared=shared, queue=queue)
+        if client not in self._idle_clients():
+            raise WouldBlockError(f"client {client} already has a lock; unlock it, or use another client")
+        transaction = Transaction(self._engine, client, target, shared=shared)
+        self._engine.step()
+        if transaction.state is LockState.WAITING and not queue:
+            transaction.cancel(WouldBlockError(f"client {client} must wait for {self._obstacle()}, or pass queue=True"))
+        transaction.raise_error()
+        self._transactions[client] = transaction
+        return transaction
+
+    def _check_node(self, node: int) -> None:
         self._require_open()
         check_number("node", node, 0, len(self._types) - 1)
-        if not self._engine.disks[node].has_power:
+
+    def _state_of(self, node: int) -> NodeState:
+        self._check_node(node)
+        if not self._disks[node].has_power:
             return NodeState.FAILED
         if self._engine.is_in_sync(node):
             return NodeState.IN_SYNC
@@ -240,16 +338,3 @@ class ReferenceCluster:
 
     def _lacks_a_source(self, node: int) -> bool:
         return self._state_of(node) is NodeState.RESYNCING and not syncing(self._engine.control.state.nodes[node])
-
-    def _open_session(self, client: int) -> None:
-        """Let a new session decide which version counts, as far as it gets without waiting."""
-        on, session, _, _ = self._engine.clients[client]
-        runner = self._engine.runner
-        session.end()
-        runner.start(client, on.perform(session.record_replacements, UnavailableError, FAIL))
-        self._engine.step()
-        if not runner.has_ended(client):
-            runner.cancel(client)
-            self._engine.step()
-        with suppress(Cancelled, UnavailableError):  # the states of the nodes show how far it got
-            runner.result(client)

@@ -1,10 +1,11 @@
-"""The one file of a reference cluster: its first version, and the version that a disk holds."""
+"""The directory of a reference cluster: its first version, and the version that a disk holds."""
 
+from collections.abc import Mapping
 from functools import cache, lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
-from hammer2_cluster.core.errors import NotFoundError
+from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.store.files.filesystem import mount
@@ -15,20 +16,30 @@ from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chain import table_in
 from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
 from hammer2_cluster.store.tree.check_codes import matches
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData
+from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
 from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
 from hammer2_spec.original.semantics import REPAIRED_2
-from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, PfsType
+from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, MAXCLUSTER, BrefType, PfsType
 
 FILE_NAME: Final = b"file"
+"""The entry that ``ReferenceCluster.lock`` locks."""
+MAX_DATA_BYTES: Final = EMBEDDED_BYTES
+"""The most data in one entry, which is the size that fits into its inode."""
 
 
 class Version(NamedTuple):
-    """The contents of one disk."""
+    """One node's copy of a locked inode."""
 
     tid: int
     data: bytes | None
-    """None if an operation has deleted or renamed the file."""
+    """None for the directory."""
+
+
+class Contents(NamedTuple):
+    """The directory on one disk."""
+
+    tid: int
+    entries: Mapping[bytes, bytes]
 
 
 def new_disks(masters: int, others: int) -> list[Disk]:
@@ -50,17 +61,27 @@ def _formatted(masters: int, others: int) -> list[Disk]:
 
 
 def data_in(inode: bytes | bytearray) -> bytes:
-    """Return the data that is embedded in an inode."""
+    """Return the data that is embedded in an inode. An inode with a block table has none."""
+    if not is_direct(inode):
+        return b""
     return bytes(inode[TABLE_AT : TABLE_AT + InodeData.read(inode).size])
 
 
+def listed_name(key: int, inode: bytes | bytearray) -> bytes:
+    """Return an inode's name, or its key in hexadecimal if a lookup of that name would not find it."""
+    name = InodeData.read(inode).name
+    if dirhash(name) <= key <= dirhash(name) | DIRHASH_LOMASK:
+        return name
+    return b"%#x" % key
+
+
 @lru_cache(maxsize=2 * MAXCLUSTER)
-def version_in(image: Image) -> Version:
+def contents_of(image: Image) -> Contents:
     """Return the last version that is confirmed in an image. Raises DamagedError if that is unreadable."""
-    return at_once(_read_version(Disk(image)))
+    return at_once(_read_contents(Disk(image)))
 
 
-async def _read_version(disk: Disk) -> Version:
+async def _read_contents(disk: Disk) -> Contents:
     async def read(_node: int, entry: Entry) -> Block:
         data = await disk.read(entry.offset, entry.length)
         return Block(data, matches(entry.methods, entry.check, data))
@@ -70,8 +91,12 @@ async def _read_version(disk: Disk) -> Version:
     tree = Replicas(read)
     roots = await tree.roots({0: table_in(BrefType.VOLUME, bytes(header.sroot))[0]})
     root = roots[dirhash(LABEL)]
-    try:
-        file = await tree.find(root, FILE_NAME)
-    except NotFoundError:
-        return Version(root[0].mirror_tid, None)
-    return Version(root[0].mirror_tid, data_in(await tree.inode(file)))
+    children = await tree.children(root)
+    if children.gaps:
+        raise DamagedError("a block of the directory is damaged")
+    entries = {}
+    for key, copies in children.found.items():
+        if copies[0].type == BrefType.INODE:
+            inode = await tree.inode(copies)
+            entries[listed_name(key, inode)] = data_in(inode)
+    return Contents(root[0].mirror_tid, entries)

@@ -55,8 +55,12 @@ class Disk:
         """Discard the cache, and refuse all calls until ``has_power`` is set again."""
         self.has_power = False
         self.fails_during = None
-        self._cache.clear()
+        self.discard_cache()
         self.on_power_loss()
+
+    def discard_cache(self) -> None:
+        """Forget the writes since the last sync."""
+        self._cache.clear()
 
     async def read(self, offset: int, length: int) -> bytes:
         """Read a block."""

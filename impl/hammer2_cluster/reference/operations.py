@@ -1,6 +1,6 @@
 """The 33 functions of hammer2_cluster.c, without their prefix ``hammer2_cluster_``, and the types of their arguments.
 
-``LockedFile.call`` runs any of them, and supplies the arguments ``on`` and ``semantics``.
+``Lock.call`` runs any of them, and supplies the arguments ``on`` and ``semantics``.
 """
 # ruff: noqa: A004 - next and type are the original's names
 
@@ -26,14 +26,15 @@ from hammer2_cluster.original.modifying import modify, modify_ip, modsync, resiz
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_cluster.original.topology import create, delete, rename
-from hammer2_spec.vocabulary import BrefType, ChainFlag, Delete, Insert, Lookup, Modify, Resolve
+from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Insert, Lookup, Modify, Resolve
 
 __all__ = [
-    "OPERATIONS", "BrefType", "Chain", "ChainFlag", "Cluster", "Delete", "Inode", "Insert", "Lookup", "Modify",
-    "Resolve", "bref", "clr_chainflags", "copy", "create", "delete", "drop", "from_chain", "isunlinked", "load_async",
-    "lock", "lookup", "lookup_done", "lookup_init", "modified", "modify", "modify_ip", "modsync", "need_resize", "next",
-    "parent", "rdata", "ref", "rename", "resize", "resolve", "set_chainflags", "setflush", "setmethod_check",
-    "snapshot", "type", "unlock", "wait", "wdata",
+    "INODE_BYTES", "KEY_MAX", "OPERATIONS", "BrefType", "Chain", "ChainFlag", "Cluster", "Delete", "Inode", "Insert",
+    "Lookup", "Modify", "Resolve", "bref", "clr_chainflags", "copy", "create", "delete", "dirhash", "drop",
+    "from_chain", "isunlinked", "load_async", "lock", "lookup", "lookup_done", "lookup_init", "modified", "modify",
+    "modify_ip", "modsync", "need_resize", "next", "parent", "rdata", "ref", "rename", "resize", "resolve",
+    "set_chainflags", "setflush", "setmethod_check", "snapshot", "type", "unlock", "wait", "wdata",
 ]  # fmt: skip
 
 OPERATIONS: Final[tuple[Callable[..., Any], ...]] = (

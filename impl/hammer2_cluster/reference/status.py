@@ -38,6 +38,31 @@ class Node(NamedTuple):
     data: bytes | None
     """The file's content, or None if an operation has deleted or renamed the file."""
 
+    def __repr__(self) -> str:
+        return f"<Node {self.type.name}, {self.state}, tid {shown_tid(self.tid)}, data {self.data!r}>"
+
+    @property
+    def epoch(self) -> int:
+        """The first half of the tid: the session that stored this version."""
+        return self.tid >> EPOCH_BITS
+
+    @property
+    def sequence(self) -> int:
+        """The second half of the tid: 0 for the version that the session adopted, and then the number of its write."""
+        return self.tid % (1 << EPOCH_BITS)
+
+
+class ShownCluster(Cluster):
+    """A cluster that prints as one line."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        nodes = [chain.hmp for _, chain in self.members()]
+        focus = None if self.focus is None else self.focus.hmp
+        flags = "|".join(_flag_names(self)) or 0
+        return f"<Cluster on nodes {nodes}: focus={focus}, refs={self.refs}, error={self.error}, flags={flags}>"
+
 
 class Decision(NamedTuple):
     """The result of hammer2_cluster_resolve."""
@@ -58,8 +83,12 @@ def decision_of(cluster: Cluster, semantics: Semantics) -> Decision:
     return Decision(
         quorum=tuple(node for node in believed(on, resolved) if type_of(resolved, node) == PfsType.MASTER),
         focus=resolved.slot_of(resolved.focus),
-        flags=tuple(flag.name for flag in ClusterFlag if resolved.flags & flag),
+        flags=_flag_names(resolved),
     )
+
+
+def _flag_names(cluster: Cluster) -> tuple[str, ...]:
+    return tuple(flag.name for flag in ClusterFlag if cluster.flags & flag)
 
 
 def shown_tid(tid: int) -> str:
@@ -84,4 +113,9 @@ def describe(nodes: Sequence[Node], decision: Decision) -> list[str]:
         lines.append("quorum: none")
     lines.append("focus: none" if decision.focus is None else f"focus: node {decision.focus}")
     lines.append(f"flags: {' '.join(decision.flags) or 'none'}")
+    lines.extend(
+        f"node {node} votes with the quorum, but takes no writes until a resync or a new session admits it"
+        for node in decision.quorum
+        if nodes[node].state is NodeState.OUT_OF_SYNC
+    )
     return lines

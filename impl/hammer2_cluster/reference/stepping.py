@@ -5,13 +5,16 @@ expires, and the same steps always give the same state. A resync waits until it 
 soon as its node lags.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
-from itertools import count
 from typing import Any, Final
 
+from hammer2_cluster.core.errors import UnavailableError
+from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.reference.disk import Disk
+from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.store.files.replicas import Copies
 from hammer2_cluster.store.replication.actions import Action
 from hammer2_cluster.store.replication.engine import Client, Engine
@@ -21,8 +24,11 @@ from hammer2_cluster.store.replication.sources import Sources
 from hammer2_cluster.store.replication.tree_copy import Progress
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.simulated import Stuck
+from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import UUID_BYTES
+from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED
 from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.store.protocol.state import majority
 from hammer2_spec.vocabulary import Error
 
 MAX_ROUNDS: Final = 10_000
@@ -62,13 +68,16 @@ class RequestedResync(Resync):
 class SteppedEngine(Engine[Inline]):
     """An engine on disks in memory, which runs only within ``step``."""
 
-    def __init__(self, disks: Sequence[Disk], clients: int, semantics: Semantics) -> None:
+    def __init__(self, disks: Sequence[Disk], clients: int, semantics: Semantics, snapshot_ids: Iterator[int]) -> None:
+        self._lined_up: Final[dict[int, bool]] = {}
+        """The clients that wait in ``line_up``, and whether each wants a shared lock."""
         self.disks: Final = disks
         self.resyncs: Final[list[RequestedResync]] = []
         super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
         for node, disk in enumerate(disks):
             disk.on_power_loss = partial(self.failures.away.add, node)
-        snapshot_ids = count(1)
+        allocate = self.chains.kmalloc
+        vars(self.chains)["kmalloc"] = lambda: ShownCluster(allocate().id)
         self.chains.uuids = lambda _node, _field: next(snapshot_ids).to_bytes(UUID_BYTES, "little")
         for client in self.clients:
             vars(client.on.chains)["inode_create"] = partial(self._create_inode_at_node, client)
@@ -89,11 +98,81 @@ class SteppedEngine(Engine[Inline]):
     def step(self) -> None:
         """Run until every node and client waits. Raises Stuck in a livelock, or the error of a resync worker."""
         self._run_until_all_wait()
-        while self._disconnect_a_failed_node() or self._end_a_lost_session():
+        while self._disconnect_a_failed_node() or self._end_a_lost_session() or self._admit_a_client():
             self._run_until_all_wait()
         for node, resync in enumerate(self.resyncs):
             if self.is_in_sync(node) or not self.disks[node].has_power:
                 resync.request = Request.NONE
+
+    def open_session(self, client: int) -> None:
+        """Let a new session of an idle client decide which version counts, as far as it gets without waiting."""
+        if self._is_a_root_held(client):
+            return
+        on, session, _, _ = self.clients[client]
+        session.end()
+        self.runner.start(client, on.perform(session.record_replacements, UnavailableError, FAIL))
+        self.step()
+        if not self.runner.has_ended(client):
+            self.runner.cancel(client)
+            self.step()
+        with suppress(Cancelled, UnavailableError):  # the states of the nodes show how far it got
+            self.runner.result(client)
+
+    def readmit_masters(self, client: int) -> None:
+        """Open a session if most masters have remounted to discard a write, unless another client is about to."""
+        in_sync = sum(map(self.is_in_sync, range(self.control.setup.masters)))
+        if in_sync < majority(self.control.setup) and self.has_quorum() and self.control.queue.first is None:
+            self.open_session(client)
+
+    def roots(self) -> dict[int, StoredChain]:
+        """Return the directory in the memory of each mounted node."""
+        return {node: self.failures.root(node) for node in range(len(self.disks)) if self.failures.is_mounted(node)}
+
+    def write_digests(self, client: int) -> dict[int, bytes]:
+        """Return the digest of a client's write at each node that has performed all of its steps."""
+        on = self.clients[client].on
+        nodes = [node for node in self.roots() if self.control.state.nodes[node].eligible and not on.owed[node]]
+        digests = {node: self._journals[client].digest(node) for node in nodes}
+        return {node: digest for node, digest in digests.items() if digest not in (NOTHING, SPOILED)}
+
+    async def line_up(self, client: int, *, shared: bool) -> None:
+        """Wait for the client's turn, and until the nodes would grant its lock. The caller must leave the queue.
+
+        A request that has reached a node cannot be taken back, and blocks all later ones. So a client sends none, and
+        opens no session, while it may still be refused or withdrawn because of another lock.
+        """
+        self.control.queue.join(client)
+        self._lined_up[client] = shared
+        try:
+            await self.clients[client].on.wait(lambda: client not in self._lined_up, "the locks of others")
+        finally:
+            self._lined_up.pop(client, None)
+
+    def is_locked_out(self, client: int, *, shared: bool) -> bool:
+        """Return whether the locks of other clients keep a client from a quorum that is up."""
+        if not self.has_quorum():
+            return False
+        if not shared and self._is_a_root_held(client):
+            return True
+        masters = [root for node, root in self.roots().items() if node < self.control.setup.masters]
+        held = sum(any(self._excludes(chain, client, shared=shared) for chain in root.subtree()) for root in masters)
+        return held > 0 and len(masters) - held < majority(self.control.setup)
+
+    def _is_a_root_held(self, client: int) -> bool:
+        """Return whether a new session would wait: it locks the directory on every node, not just on a quorum."""
+        return any(self._excludes(root, client, shared=False) for root in self.roots().values())
+
+    def _excludes(self, chain: StoredChain, client: int, *, shared: bool) -> bool:
+        others = (other for other in range(len(self.clients)) if other != client)
+        return chain.lock.excludes(client, shared) and any(map(chain.lock.is_held_by, others))
+
+    def _admit_a_client(self) -> bool:
+        """End the wait of the first client in line if nothing is in its way, and return whether it has ended."""
+        for client, shared in self._lined_up.items():
+            if client == self.control.queue.first and not self.is_locked_out(client, shared=shared):
+                del self._lined_up[client]
+                return True
+        return False
 
     def forget_read_errors(self, node: int) -> None:
         """Clear the suspicion of damage. A read fails here only because its node crashes, which harms no block."""

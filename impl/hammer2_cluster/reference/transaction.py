@@ -1,13 +1,13 @@
 """One client's way from lock to unlock.
 
 The operations are coroutines, and a write lives inside one call of its session. So a transaction is a coroutine too: it
-locks the file, runs one command after another, and unlocks. Between two commands it stays suspended with its locks
+locks an inode, runs one command after another, and unlocks. Between two commands it stays suspended with its locks
 held, while the caller takes other steps.
 """
 
 from collections.abc import Awaitable, Callable
-from enum import StrEnum
-from typing import Any, Final
+from enum import Enum, StrEnum, auto
+from typing import Any, Final, TypeVar, cast
 
 from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.core.outcomes import Fatal
@@ -16,6 +16,7 @@ from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.contents import FILE_NAME
+from hammer2_cluster.reference.edits import require_modify_before_edits, require_modsync_after_edits
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.store.files.directory import lock_again, must_have_answered, trusted
@@ -23,11 +24,23 @@ from hammer2_cluster.store.replication.sessions import LOST, Unwritten
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_spec.vocabulary import Lookup
 
-Command = Callable[[], Awaitable[Any]]
+Result = TypeVar("Result")
+Command = Callable[[], Awaitable[Result]]
 
 
 class WouldBlockError(ClusterError):
-    """The call would have to wait for another client or for a resync. Its lock is released, and nothing was changed."""
+    """The call would have to wait for another client or for a resync. Its lock is released, and no data was changed."""
+
+
+class RestartedError(ClusterError):
+    """``ReferenceCluster.restart`` has ended the lock, and discarded its changes."""
+
+
+class Target(Enum):
+    """The inode that a transaction locks."""
+
+    FILE = auto()
+    DIRECTORY = auto()
 
 
 class LockState(StrEnum):
@@ -42,42 +55,61 @@ class LockState(StrEnum):
 
 
 class Transaction:
-    """A lock on the file, and for an exclusive one the write that its release commits."""
+    """A lock on an inode, and for an exclusive one the write that its release commits."""
 
-    def __init__(self, engine: SteppedEngine, client: int, *, shared: bool) -> None:
-        """Start to lock the file. The engine's next step goes as far as it can."""
+    def __init__(self, engine: SteppedEngine, client: int, target: Target, *, shared: bool) -> None:
+        """Start to lock the target. The engine's next step goes as far as it can."""
         self.engine: Final = engine
         self.client: Final = client
         self.shared: Final = shared
         self.on: Final = engine.clients[client].on
+        self.filesystem: Final = engine.clients[client].filesystem
+        self.target: Final = target
+        self.lookup_flags: Final = Lookup.ALWAYS | Lookup.SHARED if shared else Lookup.ALWAYS
         self.state = LockState.WAITING
         self.cluster: Cluster | None = None
-        """The file's inode on all nodes, once it is locked."""
+        """The target's inode on all nodes, once it is locked."""
         self.error: Exception | None = None
-        self._command: Command | None = None
+        self._command: Command[Any] | None = None
         self._result: Any = None
         engine.runner.start(client, self._run())
 
     # ---- for the caller
 
-    def perform(self, command: Command) -> Any:  # noqa: ANN401 - the command's result
+    @property
+    def is_open(self) -> bool:
+        """Whether the lock is waiting or held."""
+        return self.state in (LockState.WAITING, LockState.HELD)
+
+    def perform(self, command: Command[Result]) -> Result:
         """Run a command under the lock, and return its result. Its error ends the transaction, and is raised."""
         self._command = command
         self.engine.step()
         if self._command is not None:
-            self.cancel(WouldBlockError(f"client {self.client} would wait for a chain that another client has locked"))
+            self.refuse_to_wait()
         self.raise_error()
-        return self._result
+        return cast("Result", self._result)
+
+    def refuse_to_wait(self) -> None:
+        """End the transaction, and raise WouldBlockError or the error that has ended it before."""
+        self.cancel(WouldBlockError(f"client {self.client} would wait for a chain that another client has locked"))
+        self.raise_error()
 
     def release(self) -> None:
-        """Unlock the file, and commit the write. Raises UnknownOutcomeError."""
+        """Unlock the target, and commit the write. Raises UnknownOutcomeError, or ViolationError for a stray edit."""
+        self.perform(self.check_edits)
         self.state = LockState.RELEASED
         self.engine.step()
-        self.cancel(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
+        self._stop(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
         self.raise_error()
 
     def cancel(self, reason: Exception | None = None) -> None:
-        """End the transaction without a commit, unless it has ended."""
+        """End the transaction without a commit, and bring back the masters that have discarded its changes."""
+        self._stop(reason)
+        if self.cluster is not None and not self.shared:
+            self.engine.readmit_masters(self.client)
+
+    def _stop(self, reason: Exception | None) -> None:
         if not self.engine.runner.has_ended(self.client):
             self.error = reason
             self.engine.runner.cancel(self.client)
@@ -90,15 +122,24 @@ class Transaction:
 
     # ---- in the engine
 
+    async def check_edits(self) -> None:
+        """Raise ViolationError if a flush would lose an edit, or store it on only some of the nodes."""
+        require_modify_before_edits(self.engine, self.client)
+        if not self.shared:
+            require_modsync_after_edits(self.engine, self.client)
+
     async def _run(self) -> None:
         session = self.engine.clients[self.client].session
         try:
+            await self.engine.line_up(self.client, shared=self.shared)
             await self.on.perform(self._read if self.shared else session.writing(self._hold), LOST, FAIL)
         except (Cancelled, GeneratorExit):  # the second one comes from closing the cluster
             self.state = LockState.RELEASED if self.error is None else LockState.FAILED
         except Exception as error:  # noqa: BLE001 - the caller gets it from raise_error
             self.error = self._public_error(error)
             self.state = LockState.FAILED
+        finally:
+            self.engine.control.queue.leave(self.client)
 
     def _public_error(self, error: Exception) -> Exception:
         """Return the error of the API that stands for one of the session. Only a release commits any change."""
@@ -125,7 +166,7 @@ class Transaction:
         self.on.release_since(held_before)  # the clusters that commands have left locked
 
     async def _hold(self) -> None:
-        self.cluster = await self._lock_file()
+        self.cluster = await self._lock_target()
         self.state = LockState.HELD
         while self.state is LockState.HELD:
             await self.on.wait(lambda: self._command is not None or self.state is not LockState.HELD, "its caller")
@@ -134,13 +175,14 @@ class Transaction:
                 self._command = None
         await unlock(self.on, self.cluster)
 
-    async def _lock_file(self) -> Cluster:
-        how = Lookup.ALWAYS | Lookup.SHARED if self.shared else Lookup.ALWAYS
+    async def _lock_target(self) -> Cluster:
+        directory = await lock_again(self.on, self.engine.clients[self.client].root, self.lookup_flags)
+        if self.target is Target.DIRECTORY:
+            return directory
         key = dirhash(FILE_NAME)
-        directory = await lock_again(self.on, self.engine.clients[self.client].root, how)
-        file, _ = await lookup(self.on, directory, 0, key, key, how)
+        file, _ = await lookup(self.on, directory, 0, key, key, self.lookup_flags)
         if file is None:
             must_have_answered(directory)
-            raise NotFoundError("the file was deleted or renamed")
+            raise NotFoundError("the file was deleted or renamed; use lock_directory")
         await lookup_done(self.on, directory)
         return trusted(file)

@@ -85,6 +85,9 @@ class StoredChain(Chain):
     promised: int = 0
     """Bytes reserved for the copy that the next flush makes of this chain."""
 
+    def __repr__(self) -> str:
+        return f"<Chain {self.id} on node {self.hmp}: key={self.bref.key:#x}, bytes={self.bytes}, error={self.error}>"
+
     def subtree(self) -> "list[StoredChain]":
         """Return this chain and its in-memory descendants, parents first."""
         found = [self]

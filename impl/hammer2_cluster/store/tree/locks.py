@@ -24,6 +24,10 @@ class ChainLock:
     def _is_free_for(self, caller: Hashable, shared: bool) -> bool:
         return self._holders.keys() <= {caller} or (shared and not self.is_exclusive)
 
+    def excludes(self, caller: Hashable, shared: bool) -> bool:
+        """Return whether the present holders would make a caller wait."""
+        return not self._is_free_for(caller, shared)
+
     def try_acquire(self, waiting: Waiting, shared: bool) -> bool:
         """Take the lock if only the caller holds it, or if it is free and has no waiters. Return whether it did."""
         caller = waiting.caller()

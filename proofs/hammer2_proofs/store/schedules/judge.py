@@ -23,9 +23,9 @@ from hammer2_cluster.store.runners.node import Node
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.promises import EPOCH_BITS
+from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_proofs.store.schedules.media import MARKS, STRANGE, WRITES, Medium, after_power_loss, names_at
 from hammer2_proofs.store.schedules.restart import restarted
-from hammer2_proofs.support.references import unaccounted
 from hammer2_spec.store.protocol.model import STORE_ACTIONS
 from hammer2_spec.store.protocol.state import UNLIMITED, Phase, Setup, State, replacement, syncing
 

@@ -19,8 +19,8 @@ from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.sessions import LOST, Unwritten
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.simulated import Event
+from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_proofs.store.stateful.model import Change, Model, require
-from hammer2_proofs.support.references import unaccounted
 from hammer2_spec.vocabulary import Lookup
 
 CLIENTS: Final = (1, 2)

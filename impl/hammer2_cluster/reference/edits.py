@@ -1,0 +1,56 @@
+"""Refuse to commit edits that bypassed ``modify`` or ``modsync``.
+
+The caller edits a chain's data in place, as in C, so no operation sees the edit. The commit compares only the calls
+that each node has performed, and would store different data under one tid.
+"""
+
+from collections.abc import Hashable
+
+from icontract import ViolationError
+
+from hammer2_cluster.original.modifying import PFS_IDENTITY
+from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.store.replication.failures import point_above
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.check_codes import matches
+from hammer2_cluster.store.tree.inode_data import TABLE_AT
+from hammer2_spec.vocabulary import BrefType, ChainFlag
+
+
+def require_modify_before_edits(engine: SteppedEngine, client: int) -> None:
+    """Raise ViolationError if a client holds an edited chain that no flush would write."""
+    for root in engine.roots().values():
+        for chain in root.subtree():
+            is_clean = not (chain.error or chain.flags & ChainFlag.MODIFIED)
+            if is_clean and chain.lock.is_held_by(client) and chain.data is not None:
+                if not matches(chain.bref.methods, chain.check, chain.data):
+                    raise ViolationError(f"{chain.place} was edited, but is not writable; call modify first")
+
+
+def require_modsync_after_edits(engine: SteppedEngine, client: int) -> None:
+    """Raise ViolationError if nodes that have performed the same calls differ in a modified element."""
+    first_copies: dict[Hashable, StoredChain] = {}
+    for node, digest in engine.write_digests(client).items():
+        for chain in engine.failures.root(node).subtree():
+            if chain.flags & ChainFlag.MODIFIED and chain.bref.type != BrefType.INDIRECT and not chain.error:
+                path = () if chain.is_boundary() else (*point_above(chain), chain.bref.key)
+                first = first_copies.setdefault((digest, path), chain)
+                if _replicated_part(first) != _replicated_part(chain):
+                    raise ViolationError(
+                        f"nodes {first.hmp} and {node} differ in the data at key {chain.bref.key:#x}; "
+                        "call modsync after the last edit, and edit no block table"
+                    )
+
+
+def _replicated_part(chain: StoredChain) -> Hashable:
+    """Return a value that all copies of an element share. Block tables and the ids of a root belong to one node."""
+    if chain.content is None:  # it was written early
+        return chain.check
+    if not chain.has_table():
+        return bytes(chain.content)
+    fields = chain.content[:TABLE_AT]
+    if chain.is_boundary():
+        for part in PFS_IDENTITY:
+            fields[part] = bytes(len(fields[part]))
+    is_new = not chain.flags & ChainFlag.BMAPPED  # its table stays empty until the first flush
+    return bytes(fields), is_new and any(chain.content[TABLE_AT:])
