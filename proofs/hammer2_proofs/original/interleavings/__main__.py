@@ -11,7 +11,7 @@ import click
 from hammer2_proofs.original.interleavings import repairs
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
 from hammer2_proofs.original.interleavings.model.values import World
-from hammer2_proofs.original.interleavings.prepared import PREPARED
+from hammer2_proofs.original.interleavings.prepared import BASIC, PREPARED, Prepared
 from hammer2_proofs.support.status import ExitStatus
 
 COMMAND: Final = "python -m hammer2_proofs.original.interleavings"
@@ -29,19 +29,19 @@ class Explore(NamedTuple):
     def run(self, totals: Counter[str]) -> None:
         """Print the result, and add it to the totals."""
         result = explore(self.world)
-        totals.update(worlds=1, states=len(result.points))
+        totals["states"] += len(result.points)
         print(f"model, {self.world}: {result}", flush=True)
 
 
 class Replay(NamedTuple):
     """Every sequence on the real engine, from each prepared state."""
 
+    states: Sequence[Prepared]
     depth: int
 
     def run(self, totals: Counter[str]) -> None:
-        """Print the results, and replace those of a lower depth in the totals."""
-        totals["depth"], totals["runs"] = self.depth, 0
-        for prepared in PREPARED:
+        """Print the results, and add them to the totals."""
+        for prepared in self.states:
             result = prepared.search(self.depth)
             if result.error:
                 raise Refuted(f"{result.program}\n\nreal engine, from {prepared.name}: {result.error}")
@@ -76,10 +76,10 @@ Part = Explore | Replay | CompareRenumbering | RemoveRepairs
 STANDARD: Final[Sequence[Part]] = (
     Explore(World("MM")),
     Explore(World("SMMM", clients=1, writes=1, faults=2)),
-    Replay(depth=1),
+    Replay(PREPARED, depth=1),
     *map(Explore, repairs.SMALL_WORLDS.values()),
     Explore(World("MMMM", writes=1, faults=2)),
-    Replay(depth=2),
+    Replay(BASIC, depth=2),
     Explore(World("SMMM", writes=2, faults=2)),
     Explore(World("MMM")),
 )
@@ -88,21 +88,18 @@ DEEP: Final[Sequence[Part]] = (
     RemoveRepairs(),
     Explore(World("MMM", writes=2, faults=2, all_routes=True)),
     Explore(World("MMM", half_copies=True)),
-    Replay(depth=3),
+    Replay(PREPARED, depth=2),
+    Replay(BASIC, depth=3),
 )
 
 
 def summary(totals: Counter[str]) -> str:
     """Return the last line of a run that has passed."""
     results = []
-    if totals["worlds"]:
-        results.append(
-            f"{totals['worlds']} fixed points with {totals['states']:,} states, where commit and copy are a model"
-        )
+    if totals["states"]:
+        results.append(f"fixed points with {totals['states']:,} states in all, where commit and copy are a model")
     if totals["runs"]:
-        results.append(
-            f"the real commit and copy in {totals['runs']:,} runs, to depth {totals['depth']} from prepared states"
-        )
+        results.append(f"the real commit and copy in {totals['runs']:,} short runs from prepared states")
     return "; ".join(results) or "passed"
 
 

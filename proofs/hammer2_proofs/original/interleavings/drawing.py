@@ -10,7 +10,7 @@ from typing import Final
 
 from hypothesis import strategies as st
 
-from hammer2_cluster.reference import Phase
+from hammer2_cluster.reference import NodeState, Phase
 from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Bounds
 from hammer2_proofs.original.interleavings.invariants import Situation
 from hammer2_proofs.original.interleavings.rules import Choices
@@ -20,8 +20,9 @@ TICKETS: Final = st.binary(min_size=2, max_size=2)
 """Hypothesis draws one for each step."""
 BLANK: Final = bytes(2)
 """The simplest ticket stands for no step, so shrinking a ticket removes its step."""
-DEFAULT_SHARE: Final = 0.4
-"""The additional chance that an option, such as ``shared``, keeps its default."""
+PREFERRED_SHARE: Final = 0.6
+"""The share of the steps whose arguments follow ``_preferences``."""
+COMMIT_PHASES: Final = (Phase.BLOCKS, Phase.HEADER, Phase.CONFIRMATION, Phase.REPLY)
 
 RARE: Final = 1
 SOMETIMES: Final = 3
@@ -57,35 +58,64 @@ def step_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> Ste
     dice = Random(ticket)  # noqa: S311 - no secret
     delays = {rule: dice.expovariate(weight) for rule, weight in _weights(now).items()}
     rule = min(rules, key=delays.__getitem__)
+    preferred = _preferences(now).get(rule, {}) if dice.random() < PREFERRED_SHARE else {}
     arguments = {}
     for name, values in rules[rule].items():
-        keeps_default = name not in ("client", "node") and dice.random() < DEFAULT_SHARE
-        arguments[name] = values[0] if keeps_default else dice.choice(values)
+        narrowed = [value for value in values if value in preferred.get(name, ())]
+        arguments[name] = dice.choice(narrowed or values)
     return Step.of(rule, **arguments)
+
+
+def _preferences(now: Situation) -> dict[str, Choices]:
+    """Aim the faults: break a commit, and then keep its nodes away until the others have decided without them."""
+    undecided = _nodes_with_an_undecided_write(now)
+    fail: Choices
+    if undecided:
+        fail = {"node": undecided, "during": [None]}
+    elif _is_commit_next(now):
+        fail = {"node": now.seen.nodes_in(NodeState.IN_SYNC), "during": COMMIT_PHASES}
+    else:
+        fail = {"node": now.seen.masters, "during": [None]}
+    return {
+        "fail": fail,
+        "reconnect": {"node": [node for node in now.seen.masters if node not in undecided]},
+        "resync": {"halfway": [False]},
+        "lock": {"shared": [False]},
+        "lock_directory": {"shared": [False]},
+        "create": {"entries": [1, 2]},
+    }
 
 
 def _weights(now: Situation) -> dict[str, float]:
     seen = now.seen
     has_quorum = len(seen.running_masters) >= now.majority
-    writers = [now.expected.attempts[lock.client] for lock in seen.held_locks if not lock.shared]
-    is_commit_next = any(attempt and attempt.written is not None for attempt in writers)
-    is_change_next = bool(writers) and not is_commit_next
+    is_change_next = any(not lock.shared for lock in seen.held_locks) and not _is_commit_next(now)
+    undecided = set(_nodes_with_an_undecided_write(now))
+    is_back_with_old_data = any(
+        seen.nodes[node].contents != seen.nodes[other].contents
+        for node in seen.lagging_nodes
+        for other in seen.nodes_in(NodeState.IN_SYNC)
+    )
     is_lock_next = has_quorum and not seen.locks
     all_locks_wait = bool(seen.locks) and not seen.held_locks
 
-    if not has_quorum:
+    if undecided.intersection(seen.running_masters):
+        fail = 2 * URGENT
+    elif not has_quorum:
         fail = RARE
-    elif is_commit_next:  # a fault in a commit leaves the masters with different versions
-        fail = OFTEN
+    elif _is_commit_next(now):
+        fail = 2 * OFTEN
     else:
-        fail = SOMETIMES
+        fail = 2 * RARE
+    reconnect = RARE if undecided else SOMETIMES
+    resync = OFTEN if is_back_with_old_data else SOMETIMES
     return {
         "unlock": RARE if is_change_next or all_locks_wait else 2 * OFTEN,
         "lock": OFTEN if is_lock_next else RARE,
         "modify": URGENT if is_change_next else RARE,
         "fail": fail,
-        "reconnect": SOMETIMES if has_quorum else URGENT,
-        "resync": URGENT if all_locks_wait else SOMETIMES,
+        "reconnect": reconnect if has_quorum else URGENT,
+        "resync": URGENT if all_locks_wait else resync,
         "lock_directory": OFTEN if is_lock_next else RARE,
         "create": URGENT if is_change_next else RARE,
         "delete": URGENT if is_change_next else RARE,
@@ -93,3 +123,14 @@ def _weights(now: Situation) -> dict[str, float]:
         "rollback": RARE,
         "restart": RARE / 2,
     }
+
+
+def _is_commit_next(now: Situation) -> bool:
+    return any(attempt and attempt.written is not None for attempt in now.expected.attempts)
+
+
+def _nodes_with_an_undecided_write(now: Situation) -> list[int]:
+    """Return the nodes that have stored a write of unknown outcome, if they are a minority."""
+    undecided = {content for register in now.expected.registers for content in register.possible[1:]}
+    nodes = [number for number, node in enumerate(now.seen.nodes) if undecided.intersection(node.contents)]
+    return nodes if len(nodes) < now.majority else []

@@ -152,9 +152,9 @@ class Machine(RuleBasedStateMachine):
 
     def recover(self) -> None:
         """End all faults, and require that every node catches up and that every client can write again."""
-        self._subject.cancel_planned_faults()
         while self._now.seen.locks:
             self.unlock(self._now.seen.locks[0].client)
+        self._subject.cancel_planned_faults()
         for node in self._now.seen.nodes_in(NodeState.FAILED):
             self.reconnect(node)
         self._catch_up()  # before any write, which would hide a wrong copy

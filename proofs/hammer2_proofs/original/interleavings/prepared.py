@@ -7,13 +7,15 @@ from hammer2_proofs.original.interleavings.exhaustive import SearchResult, searc
 from hammer2_proofs.original.interleavings.rules import FAULTS, WRITES
 from hammer2_proofs.original.interleavings.subject import Step
 
+Steps = tuple[Step, ...]
+
 
 class Prepared(NamedTuple):
     """A state, and the steps that lead to it."""
 
     name: str
-    steps: tuple[Step, ...]
-    bounds: Bounds = Bounds(phases=())
+    steps: Steps
+    bounds: Bounds = Bounds(clients=1, phases=())
 
     def search(self, depth: int) -> SearchResult:
         """Take every sequence from here with at most one more write and one more fault, and heal after each."""
@@ -23,25 +25,42 @@ class Prepared(NamedTuple):
         return search(bounds, depth=depth, prepared=self.steps, recovers=True)
 
 
-def _client(*rules: str) -> tuple[Step, ...]:
-    return tuple(Step.of(rule, client=0) for rule in rules)
+def _client(*rules: str, **options: object) -> Steps:
+    return tuple(Step.of(rule, client=0, **options) for rule in rules)
 
 
-def _nodes(rule: str, *nodes: int, **options: object) -> tuple[Step, ...]:
+def _nodes(rule: str, *nodes: int, **options: object) -> Steps:
     return tuple(Step.of(rule, node=node, **options) for node in nodes)
 
 
-_CHANGE: Final = _client("lock", "modify")
-_COMMIT: Final = _client("unlock")
-_STALE_MASTER: Final = _nodes("fail", 0) + _CHANGE + _COMMIT + _nodes("reconnect", 0)
-_MINORITY_WRITE: Final = _CHANGE + _nodes("fail", 1, 2, during="blocks") + _COMMIT + _nodes("reconnect", 1, 2)
-_LOST_WRITE: Final = _MINORITY_WRITE + _nodes("fail", 0) + _client("lock", "unlock") + _nodes("reconnect", 0)
+def _missed_by_master_0(change: Steps) -> Steps:
+    return _nodes("fail", 0) + change + _client("unlock") + _nodes("reconnect", 0)
 
+
+def _only_on_master_0(change: Steps) -> Steps:
+    return change + _nodes("fail", 1, 2, during="blocks") + _client("unlock") + _nodes("reconnect", 1, 2)
+
+
+def _lost(change: Steps) -> Steps:
+    return _only_on_master_0(change) + _missed_by_master_0(_client("lock"))
+
+
+_WRITE: Final = _client("lock", "modify")
+_STALE: Final = _missed_by_master_0(_WRITE)
+_TWO_ENTRIES: Final = _client("lock_directory") + _client("create", entries=2) + _client("unlock")
+_NEW_NAMES: Final = _client("lock_directory", "rename") + _client("delete", "create", entries=1)
+
+BASIC: Final = (
+    Prepared("a stale master", _STALE, Bounds(phases=())),
+    Prepared("a write that reached only a minority", _only_on_master_0(_WRITE)),
+    Prepared("a master with a lost write", _lost(_WRITE)),
+)
 PREPARED: Final = (
-    Prepared("a stale master", _STALE_MASTER),
-    Prepared("a write that reached only a minority", _MINORITY_WRITE),
-    Prepared("a master with a write that the others have dropped", _LOST_WRITE),
-    Prepared("a half-done copy", _STALE_MASTER + _nodes("resync", 0, halfway=True)),
-    Prepared("a change on a bare majority of four", _nodes("fail", 0) + _CHANGE, Bounds(masters=4, clients=1)),
-    Prepared("a stale master and a stale slave", _STALE_MASTER, Bounds(slaves=1, clients=1, phases=())),
+    *BASIC,
+    Prepared("a half-done copy", _STALE + _nodes("resync", 0, halfway=True)),
+    Prepared("a write on three of four masters", _nodes("fail", 0) + _WRITE, Bounds(masters=4, clients=1)),
+    Prepared("a stale master and a stale slave", _STALE, Bounds(slaves=1, clients=1, phases=())),
+    Prepared("a restart after a write on a minority", (*_only_on_master_0(_WRITE), Step.of("restart"))),
+    Prepared("a master with stale entries", _TWO_ENTRIES + _missed_by_master_0(_NEW_NAMES)),
+    Prepared("a master with lost entries", _TWO_ENTRIES + _lost(_NEW_NAMES)),
 )

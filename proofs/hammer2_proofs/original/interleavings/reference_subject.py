@@ -162,7 +162,7 @@ class ReferenceSubject:
         return None
 
     def _list_directories(self) -> None:
-        """Scan each directory that was just locked or changed. A scan that fails may pass the lock to a later request."""
+        """Scan each directory that was just locked or changed. A failed scan may pass the lock to a later request."""
         for request in self._requests.values():
             lock = request.lock
             if isinstance(lock, reference.LockedDirectory) and lock.state is LockState.HELD and request.listing is None:

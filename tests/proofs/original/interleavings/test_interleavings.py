@@ -173,9 +173,10 @@ def test_the_prepared_states_are_as_their_names_say():
         with machine.cluster:
             for step in prepared.steps:
                 machine.take(step)
-            return [number for number, node in enumerate(machine.cluster.nodes) if node.data]
+            disks = map(machine.cluster.entries, range(len(machine.cluster.nodes)))
+            return [node for node, entries in enumerate(disks) if entries[b"file"] or b"e2" in entries]
 
-    assert list(map(written_nodes, PREPARED)) == [[1, 2], [0], [0], [1, 2], [], [1, 2]]
+    assert list(map(written_nodes, PREPARED)) == [[1, 2], [0], [0], [1, 2], [], [1, 2], [0], [1, 2], [0]]
 
 
 @pytest.mark.slow
