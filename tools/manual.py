@@ -133,13 +133,14 @@ def summary_of(value: object) -> str:
     return (value.__doc__ or "").partition("\n")[0].replace("``", "`").replace("|", "\\|")
 
 
-def api_rows(module_name: str, names: list[str]) -> Iterator[str]:
-    """Yield a table row for each name, and for each public method and property that a class defines."""
+def api_rows(module_name: str, names: list[str], described: set[type]) -> Iterator[str]:
+    """Yield a table row for each name, and for each public method and property of a class not yet described."""
     module = import_module(module_name)
     for name in names:
         value = getattr(module, name)
         yield f"| `{name}` | {summary_of(value)} |"
-        if inspect.isclass(value):
+        if inspect.isclass(value) and value not in described:
+            described.add(value)
             for member_name, member in vars(value).items():
                 if not member_name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
                     yield f"| `{name}.{member_name}` | {summary_of(member)} |"
@@ -147,10 +148,11 @@ def api_rows(module_name: str, names: list[str]) -> Iterator[str]:
 
 def api_page() -> str:
     """Return the API reference, with a current table of names before each directive."""
+    described: set[type] = set()
 
     def section(match: re.Match[str]) -> str:
         directive, module_name, names = match.groups()
-        rows = api_rows(module_name, re.findall(r"\w+", names))
+        rows = api_rows(module_name, re.findall(r"\w+", names), described)
         return "\n".join([f"| `{module_name}` | summary |", "|---|---|", *rows, "", directive])
 
     return API_SECTION.sub(section, API_PAGE.read_text(encoding="utf-8"))

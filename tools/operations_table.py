@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
+from hammer2_cluster.original.contracts import Kind, descriptions
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_spec.original.findings import FINDINGS
@@ -39,8 +40,8 @@ def row(operation: Callable[..., Any], contracts: dict[str, Any]) -> str:
     function = f"[`{name}({', '.join(arguments)})`](../../impl/{operation.__module__.replace('.', '/')}.py)"
 
     listed = contracts[f"{operation.__module__.removeprefix('hammer2_cluster.')}.{name}"]
-    sentences = [f"*Requires* {text}." for text in reversed(listed["requires"])]
-    sentences += [f"*Ensures:* {text.partition(': ')[0]}." for text in reversed(listed["ensures"])]
+    sentences = [f"*Requires* {text}." for text in descriptions(operation, Kind.PRECONDITION)]
+    sentences += [f"*Ensures:* {text}." for text in descriptions(operation, Kind.POSTCONDITION)]
     if "checked_by" not in listed:
         sentences.append("**Confirmed by CrossHair.**")
 

@@ -1,4 +1,8 @@
-"""A replicated file store on a model-checked implementation of HAMMER2's cluster layer. Start with ``create``."""
+"""HAMMER2's cluster layer, ported to Python under contracts. Start with ``ReferenceCluster``, which runs it in memory.
+
+``original`` is the port of hammer2_cluster.c of 2015, and ``upstream`` that of its successors of 2020. ``store`` is a
+replicated file store that runs on the port; ``create`` makes one.
+"""
 
 from importlib import import_module
 from typing import TYPE_CHECKING
@@ -17,6 +21,7 @@ __all__ = [
     "NoQuorumError",
     "NoSpaceError",
     "NotFoundError",
+    "ReferenceCluster",
     "Status",
     "StoreError",
     "TimedOutError",
@@ -30,6 +35,7 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
+    from hammer2_cluster.reference import ReferenceCluster
     from hammer2_cluster.store.api.cluster import Cluster
     from hammer2_cluster.store.api.errors import (
         ClusterError,
@@ -50,6 +56,8 @@ else:
     def __getattr__(name: str) -> object:
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        if name == "ReferenceCluster":
+            return import_module(f"{__name__}.reference").ReferenceCluster
         return getattr(import_module(f"{__name__}.store.api.{'errors' if name.endswith('Error') else 'opening'}"), name)
 
     def __dir__() -> list[str]:

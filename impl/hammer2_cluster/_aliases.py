@@ -141,6 +141,8 @@ RENAMED = {
 """For each module, the present name of each released function, class or constant."""
 
 SPLIT = {
+    "original.contracts": ["original._released_contracts"],
+    "original.lookups": ["original.matching"],
     "store.api._released_line": ["store.api.client.fair_lock"],
     "store.api.monitoring.health": ["core.timing"],
     "store.api.storage.directory": ["store.api.storage.store_files"],

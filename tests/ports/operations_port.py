@@ -18,7 +18,6 @@ import msgspec
 
 from hammer2_oracle.conform.operation.case import world_of
 from hammer2_oracle.conform.operation.checker import wire_format
-from hammer2_oracle.conform.operation.hypotheses import Watched
 from hammer2_oracle.conform.port.messages import GivenWorld
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
@@ -26,7 +25,7 @@ from hammer2_oracle.operations.replay import Replay
 from hammer2_spec.original.semantics import parse
 
 semantics_text, claimed, how = [*sys.argv[1:], *["seed", "", ""][len(sys.argv) - 1 :]]
-SEMANTICS = Watched(*parse(semantics_text))  # without contracts, as any port
+SEMANTICS = parse(semantics_text)
 
 
 class Wired(Recorded):
@@ -61,7 +60,7 @@ def perform(asked: conform.Operation, below: conform.Below) -> conform.Performed
     if how == "skip" and asked.op == "lookup":
         raise NotImplementedError("lookups are not ported yet")
     given = world_of(msgspec.convert(asked.world, GivenWorld, str_keys=True))
-    world = Replay(given, SEMANTICS, Wired(given, below, asked.op))
+    world = Replay(given, SEMANTICS, Wired(given, below, asked.op), accepts_misuse=True)  # a port has no contracts
     args = msgspec.convert(asked.args, records.STEPS[asked.op].__annotations__["args"])
     outcome, result = world.perform(asked.op, args, [])
     if how == "dies" and outcome != "ok":

@@ -82,11 +82,11 @@ def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:
     # These need threads.
     of_the_client = {name for name in others if name.startswith(("store.api.", "store.device.queued."))}
     assert len(others - coroutines - of_whole_trees - of_the_client) < len(listed().keys() - others) / 2
-    assert {name for name in others - coroutines if name.startswith(("operations.", "store.", "filesystem."))} == {
+    assert {name for name in others - coroutines if name.startswith(("original.", "store.tree.", "store.files."))} == {
         "store.files.voted.source_of",  # its collections have no bound
         "original.accessors.setmethod_check",
         "original.data.load_async",
-        "original.locking.resolve",
+        "original.checked.decide",  # z3 proves it
     }
 
 
@@ -139,6 +139,8 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
     ("name", "before", "after"),
     [
         ("locking.lock", "    await unlock(on, cluster)\n", ""),
+        ("locking.lock", "    resolve(on, cluster)\n", "    resolve(on, cluster)\n    cluster.error = 1\n"),
+        ("locking.resolve", "nmasters_of(on, cluster), prior", "1, prior"),
         ("locking.unlock", "    forget_decision(on, cluster)\n", ""),
         ("modifying.modify", "return refusal(cluster, granted) if", "return 0 if"),
         ("modifying.modsync", "cluster) if tolerant else 0", "cluster) and 0"),
@@ -211,14 +213,13 @@ def test_confirmed_contracts_pass_with_a_summary_line(sample: SamplePackage) -> 
         ("-(-size // 16)", "size // 16", 1, "zones: refuted: post_fail"),
         ("-(-size // 16)", "-(-size // 16) if size < 10**9 else 0", 1, "zones: refuted: post_fail"),
         ("list(reversed(text))", "sorted(text)", 1, "turned: refuted: post_fail"),
-        ("@icontract.require(lambda size: size > 0)\n", "", 1, "is gone"),
-        ("(result - 1) * 16 < size <= result * 16", "size <= result * 16", 1, "is not on the list"),
+        ("@icontract.require(lambda size: size > 0)\n", "", 1, "it has 0 preconditions, and the list has 1"),
         ("def turned", f"{SQUARE}def turned", 1, "square: it has contracts and is not on the list"),
         ("size > 0", "size > 0 and size < 0", 1, "pre_unsat"),
         ("return -(-size // 16)", "return len(range(0, size, 16)) if hash(str(size)) else 0", 3, "zones: undecided"),
     ],
     ids=["a wrong body", "wrong for few", "a wrong body of what is not confirmed", "a contract deleted",
-         "a contract weakened", "a contract that is new", "a contract that nobody can keep", "not confirmed in time"],
+         "a contract that is new", "a contract that nobody can keep", "not confirmed in time"],
 )  # fmt: skip
 def test_a_change_to_code_or_contracts_fails_the_check(
     sample: SamplePackage, before: str, after: str, status: int, expected: str

@@ -7,11 +7,16 @@ error counts as absent.
 from dataclasses import replace
 
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import always, before, cluster_must_be
+from hammer2_cluster.original.contracts import ensure, require, snapshot
 from hammer2_cluster.original.membership import writable
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.quorum_rules import (
+    rejected_members,
+    rejected_members_are_unchanged,
+)
 from hammer2_spec.original.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
 
@@ -31,11 +36,11 @@ def _flags(cluster: Cluster | None, semantics: Semantics) -> list[int]:
     return [] if cluster is None else [chain.flags for chain in _members(cluster, semantics)]
 
 
-@always(
+@ensure(
     lambda cluster, bytes, semantics, result: (
         result == (0 if all((chain.bytes - bytes) % 2**32 == 0 for chain in _members(cluster, semantics)) else 1)
     ),
-    "0 if every chain has the size, else 1",
+    "the result is 0 if every chain has the size, else 1",
 )
 def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED) -> int:
     """Return 1 if any present chain's size differs from ``bytes`` (signed 32-bit), else 0 (L118-133).
@@ -54,7 +59,7 @@ def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED
     return int(any(chain.bytes != unsigned for chain in _members(deref(cluster), semantics)))
 
 
-@always(lambda cluster, result: result == cluster.focus.bref.type, "the focus tells")
+@ensure(lambda cluster, result: result == cluster.focus.bref.type, "the result is the type of the focus")
 def type(cluster: Cluster | None) -> int:
     """Return the focus's BrefType (L135-139).
 
@@ -69,7 +74,7 @@ def type(cluster: Cluster | None) -> int:
     return deref(deref(cluster).focus).bref.type
 
 
-@always(lambda cluster, result: result == cluster.focus.flags & 1, "the lowest of the focus's flags, MODIFIED")
+@ensure(lambda cluster, result: result == cluster.focus.flags & 1, "the result is the focus's MODIFIED bit")
 def modified(cluster: Cluster | None) -> int:
     """Return 1 if the focus is MODIFIED, else 0 (L141-145).
 
@@ -84,15 +89,15 @@ def modified(cluster: Cluster | None) -> int:
     return int(bool(deref(deref(cluster).focus).flags & ChainFlag.MODIFIED))
 
 
-@always(
+@ensure(
     lambda cluster, result: result.data_off == cluster.focus.bref.data_off % (OFF_MASK_RADIX + 1),
-    "the size radix, but no media offset: that is a node's own",
+    "the result has the size radix, but not the node's own disk offset",
 )
-@always(
+@ensure(
     lambda cluster, result: replace(result, data_off=0) == replace(cluster.focus.bref, data_off=0),
-    "all else is the focus's",
+    "all other fields are those of the focus",
 )
-@always(lambda cluster, result: result is not cluster.focus.bref, "a copy, which the caller may change")
+@ensure(lambda cluster, result: result is not cluster.focus.bref, "it is a copy, which the caller may change")
 def bref(cluster: Cluster | None) -> Blockref:
     """Return a copy of the focus's blockref with the size radix but without the per-node media offset (L147-159).
 
@@ -108,11 +113,11 @@ def bref(cluster: Cluster | None) -> Blockref:
     return replace(focus.bref, data_off=focus.bref.data_off & OFF_MASK_RADIX)
 
 
-@always(
+@ensure(
     lambda cluster, semantics, result: (
         result == (ChainFlag.UNLINKED if any(flags & ChainFlag.UNLINKED for flags in _flags(cluster, semantics)) else 0)
     ),
-    "UNLINKED if one of the chains is, else 0",
+    "the result is UNLINKED if a chain has that flag, else 0",
 )
 def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     """Return the UNLINKED bit (8) if any present chain has it, else 0 (L161-181). The cluster need not be locked.
@@ -130,8 +135,8 @@ def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     return ChainFlag.UNLINKED if is_unlinked else 0
 
 
-@before("flags", _flags)
-@always(
+@snapshot(_flags, name="flags")
+@ensure(
     lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was | flags for was in OLD.flags],
     "every chain has the flags, and those that it had",
 )
@@ -152,8 +157,8 @@ def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
         chain.flags |= flags
 
 
-@before("flags", _flags)
-@always(
+@snapshot(_flags, name="flags")
+@ensure(
     lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was & ~flags for was in OLD.flags],
     "no chain has the flags, and all keep their others",
 )
@@ -174,7 +179,12 @@ def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
         chain.flags &= ~flags
 
 
-@cluster_must_be(rules.is_referenced)
+@require(rules.is_referenced, "a referenced cluster")
+@ensure(
+    lambda on, cluster: all(flags & ChainFlag.ONFLUSH for flags in _flags(cluster, on.semantics)),
+    "every chain is marked for the flush",
+    runner=Sequential,
+)
 async def setflush(on: Runner, cluster: Cluster | None) -> None:
     """Schedule every present chain for the next flush (L209-220).
 
@@ -198,8 +208,10 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
     await on.tell(cluster, setflush_member)
 
 
-@before("compression", lambda on, cluster: [chain.bref.methods & 0x0F for chain in _written(on, deref(cluster))])
-@always(
+@snapshot(lambda on, cluster: [chain.bref.methods & 0x0F for chain in _written(on, cluster)], name="compression")
+@snapshot(rejected_members, name="rejected")
+@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
+@ensure(
     lambda on, cluster, check_algo, OLD: (
         [chain.bref.methods for chain in _written(on, cluster)]
         == [enc_check(check_algo) + compression for compression in OLD.compression]

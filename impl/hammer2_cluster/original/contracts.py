@@ -1,192 +1,169 @@
-"""Decorators that turn the rules of hammer2_spec.original.cluster_rules into contracts of the operations.
+"""``require``, ``ensure`` and ``snapshot`` for the operations: those of icontract, with the exemptions of a port.
 
-The original breaks many of these rules, so they are checked only when all repairs are enabled. They stay on under
-``python -O``. A violation raises icontract.ViolationError, which names the operation and the rule.
+The port reproduces the original's defects, so not every contract can hold in every run. ``Scope`` decides that, and no
+condition has to. The contracts stay on under ``python -O``. A violation raises icontract.ViolationError, whose first
+line names the operation and the contract.
 """
 
-from collections.abc import Callable, Sequence
-from functools import partial
-from typing import Any, Final, TypeVar
+import inspect
+from collections.abc import Callable, Collection, Mapping, Sequence
+from enum import Enum
+from typing import Any, Final, NamedTuple, TypeVar, cast
 
 import icontract
 
 from hammer2_cluster.core.slow_contracts import compiled
-from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_spec.original import cluster_rules
-from hammer2_spec.original.semantics import SEED, is_repaired
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics
+from hammer2_spec.vocabulary import ClusterFlag
 
 Operation = TypeVar("Operation", bound=Callable[..., Any])
-Rule = Callable[[cluster_rules.ClusterView], bool]
-Condition = Callable[..., bool]
-"""icontract passes it those arguments of the operation that it names, and ``result``.
+Condition = Callable[..., object]
+"""It gets those arguments of the operation that it names. A postcondition may also name ``result`` and ``OLD``."""
 
-It cannot be a lambda, because CrossHair looks for the source of a lambda in a decorator.
-"""
+_CLUSTERS: Final = ("cluster", "cparent", "ocluster")
+"""The arguments that may be NULL. Such a call is exempt, and ends as it does in C."""
 
-REQUIREMENTS: Final = {
-    "is_locked": "a locked {}",
-    "is_not_locked": "an unlocked {}",
-    "is_referenced": "a referenced {}",
-    "is_a_copy": "a {} that is not an inode's own",
-    "has_members": "a {} with a member",
-    "the_focus_can_be_written": "a {} whose focus is modified, loaded and free of errors",
-    "is_unlocked_before_its_last_reference_is_dropped": "a {} that is unlocked, or has another reference",
-}
-"""The words that follow "requires", for each rule that serves as a precondition."""
 
+class Kind(Enum):
+    """The kinds of contract, with their words in a message."""
 
-def _obeys(on: Runner, cluster: Cluster | None, rule: Rule) -> bool:
-    return not is_repaired(on.semantics) or cluster is None or rule(cluster)
+    PRECONDITION = "requires"
+    POSTCONDITION = "failed to ensure:"
 
 
-def _violation(message: str) -> Callable[[], icontract.ViolationError]:
-    return lambda: icontract.ViolationError(message)
+class Waiving(Sequential):
+    """A runner that switches kinds of contract off, to replay calls that were not made under them."""
 
+    def __init__(self, chains: ChainLayer, semantics: Semantics, waived: Collection[Kind]) -> None:
+        super().__init__(chains, semantics)
+        self.waived: Final = waived
 
-def _require(
-    rules: Sequence[Rule], noun: str, condition_for: Callable[[Rule], Condition], operation: Operation
-) -> Operation:
-    for rule in reversed(rules):
-        requirement = REQUIREMENTS[rule.__name__].format(noun)
-        error = _violation(f"{operation.__name__} requires {requirement}")
-        contract = icontract.require(condition_for(rule), requirement, enabled=True, error=error)
-        operation = compiled(contract)(operation)
-    return operation
 
+class Scope(NamedTuple):
+    """The runs in which a contract is checked."""
 
-def _ensure(
-    rules: Sequence[Rule], when: str, condition_for: Callable[[Rule], Condition], operation: Operation
-) -> Operation:
-    for rule in reversed(rules):
-        sentence = " ".join((rule.__doc__ or rule.__name__).split()).removesuffix(".")
-        promise = f"{when}, {sentence[0].lower()}{sentence[1:]}"
-        error = _violation(f"{operation.__name__} failed to ensure: {promise}")
-        contract = icontract.ensure(condition_for(rule), promise, enabled=True, error=error)
-        operation = compiled(contract)(operation)
-    return operation
+    kind: Kind
+    needs: Sequence[str] = ()
+    """The repairs without which the operations break it."""
+    runner: type = object
+    """Sequential if it reads state that nodes or other clients may still change when the operation returns."""
 
+    def covers(self, on: Runner) -> bool:
+        """Return whether the contract is checked under this runner."""
+        if not isinstance(on, self.runner) or (isinstance(on, Waiving) and self.kind in on.waived):
+            return False
+        if on.semantics is REPAIRED_2:
+            return True
+        if self.kind is Kind.PRECONDITION and on.semantics == SEED:
+            return False  # the original answers a wrong call with its own warning or assertion
+        return all(getattr(on.semantics, repair) for repair in self.needs)
 
-# ---- preconditions
 
+def require(condition: Condition, description: str, *, needs: Sequence[str] = ()) -> Callable[[Operation], Operation]:
+    """Declare a precondition, as ``icontract.require`` does. See ``Scope`` for ``needs``."""
+    return _contract(icontract.require, condition, description, Scope(Kind.PRECONDITION, needs))
 
-def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Require that the argument ``cluster`` obeys these rules."""
 
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, cluster: Cluster | None) -> bool:
-            return _obeys(on, cluster, rule)
+def ensure(
+    condition: Condition, description: str, *, needs: Sequence[str] = (), runner: type = object
+) -> Callable[[Operation], Operation]:
+    """Declare a postcondition, as ``icontract.ensure`` does. See ``Scope`` for ``needs`` and ``runner``."""
+    return _contract(icontract.ensure, condition, description, Scope(Kind.POSTCONDITION, needs, runner))
 
-        return holds
 
-    return partial(_require, rules, "cluster", condition_for)
+def snapshot(capture: Condition, name: str) -> Callable[[Operation], Operation]:
+    """Capture a value on entry, for postconditions to read as ``OLD.name``, as ``icontract.snapshot`` does."""
 
+    def decorate(operation: Operation) -> Operation:
+        scoped = _within(Scope(Kind.POSTCONDITION), capture, operation)
+        return compiled(icontract.snapshot(scoped, name=name, enabled=True))(operation)
 
-def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Require that the argument ``ocluster`` obeys these rules."""
+    return decorate
 
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, ocluster: Cluster | None) -> bool:
-            return _obeys(on, ocluster, rule)
 
-        return holds
+def is_void_in_the_original(on: Runner, result: int) -> bool:
+    """Check that an operation whose C function returns nothing reports no error without repairs."""
+    return on.semantics != SEED or (result == 0 and type(result) is int)
 
-    return partial(_require, rules, "cluster", condition_for)
 
+def descriptions(operation: Callable[..., Any], kind: Kind) -> list[str]:
+    """Return the descriptions of an operation's contracts of one kind, in the order of the source."""
+    if kind is Kind.PRECONDITION:
+        declared = [contract for group in getattr(operation, "__preconditions__", ()) for contract in group]
+    else:
+        declared = getattr(operation, "__postconditions__", [])
+    return [contract.description for contract in reversed(declared)]
 
-def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Require that the argument ``cparent`` obeys these rules."""
 
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, cparent: Cluster | None) -> bool:
-            return _obeys(on, cparent, rule)
+def _contract(
+    declare: Callable[..., Any], condition: Condition, description: str, scope: Scope
+) -> Callable[[Operation], Operation]:
+    if unknown := set(scope.needs) - set(Semantics._fields):
+        raise ValueError(f"the contract {description!r} needs unknown repairs: {', '.join(sorted(unknown))}")
 
-        return holds
+    def decorate(operation: Operation) -> Operation:
+        def violation(**values: object) -> icontract.ViolationError:
+            headline = f"{operation.__name__} {scope.kind.value} {description}"
+            details = _details(values) if scope.kind is Kind.POSTCONDITION else []
+            return icontract.ViolationError("\n".join([headline, *details]))
 
-    return partial(_require, rules, "parent", condition_for)
+        error = _taking(_parameters(condition), violation)
+        return compiled(declare(_within(scope, condition, operation), description, enabled=True, error=error))(
+            operation
+        )
 
+    return decorate
 
-# ---- postconditions
 
-
-def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Ensure that the cluster obeys these rules when the operation returns 0."""
-
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, cluster: Cluster | None, result: object) -> bool:
-            return result != 0 or _obeys(on, cluster, rule)
-
-        return holds
-
-    return partial(_ensure, rules, "on success", condition_for)
-
-
-def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Ensure that the cluster obeys these rules when the operation returns an Error."""
-
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, cluster: Cluster | None, result: object) -> bool:
-            return result == 0 or _obeys(on, cluster, rule)
-
-        return holds
-
-    return partial(_ensure, rules, "on failure", condition_for)
-
-
-def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Ensure that the cluster obeys these rules when the operation returns a chain."""
-
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, cluster: Cluster | None, result: object) -> bool:
-            return result is None or _obeys(on, cluster, rule)
-
-        return holds
-
-    return partial(_ensure, rules, "on success", condition_for)
-
-
-def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Ensure that the cluster obeys these rules whenever the operation returns."""
-
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, cluster: Cluster | None) -> bool:
-            return _obeys(on, cluster, rule)
-
-        return holds
-
-    return partial(_ensure, rules, "afterwards", condition_for)
-
-
-def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Ensure that the returned cluster (or the first element of a returned tuple) obeys these rules."""
-
-    def condition_for(rule: Rule) -> Condition:
-        def holds(on: Runner, result: Any) -> bool:  # noqa: ANN401 - a cluster, or a tuple
-            return _obeys(on, result[0] if isinstance(result, tuple) else result, rule)
-
-        return holds
-
-    return partial(_ensure, rules, "in the result", condition_for)
-
-
-def returns_zero_without_repairs(operation: Operation) -> Operation:
-    """Ensure that the operation returns 0 without repairs, because the original's function returns void."""
-
-    def returns_zero(on: Runner, result: int) -> bool:
-        return on.semantics != SEED or (result == 0 and type(result) is int)
-
-    return always(returns_zero, "returns 0 without repairs, as the original is void")(operation)
-
-
-def always(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
-    """Ensure a condition under all semantics, including the original's."""
-    return compiled(icontract.ensure(condition, description=sentence, enabled=True))
-
-
-def before(name: str, value: Callable[..., Any]) -> Callable[[Operation], Operation]:
-    """Capture a value on entry, for the conditions of ``always`` to read as ``OLD.name``."""
-    return compiled(icontract.snapshot(value, name=name, enabled=True))
-
-
-# Released name.
-void_in_the_seed = returns_zero_without_repairs
+def _within(scope: Scope, condition: Condition, operation: Callable[..., Any]) -> Condition:
+    """Return a condition that also holds for NULL and outside the scope. An operation without a runner has no scope."""
+    offered = _parameters(operation)
+    if "on" not in offered:
+        return condition
+    wanted = _parameters(condition)
+    clusters = [name for name in _CLUSTERS if name in offered]
+    added = [name for name in ("on", *clusters) if name not in wanted]
+
+    def scoped(**arguments: Any) -> object:  # noqa: ANN401 - the operation's arguments
+        for name in clusters:
+            if arguments[name] is None:
+                return True
+        if not scope.covers(arguments["on"]):
+            return True
+        for name in added:
+            del arguments[name]
+        return condition(**arguments)
+
+    return _taking([*wanted, *added], scoped)
+
+
+def _parameters(function: Callable[..., object]) -> list[str]:
+    return list(inspect.signature(function).parameters)
+
+
+def _taking(names: Sequence[str], function: Condition) -> Condition:
+    """Name the keywords that a function takes, because icontract passes only those in its signature."""
+    parameters = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in names]
+    cast("Any", function).__signature__ = inspect.Signature(parameters)
+    return function
+
+
+def _details(values: Mapping[str, object]) -> list[str]:
+    return [f"{name} was {_summary(value)}" for name, value in values.items() if name not in ("on", "semantics", "OLD")]
+
+
+def _summary(value: object) -> str:
+    """Describe a value in one line. The ``repr`` of a cluster would include every block."""
+    if isinstance(value, tuple):
+        return f"({', '.join(map(_summary, value))})"
+    if isinstance(value, Chain):
+        return f"tid {value.bref.mirror_tid}, error {value.error}"
+    if isinstance(value, Cluster):
+        flags = "|".join(flag.name for flag in ClusterFlag if value.flags & flag) or "no flags"
+        state = f"{flags}, focus {value.slot_of(value.focus)}, error {value.error}, refs {value.refs}"
+        return "; ".join([state, *(f"slot {slot}: {_summary(chain)}" for slot, chain in value.members())])
+    return repr(value)

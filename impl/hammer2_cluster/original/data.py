@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors
-from hammer2_cluster.original.contracts import always, cluster_must_be
+from hammer2_cluster.original.contracts import ensure, require
 from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
@@ -12,7 +12,7 @@ from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.vocabulary import ChainFlag, Error
 
 
-@always(lambda cluster, result: result is cluster.focus, "the focus")
+@ensure(lambda cluster, result: result is cluster.focus, "the result is the focus")
 def rdata(cluster: Cluster | None) -> Chain:
     """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
 
@@ -28,8 +28,8 @@ def rdata(cluster: Cluster | None) -> Chain:
     return deref(deref(cluster).focus)
 
 
-@always(lambda cluster, result: result is cluster.focus, "the focus")
-@always(lambda result: result.flags & ChainFlag.MODIFIED != 0, "only what is MODIFIED is written to")
+@ensure(lambda cluster, result: result is cluster.focus, "the result is the focus")
+@ensure(lambda result: result.flags & ChainFlag.MODIFIED != 0, "it is MODIFIED")
 def wdata(cluster: Cluster | None) -> Chain:
     """Return the chain to write data to: the focus (L1271-1276).
 
@@ -65,8 +65,8 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
     return [next((i for i, chain in cluster.members() if chain.data is not None), 0)]
 
 
-@cluster_must_be(rules.is_referenced)
-@always(
+@require(rules.is_referenced, "a referenced cluster")
+@ensure(
     lambda cluster, ptr: cluster.iocb is not None and cluster.iocb.cluster is cluster and cluster.iocb.ptr is ptr,
     "the cluster's control block is this caller's",
 )

@@ -1,15 +1,23 @@
 """Creating, referencing, copying and releasing clusters (L240-325, L556-584)."""
 
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import cluster_must_be, ocluster_must_be, returns_a_cluster_that
+from hammer2_cluster.original.contracts import ensure, require, snapshot
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag
 
 
-@returns_a_cluster_that(
-    rules.is_locked, rules.the_focus_is_none_or_a_member, rules.without_an_error_there_is_a_focus_without_error
+@ensure(lambda result: rules.is_locked(result), "the cluster is locked")
+@ensure(
+    lambda chain, result: result.focus is chain and rules.chains_of(result) == [chain],
+    "the chain is the focus and the only member",
+)
+@ensure(
+    lambda result: rules.without_an_error_there_is_a_focus_without_error(result),
+    "there is an error or a sound focus",
+    needs=["reported_chain"],
 )
 def from_chain(on: Runner, chain: Chain | None) -> Cluster:
     """Wrap one chain in a locked, focused cluster with one reference (L240-269).
@@ -44,7 +52,9 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
     return cluster
 
 
-@cluster_must_be(rules.is_referenced)
+@require(rules.is_referenced, "a referenced cluster")
+@snapshot(lambda cluster: cluster.refs, name="refs")
+@ensure(lambda cluster, OLD: cluster.refs == OLD.refs + 1, "one reference is added")
 async def ref(on: Runner, cluster: Cluster | None) -> None:
     """Add a reference to the cluster and to each of its chains, so that it can be locked again (L271-289).
 
@@ -67,7 +77,15 @@ async def ref(on: Runner, cluster: Cluster | None) -> None:
     await on.tell(cluster, ref_member)
 
 
-@cluster_must_be(rules.is_referenced, rules.is_unlocked_before_its_last_reference_is_dropped)
+@require(rules.is_referenced, "a referenced cluster")
+@require(
+    rules.is_unlocked_before_its_last_reference_is_dropped,
+    "a cluster that is unlocked, or has another reference",
+    needs=["carried_references"],
+)
+@snapshot(lambda cluster: cluster.refs, name="refs")
+@ensure(lambda cluster, OLD: cluster.refs == OLD.refs - 1, "one reference is released")
+@ensure(lambda cluster: cluster.refs > 0 or cluster.focus is None, "a freed cluster has no focus")
 async def drop(on: Runner, cluster: Cluster | None) -> None:
     """Drop a reference from the cluster and from each of its chains. The last one frees it (L291-319).
 
@@ -97,7 +115,7 @@ async def drop(on: Runner, cluster: Cluster | None) -> None:
         on.chains.kfree(cluster)
 
 
-@cluster_must_be(rules.is_referenced)
+@require(rules.is_referenced, "a referenced cluster")
 def wait(on: Runner, cluster: Cluster | None) -> None:
     """Sleep for a clock tick, on the focus (L321-325).
 
@@ -113,8 +131,13 @@ def wait(on: Runner, cluster: Cluster | None) -> None:
     on.chains.tsleep(deref(cluster).focus, 1)
 
 
-@ocluster_must_be(rules.is_referenced)
-@returns_a_cluster_that(rules.is_not_locked, rules.an_unlocked_cluster_has_no_focus)
+@require(lambda ocluster: rules.is_referenced(ocluster), "a referenced cluster")
+@ensure(lambda result: rules.is_not_locked(result) and result.focus is None, "the copy is unlocked, and has no focus")
+@ensure(
+    lambda ocluster, result: rules.chains_of(result) == rules.chains_of(ocluster),
+    "it has the same members",
+    runner=Sequential,
+)
 async def copy(on: Runner, ocluster: Cluster | None) -> Cluster:
     """Return a referenced, unlocked cluster of the same chains, without a focus (L556-584).
 

@@ -2,19 +2,21 @@
 
 from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.core.outcomes import KernelAssert, deref, kkassert
-from hammer2_cluster.original.contracts import (
-    cluster_must_be,
-    failure_means,
-    leaves_a_cluster_that,
-    returns_zero_without_repairs,
-    success_means,
-)
+from hammer2_cluster.original.contracts import ensure, is_void_in_the_original, require, snapshot
 from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.resolve import resolve as decide
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
+from hammer2_spec.original.quorum_rules import (
+    MAJORITY,
+    QUORUM,
+    a_sound_majority_is_served,
+    hard_access_has_a_quorum_at_the_focus,
+    vote_of,
+)
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
 
 KEY_BITS = 64
@@ -76,7 +78,28 @@ def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
     ]
 
 
-@leaves_a_cluster_that(rules.the_focus_is_none_or_a_member, rules.without_an_error_there_is_a_focus_without_error)
+@ensure(
+    rules.without_an_error_there_is_a_focus_without_error,
+    "there is an error or a sound focus",
+    needs=["fresh_focus", "no_focus_error"],
+)
+@ensure(rules.the_focus_is_none_or_a_member, "the focus is none or a member", needs=["fresh_focus"])
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=MAJORITY)
+@ensure(
+    lambda on, cluster: vote_of(on, cluster).access_follows_the_focus,
+    "the access flags are exactly those that a sound focus grants",
+    needs=["fresh_focus", "honest_access"],
+)
+@ensure(
+    lambda on, cluster: vote_of(on, cluster).focus_is_at_the_quorum,
+    "a focused master or slave is at the tid of that majority",
+    needs=["fresh_focus", "sound_votes"],
+)
+@ensure(
+    lambda on, cluster: vote_of(on, cluster).access_has_a_majority,
+    "hard access needs a super-root, or a sound majority of masters at one tid",
+    needs=["sound_votes"],
+)
 def resolve(on: Runner, cluster: Cluster | None) -> None:
     """Decide which members to trust, and set the focus, the error and the six ZFLAGS (L379-554).
 
@@ -101,12 +124,24 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
     on.decided(cluster)
 
 
-@cluster_must_be(rules.is_a_copy, rules.is_not_locked)
-@success_means(
-    rules.is_locked, rules.what_is_locked_holds_its_chains_locked, rules.without_an_error_there_is_a_focus_without_error
+@require(rules.is_a_copy, "a cluster that is not an inode's own")
+@require(rules.is_not_locked, "an unlocked cluster")
+@ensure(
+    lambda on, cluster, result: result != 0 or hard_access_has_a_quorum_at_the_focus(on, cluster),
+    "hard access has a quorum at the focus's tid",
+    needs=QUORUM,
 )
-@failure_means(rules.is_not_locked, rules.an_unlocked_cluster_has_no_focus)
-@returns_zero_without_repairs
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=MAJORITY, runner=Sequential)
+@ensure(lambda cluster, result: result == cluster.error, "the result is the vote's error", needs=["failed_lock"])
+@ensure(lambda cluster, result: rules.is_locked(cluster) == (result == 0), "the cluster is locked exactly on success")
+@ensure(rules.what_is_locked_holds_its_chains_locked, "on success, its chains are locked")
+@ensure(rules.an_unlocked_cluster_has_no_focus, "on failure, there is no focus")
+@ensure(
+    rules.without_an_error_there_is_a_focus_without_error,
+    "there is an error or a sound focus",
+    needs=["fresh_focus", "no_focus_error"],
+)
+@ensure(is_void_in_the_original, "the result is 0 without repairs")
 async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     """Lock and reference the cluster and its chains, then resolve it (L327-377).
 
@@ -148,8 +183,13 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     return error
 
 
-@cluster_must_be(rules.is_locked, rules.is_referenced)
-@leaves_a_cluster_that(rules.is_not_locked, rules.an_unlocked_cluster_has_no_focus)
+@require(rules.is_locked, "a locked cluster")
+@require(rules.is_referenced, "a referenced cluster")
+@snapshot(lambda cluster: cluster.refs, name="refs")
+@ensure(rules.is_not_locked, "the cluster is unlocked")
+@ensure(lambda cluster: cluster.focus is None, "there is no focus")
+@ensure(rules.access_needs_a_focus, "no access is left", needs=["cleared_access"])
+@ensure(lambda cluster, OLD: cluster.refs == OLD.refs - 1, "one reference is released")
 async def unlock(on: Runner, cluster: Cluster | None) -> None:
     """Unlock and dereference the cluster and its chains; the focus is cleared, the last reference frees (L586-618).
 

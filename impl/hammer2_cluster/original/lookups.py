@@ -1,43 +1,57 @@
 """Looking up and scanning elements under a parent, and finding a cluster's parent (L757-970, L1205-1248)."""
 
-from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from collections.abc import Collection
 
-from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import cluster_must_be, cparent_must_be, returns_a_cluster_that
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.contracts import ensure, require, snapshot
 from hammer2_cluster.original.life_cycle import copy, drop
-from hammer2_cluster.original.locking import inode_of, lock, nmasters_of, resolve, type_of, unlock
+from hammer2_cluster.original.locking import inode_of, lock, resolve, unlock
+from hammer2_cluster.original.matching import Answer, Match, identity_of, winning_answers
 from hammer2_cluster.original.membership import (
-    SOFT_AND_SUPROOT,
     carry,
     decide_anew,
     follow,
-    follow_moved_parent,
     readable,
     remove,
 )
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.decision.resolve import majority
+from hammer2_spec.original.quorum_rules import (
+    MAJORITY,
+    QUORUM,
+    a_sound_majority_is_served,
+    hard_access_has_a_quorum_at_the_focus,
+)
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
     CLUSTER_WROK,
-    KEY_MAX,
-    BrefFlag,
     BrefType,
     ClusterFlag,
     Error,
     Lookup,
-    PfsType,
     Resolve,
 )
 
-Said = TypeVar("Said")
 
-
-@returns_a_cluster_that(rules.is_locked, rules.without_an_error_there_is_a_focus_without_error)
+@ensure(lambda result: result is None or rules.is_locked(result), "the new cluster is locked")
+@ensure(
+    lambda result: result is None or rules.without_an_error_there_is_a_focus_without_error(result),
+    "there is an error or a sound focus",
+    needs=["no_focus_error"],
+)
+@ensure(
+    lambda on, result: result is None or hard_access_has_a_quorum_at_the_focus(on, result),
+    "hard access has a quorum at the focus's tid",
+    needs=["sound_votes", "honest_access"],
+)
+@ensure(
+    lambda on, cparent, result: a_sound_majority_is_served(on, result or cparent),
+    "a sound majority is not refused",
+    needs=MAJORITY,
+    runner=Sequential,
+)
 async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluster | None:
     """Return a separately locked cluster of the parent's chains, shared if flags has LOOKUP_SHARED (L757-785).
 
@@ -69,7 +83,11 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
     return cluster
 
 
-@cparent_must_be(rules.is_locked, rules.is_referenced)
+@require(lambda cparent: rules.is_locked(cparent), "a locked parent")
+@require(lambda cparent: rules.is_referenced(cparent), "a referenced parent")
+@snapshot(lambda cparent: cparent.refs, name="refs")
+@ensure(lambda cparent: rules.is_not_locked(cparent), "the parent is unlocked")
+@ensure(lambda cparent, OLD: cparent.refs == OLD.refs - 1, "one reference is released")
 async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
     """Release the result of lookup_init, which may be NULL (L787-792).
 
@@ -81,136 +99,6 @@ async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
     """
     if cparent is not None:
         await unlock(on, cparent)
-
-
-class Element(NamedTuple):
-    """The fields of a chain that must be equal on every node."""
-
-    type: int
-    key: int
-    keybits: int
-    bytes: int
-
-
-def element(chain: Chain) -> Element:
-    """Return the node-independent fields of a chain."""
-    bref = chain.bref
-    return Element(type=bref.type, key=bref.key, keybits=bref.keybits, bytes=chain.bytes)
-
-
-def identity_of(chain: Chain) -> Element | None:
-    """Return the node-independent identity of a chain. A block table is identified by its inode.
-
-    A PFS root has none, because its key depends on its name on each node.
-    """
-    inode = inode_of(chain)
-    return None if inode.bref.flags & BrefFlag.PFSROOT else element(inode)
-
-
-def _winning_answers(on: Runner, cluster: Cluster, answers: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
-    """Return a list of the masters' majority answer, if any. A soft or super-root focus decides alone."""
-    if focus_slot is not None and type_of(cluster, focus_slot) in SOFT_AND_SUPROOT:
-        return [answers[focus_slot]] if focus_slot in answers else []
-    votes = Counter(answer for i, answer in answers.items() if type_of(cluster, i) == PfsType.MASTER)
-    return [answer for answer, count in votes.items() if count >= majority(nmasters_of(on, cluster))]
-
-
-class Answer(NamedTuple):
-    """The result of a lookup on one node."""
-
-    parent: Chain | None
-    """The parent slot's chain before the lookup, which may have moved the slot to a deeper block."""
-    chain: Chain | None
-    key_next: int
-
-
-class Match:
-    """Accumulates the members' answers for lookup and next (L838-871, L932-960)."""
-
-    def __init__(self, on: Runner, cparent: Cluster, cluster: Cluster, key_next: int, first_assertion: int) -> None:
-        self._on = on
-        self._cparent = cparent
-        self._cluster = cluster
-        self._key_next = key_next
-        self._key_nexts: dict[int, int] = {}
-        self._line = first_assertion
-        self._like: Element | None = None
-        self._found: dict[int, Element | None] = {}
-        self._unread: list[int] = []
-        self.focus_slot = cparent.slot_of(cparent.focus)
-
-    def take(self, i: int, answer: Answer) -> None:
-        """Add one member's answer.
-
-        The original focuses on the first element found, or follows the parent's focus, and asserts that all agree with
-        the first. When repaired, the answers are kept for a vote; a member that cannot read its directory abstains.
-        """
-        semantics = self._on.semantics
-        cluster, cparent = self._cluster, self._cparent
-        parent, chain, key_next = answer
-        follow_moved_parent(self._on, cparent, parent, i)
-        if semantics.abstaining_members and deref(cparent.array[i].chain).error:
-            self._unread.append(i)
-            return
-        self._found[i] = None if chain is None else element(chain)
-        self._key_nexts[i] = key_next
-        if chain is None or semantics.outvoted_members:
-            return
-        if cluster.focus is None:
-            self._like = element(chain)
-            cluster.ddflag = int(chain.bref.type == BrefType.INODE)
-            cluster.focus = chain
-        if cparent.focus is cparent.array[i].chain:
-            cluster.focus = chain
-        for field, (expected, got) in enumerate(zip(deref(self._like), element(chain), strict=True)):
-            kkassert(expected == got, f"L{self._line + field}")
-
-    def key_next(self) -> int:
-        """Return the key to continue at, or 0 at the end of the key space."""
-        if self._on.semantics.fresh_key_next:
-            nexts = [self._key_nexts[i] for i, answer in self._found_there().items() if answer is not None]
-            return min([KEY_MAX + 1, *nexts]) & KEY_MAX
-        # The original starts from the variable's old value and includes members that found nothing (L814, L869).
-        return min([self._key_next, *self._key_nexts.values()])
-
-    def outvoted(self) -> Sequence[int] | None:
-        """Discard the answers that lost the vote and return their slots, or None if no answer won."""
-        found = self._found_there()
-        winners = _winning_answers(self._on, self._cparent, found, self.focus_slot)
-        if not winners:
-            return None
-        winner = winners.pop()
-        outvoted = [i for i, answer in found.items() if answer != winner]
-        for i in outvoted:
-            self._found[i] = None
-        return outvoted + self._unread
-
-    def _found_there(self) -> dict[int, Element | None]:
-        """Return the answers that count. When repaired, a node that disconnected after answering has no vote."""
-        if not self._on.semantics.outvoted_members:
-            return self._found
-        found = list(self._found.items())  # copy first: other threads may add answers
-        return {i: answer for i, answer in found if self._cparent.array[i].chain is not None}
-
-    def decided(self, _answered: Collection[int]) -> bool:
-        """Return whether a quorum of masters has found the same element, or no longer can."""
-        cparent, cluster = self._cparent, self._cluster
-        late = cluster.late()
-        found = self._found_there()
-        if any(type_of(cparent, i) in SOFT_AND_SUPROOT for i in (*late, *found)):
-            return not late
-        votes: Counter[tuple[Element | None, int | None]] = Counter()
-        for i, what in found.items():
-            chain = cluster.array[i].chain
-            if type_of(cparent, i) == PfsType.MASTER and (chain is None or not chain.error):
-                votes[what, None if chain is None else chain.bref.mirror_tid] += 1
-        top_votes = max(votes.values(), default=0)
-        needed = majority(nmasters_of(self._on, cparent))
-        return top_votes >= needed or top_votes + len(late) < needed
-
-    def holds_something(self) -> bool:
-        """Return whether any answer that still counts is an element."""
-        return any(answer is not None for answer in self._found_there().values())
 
 
 def _covers(parent: Chain, beg: int, end: int) -> bool:
@@ -319,8 +207,26 @@ async def _strike_out(on: Runner, cparent: Cluster, cluster: Cluster, match: Mat
     return True
 
 
-@cparent_must_be(rules.is_locked)
-@returns_a_cluster_that(rules.has_members, rules.members_agree_on_what_they_found, rules.the_focus_is_none_or_a_member)
+@require(lambda cparent: rules.is_locked(cparent), "a locked parent")
+@ensure(lambda result: result[0] is None or rules.has_members(result[0]), "an element has a member")
+@ensure(
+    lambda result: result[0] is None or rules.members_agree_on_what_they_found(result[0]),
+    "its members have the same type, key and size",
+    needs=["outvoted_members"],
+)
+@ensure(
+    lambda result: result[0] is None or rules.the_focus_is_none_or_a_member(result[0]), "its focus is none or a member"
+)
+@ensure(
+    lambda on, result: result[0] is None or hard_access_has_a_quorum_at_the_focus(on, result[0]),
+    "hard access has a quorum at the focus's tid",
+    needs=QUORUM,
+)
+@ensure(
+    lambda on, result: result[0] is None or a_sound_majority_is_served(on, result[0]),
+    "a sound majority is not refused",
+    needs=MAJORITY,
+)
 async def lookup(
     on: Runner, cparent: Cluster | None, key_next: int, key_beg: int, key_end: int, flags: int
 ) -> tuple[Cluster | None, int]:
@@ -366,9 +272,27 @@ async def lookup(
     return await _settle(on, parent, cluster, match), match.key_next()
 
 
-@cparent_must_be(rules.is_locked)
-@cluster_must_be(rules.has_members)
-@returns_a_cluster_that(rules.has_members, rules.members_agree_on_what_they_found, rules.the_focus_is_none_or_a_member)
+@require(lambda cparent: rules.is_locked(cparent), "a locked parent")
+@require(rules.has_members, "a cluster with a member")
+@ensure(lambda result: result[0] is None or rules.has_members(result[0]), "an element has a member")
+@ensure(
+    lambda result: result[0] is None or rules.members_agree_on_what_they_found(result[0]),
+    "its members have the same type, key and size",
+    needs=["outvoted_members", "emptied_slot"],
+)
+@ensure(
+    lambda result: result[0] is None or rules.the_focus_is_none_or_a_member(result[0]), "its focus is none or a member"
+)
+@ensure(
+    lambda on, result: result[0] is None or hard_access_has_a_quorum_at_the_focus(on, result[0]),
+    "hard access has a quorum at the focus's tid",
+    needs=QUORUM,
+)
+@ensure(
+    lambda on, result: result[0] is None or a_sound_majority_is_served(on, result[0]),
+    "a sound majority is not refused",
+    needs=MAJORITY,
+)
 async def next(  # noqa: A001 - the original's name
     on: Runner, cparent: Cluster | None, cluster: Cluster | None, key_next: int, key_beg: int, key_end: int, flags: int
 ) -> tuple[Cluster | None, int]:
@@ -430,7 +354,7 @@ async def next(  # noqa: A001 - the original's name
 async def _remove_moved_members(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
     """Remove members whose directory differs from the majority's from both clusters. Return False without one."""
     directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
-    winners = _winning_answers(on, child, directories, focus_slot)
+    winners = winning_answers(on, child, directories, focus_slot)
     for i in [i for i, directory in directories.items() if winners and directory not in winners]:
         await remove(on, cparent, i)
         await remove(on, child, i)
@@ -442,8 +366,23 @@ def _is_above_its_pfs(cparent: Cluster) -> bool:
     return any(above.pmp is not cparent.pmp for _, above in cparent.members())
 
 
-@cluster_must_be(rules.is_locked)
-@returns_a_cluster_that(rules.is_locked, rules.the_focus_is_none_or_a_member)
+@require(rules.is_locked, "a locked cluster")
+@ensure(lambda result: rules.is_locked(result), "the parent is locked")
+@ensure(
+    lambda result: rules.the_focus_is_none_or_a_member(result), "its focus is none or a member", needs=["fresh_focus"]
+)
+@ensure(
+    lambda on, result: not rules.can_be_read(result) or hard_access_has_a_quorum_at_the_focus(on, result),
+    "hard access to the parent has a quorum at its focus's tid",
+    needs=QUORUM,
+    runner=Sequential,
+)
+@ensure(
+    hard_access_has_a_quorum_at_the_focus,
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "rechecked_child"],
+)
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "rechecked_child"])
 async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
     """Return the locked parent of a locked cluster. Its focus follows the cluster's (L1205-1248).
 

@@ -4,14 +4,7 @@ from typing import NamedTuple
 
 from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.core.outcomes import KernelPanic, deref, kkassert
-from hammer2_cluster.original.contracts import (
-    a_chain_means,
-    always,
-    cluster_must_be,
-    cparent_must_be,
-    returns_zero_without_repairs,
-    success_means,
-)
+from hammer2_cluster.original.contracts import ensure, is_void_in_the_original, require, snapshot
 from hammer2_cluster.original.data import wdata
 from hammer2_cluster.original.membership import (
     decide_anew,
@@ -24,7 +17,15 @@ from hammer2_cluster.original.membership import (
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.semantics import Semantics, is_repaired
+from hammer2_spec.original.quorum_rules import (
+    MAJORITY,
+    QUORUM,
+    a_sound_majority_is_served,
+    hard_access_has_a_quorum_at_the_focus,
+    rejected_members,
+    rejected_members_are_unchanged,
+)
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, ChainFlag, Error, InodeFlag, Modify, OpFlag
 
 INODE_PFS_SUBTYPE = 0x003
@@ -43,10 +44,27 @@ INODE_U = 0x200
 TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
 
 
-@cluster_must_be(rules.is_locked)
-@cparent_must_be(rules.is_locked)
-@success_means(rules.can_be_written, rules.the_focus_is_modified)
-@returns_zero_without_repairs
+@require(rules.is_locked, "a locked cluster")
+@require(lambda cparent: rules.is_locked(cparent), "a locked parent")
+@snapshot(rejected_members, name="rejected")
+@ensure(
+    hard_access_has_a_quorum_at_the_focus,
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "rechecked_write"],
+)
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "rechecked_write"])
+@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
+@ensure(
+    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
+    "on success, the cluster can be written",
+    needs=["rechecked_write"],
+)
+@ensure(
+    lambda cluster, result: result != 0 or rules.the_focus_is_modified(cluster),
+    "on success, the focus is MODIFIED",
+    needs=[*QUORUM, "rechecked_write"],
+)
+@ensure(is_void_in_the_original, "the result is 0 without repairs")
 async def resize(
     on: Runner, ip: Inode | None, cparent: Cluster | None, cluster: Cluster | None, nradix: int, flags: int
 ) -> int:
@@ -94,18 +112,31 @@ async def resize(
     return await settle_write(on, failed, granted, cluster) if on.semantics.rechecked_write else 0
 
 
-@cluster_must_be(rules.is_locked)
-@success_means(rules.can_be_written, rules.the_focus_is_modified)
-@always(
-    lambda on, cluster, flags, result: (
-        not is_repaired(on.semantics)
-        or result != 0
-        or flags & Modify.OPTDATA
-        or rules.the_focus_can_be_written(cluster)
-    ),
-    "its data is there, unless that is optional",
+@require(rules.is_locked, "a locked cluster")
+@snapshot(rejected_members, name="rejected")
+@ensure(
+    hard_access_has_a_quorum_at_the_focus,
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "rechecked_write"],
 )
-@returns_zero_without_repairs
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "rechecked_write"])
+@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
+@ensure(
+    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
+    "on success, the cluster can be written",
+    needs=["rechecked_write"],
+)
+@ensure(
+    lambda cluster, result: result != 0 or rules.the_focus_is_modified(cluster),
+    "on success, the focus is MODIFIED",
+    needs=[*QUORUM, "rechecked_write"],
+)
+@ensure(
+    lambda cluster, flags, result: result != 0 or flags & Modify.OPTDATA or rules.the_focus_can_be_written(cluster),
+    "on success, its data is loaded, unless that is optional",
+    needs=[*QUORUM, "rechecked_write"],
+)
+@ensure(is_void_in_the_original, "the result is 0 without repairs")
 async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     """Make the chains writable, and resolve again if the focus fails (L668-697).
 
@@ -141,19 +172,27 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     return refusal(cluster, granted) if on.semantics.rechecked_write else 0
 
 
-@cluster_must_be(rules.is_locked)
-@a_chain_means(rules.can_be_written, rules.the_focus_is_modified)
-@always(
-    lambda on, cluster, flags, result: (
-        not is_repaired(on.semantics)
-        or result is None
-        or flags & Modify.OPTDATA
-        or rules.the_focus_can_be_written(cluster)
-    ),
-    "its data is there, unless that is optional",
+@require(rules.is_locked, "a locked cluster")
+@snapshot(rejected_members, name="rejected")
+@ensure(
+    hard_access_has_a_quorum_at_the_focus,
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "rechecked_write"],
 )
-@always(lambda cluster, result: result is None or result is cluster.focus, "the focus, or no chain")
-@always(lambda ip: ip.flags & InodeFlag.MODIFIED != 0, "the inode is marked whatever becomes of the chains (L659)")
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "rechecked_write"])
+@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
+@ensure(
+    lambda cluster, result: result is None or (rules.can_be_written(cluster) and rules.the_focus_is_modified(cluster)),
+    "on success, the cluster can be written, and the focus is MODIFIED",
+    needs=[*QUORUM, "rechecked_write"],
+)
+@ensure(
+    lambda cluster, flags, result: result is None or flags & Modify.OPTDATA or rules.the_focus_can_be_written(cluster),
+    "on success, its data is loaded, unless that is optional",
+    needs=[*QUORUM, "rechecked_write"],
+)
+@ensure(lambda cluster, result: result is None or result is cluster.focus, "the result is the focus, or None")
+@ensure(lambda ip: ip.flags & InodeFlag.MODIFIED != 0, "the inode is marked, even on failure (L659)")
 async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags: int) -> Chain | None:
     """Mark the inode modified, modify its cluster, and repoint the inode to it (L646-666).
 
@@ -229,9 +268,22 @@ def copy_edited(semantics: Semantics, edited: Edited, data: bytearray) -> None:
                 data[part] = before[part]
 
 
-@cluster_must_be(rules.is_locked, rules.the_focus_can_be_written)
-@success_means(rules.can_be_written)
-@returns_zero_without_repairs
+@require(rules.is_locked, "a locked cluster")
+@require(rules.the_focus_can_be_written, "a cluster whose focus is modified, loaded and free of errors")
+@snapshot(rejected_members, name="rejected")
+@ensure(
+    hard_access_has_a_quorum_at_the_focus,
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "tolerant_modsync"],
+)
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "tolerant_modsync"])
+@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
+@ensure(
+    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
+    "on success, the cluster can be written",
+    needs=["tolerant_modsync"],
+)
+@ensure(is_void_in_the_original, "the result is 0 without repairs")
 async def modsync(on: Runner, cluster: Cluster | None) -> int:
     """Copy the focus's data to every other chain, except for block tables (L699-755).
 

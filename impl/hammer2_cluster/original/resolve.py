@@ -108,13 +108,13 @@ def choose(
         if not slot.present:
             continue
         match pfs_type(slot, pfs_nmasters):
-            case PfsType.SLAVE:
+            case PfsType.SLAVE:  # L430-432
                 ttlslaves += 1
-            case PfsType.SOFT_MASTER:
+            case PfsType.SOFT_MASTER:  # L433-436
                 nflags |= ClusterFlag.WRSOFT | ClusterFlag.RDSOFT
-            case PfsType.SOFT_SLAVE:
+            case PfsType.SOFT_SLAVE:  # L437-439
                 nflags |= ClusterFlag.RDSOFT
-            case PfsType.SUPROOT:
+            case PfsType.SUPROOT:  # L440-449
                 nflags |= ClusterFlag.WRHARD | ClusterFlag.RDHARD
                 # The C leaves focus_pfs_type 0 here (L447); pass 2 tests it for other types only.
                 if not semantics.ranked_roots or focus_type != PfsType.SUPROOT or outranks(slot, focus_tid, error):
@@ -128,14 +128,14 @@ def choose(
             continue
         believed = agreed.reached and slot.error == 0 and slot.tid == agreed.tid
         match pfs_type(slot, pfs_nmasters):
-            case PfsType.MASTER:
+            case PfsType.MASTER:  # L464-484
                 if believed:
                     nflags |= ClusterFlag.WRHARD | ClusterFlag.RDHARD
                     if focus is None or focus_type == PfsType.SLAVE:
                         focus = i
                         focus_type = PfsType.MASTER
                         error = slot.error
-            case PfsType.SLAVE:
+            case PfsType.SLAVE:  # L485-504
                 if believed:
                     nslaves += 1
                     nflags |= ClusterFlag.RDHARD
@@ -143,7 +143,7 @@ def choose(
                         focus = i
                         focus_type = PfsType.SLAVE
                         error = slot.error
-            case PfsType.SOFT_MASTER:
+            case PfsType.SOFT_MASTER:  # L505-514
                 if focus_type == PfsType.SOFT_MASTER and not semantics.ranked_soft:
                     return Verdict(Outcome.KKASSERT_L510, focus, error, flags)
                 if focus_type != PfsType.SOFT_MASTER or outranks(slot, focus_tid, error):
@@ -151,7 +151,7 @@ def choose(
                     focus_type = PfsType.SOFT_MASTER
                     focus_tid = slot.tid
                     error = slot.error
-            case PfsType.SOFT_SLAVE:
+            case PfsType.SOFT_SLAVE:  # L515-526
                 if focus_type == PfsType.SOFT_SLAVE and not semantics.ranked_soft:
                     return Verdict(Outcome.KKASSERT_L520, focus, error, flags)
                 if focus_type == PfsType.SOFT_SLAVE:

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import always, ocluster_must_be
+from hammer2_cluster.original.contracts import ensure, require
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import parent
@@ -20,9 +20,15 @@ from hammer2_cluster.original.modifying import (
 )
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.original.topology import detach
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.semantics import is_repaired
+from hammer2_spec.original.quorum_rules import (
+    MAJORITY,
+    QUORUM,
+    a_sound_majority_is_served,
+    hard_access_has_a_quorum_at_the_focus,
+)
 from hammer2_spec.vocabulary import BrefFlag, Delete, Error, Insert, OpFlag, PfsSubtype, PfsType
 
 UUID_BYTES = 16
@@ -103,10 +109,23 @@ async def _release(on: Runner, made: Made) -> None:
     await unlock(on, made.cluster)
 
 
-@ocluster_must_be(rules.is_locked)
-@always(
-    lambda on, ocluster, result: not is_repaired(on.semantics) or result != 0 or rules.can_be_written(ocluster),
-    "without an Error, enough nodes have it: those that do not are removed",
+@require(lambda ocluster: rules.is_locked(ocluster), "a locked cluster")
+@ensure(
+    lambda on, ocluster: hard_access_has_a_quorum_at_the_focus(on, ocluster),
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "whole_snapshot"],
+    runner=Sequential,
+)
+@ensure(
+    lambda on, ocluster: a_sound_majority_is_served(on, ocluster),
+    "a sound majority is not refused",
+    needs=[*MAJORITY, "whole_snapshot"],
+    runner=Sequential,
+)
+@ensure(
+    lambda ocluster, result: result != 0 or rules.can_be_written(ocluster),
+    "on success, the members that have the snapshot can be written",
+    needs=["whole_snapshot"],
 )
 async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     """Create a PFS under the super-root with the cluster's flushed contents (L1095-1203). Return an Error.

@@ -4,13 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import (
-    always,
-    cluster_must_be,
-    cparent_must_be,
-    returns_zero_without_repairs,
-    success_means,
-)
+from hammer2_cluster.original.contracts import ensure, is_void_in_the_original, require, snapshot
 from hammer2_cluster.original.locking import resolve, unlock
 from hammer2_cluster.original.membership import (
     carry,
@@ -25,7 +19,15 @@ from hammer2_cluster.original.membership import (
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.semantics import is_repaired
+from hammer2_spec.original.quorum_rules import (
+    MAJORITY,
+    QUORUM,
+    a_sound_majority_is_served,
+    hard_access_has_a_quorum_at_the_focus,
+    rejected_children,
+    rejected_members,
+    rejected_members_are_unchanged,
+)
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
 
 
@@ -45,10 +47,27 @@ def _cluster_to_create(
     return cluster
 
 
-@cparent_must_be(rules.is_locked)
-@always(
-    lambda on, result: not is_repaired(on.semantics) or result[0] != 0 or rules.can_be_written(result[1]),
-    "without an Error, what was created can be written",
+@require(lambda cparent: rules.is_locked(cparent), "a locked parent")
+@snapshot(rejected_children, name="rejected")
+@ensure(
+    lambda on, result: result[0] != 0 or hard_access_has_a_quorum_at_the_focus(on, result[1]),
+    "hard access has a quorum at the focus's tid",
+    needs=QUORUM,
+)
+@ensure(
+    lambda on, result: result[0] != 0 or a_sound_majority_is_served(on, result[1]),
+    "a sound majority is not refused",
+    needs=MAJORITY,
+)
+@ensure(
+    lambda result, OLD: result[1] is None or rejected_members_are_unchanged(result[1], OLD),
+    "only accepted members are written",
+    needs=["sound_votes", "believed_writes"],
+)
+@ensure(
+    lambda result: result[0] != 0 or rules.can_be_written(result[1]),
+    "on success, the element can be written",
+    needs=["reported_create"],
 )
 async def create(
     on: Runner,
@@ -143,10 +162,22 @@ async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int)
     await on.tell(cluster, detach_member, slots=slots)
 
 
-@cparent_must_be(rules.is_locked)
-@cluster_must_be(rules.is_locked)
-@success_means(rules.can_be_written)
-@returns_zero_without_repairs
+@require(lambda cparent: rules.is_locked(cparent), "a locked parent")
+@require(rules.is_locked, "a locked cluster")
+@snapshot(rejected_members, name="rejected")
+@ensure(
+    hard_access_has_a_quorum_at_the_focus,
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "reported_rename"],
+)
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "reported_rename"])
+@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
+@ensure(
+    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
+    "on success, the cluster can be written",
+    needs=["reported_rename"],
+)
+@ensure(is_void_in_the_original, "the result is 0 without repairs")
 async def rename(
     on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int, key: tuple[int, int] | None
 ) -> int:
@@ -198,9 +229,21 @@ async def rename(
     return await settle_write(on, failed, granted, cluster, parent) if on.semantics.reported_rename else 0
 
 
-@cluster_must_be(rules.is_locked)
-@success_means(rules.can_be_written)
-@returns_zero_without_repairs
+@require(rules.is_locked, "a locked cluster")
+@snapshot(rejected_members, name="rejected")
+@ensure(
+    hard_access_has_a_quorum_at_the_focus,
+    "hard access has a quorum at the focus's tid",
+    needs=[*QUORUM, "reported_delete"],
+)
+@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "reported_delete"])
+@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
+@ensure(
+    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
+    "on success, the cluster can be written",
+    needs=["reported_delete"],
+)
+@ensure(is_void_in_the_original, "the result is 0 without repairs")
 async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int) -> int:
     """Delete each chain whose parent is the given one, and log mismatches (L1063-1093).
 

@@ -13,8 +13,8 @@ from msgspec import UNSET, Struct
 
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original.contracts import Kind, Waiving
 from hammer2_cluster.original.objects import Cluster, Inode, Iocb
-from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_oracle.operations.changes import Watch
 from hammer2_oracle.operations.record import (
@@ -27,7 +27,7 @@ from hammer2_oracle.operations.record import (
 )
 from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
 from hammer2_oracle.operations.results import loaded, outcome_of, result_record
-from hammer2_spec.original.semantics import SEED, Semantics
+from hammer2_spec.original.semantics import SEED, Semantics, is_repaired
 
 Args: TypeAlias = Any
 """A strict record whose class depends on the operation."""
@@ -85,10 +85,25 @@ def _compare(kind: str, recorded: Args, ours: Args) -> None:
 class Replay:
     """Performs operations on a recorded state, over a chain layer that replays the recorded effects."""
 
-    def __init__(self, world: RecordedWorld, semantics: Semantics = SEED, chains: Recorded | None = None) -> None:
+    def __init__(
+        self,
+        world: RecordedWorld,
+        semantics: Semantics = SEED,
+        chains: Recorded | None = None,
+        *,
+        accepts_misuse: bool = False,
+    ) -> None:
+        """Prepare a replay. With all repairs, a call must meet the preconditions unless ``accepts_misuse``.
+
+        Postconditions are off: they assume the chain layer's guarantees, which a record need not keep, and every result
+        is compared with the record anyway.
+        """
+        waived = [Kind.POSTCONDITION]
+        if accepts_misuse or not is_repaired(semantics):
+            waived.append(Kind.PRECONDITION)
         self.world: Final = world
         self.chains: Final = chains or Recorded(world)
-        self.on: Final = Sequential(self.chains, semantics)
+        self.on: Final = Waiving(self.chains, semantics, waived)
         self._watch = Watch(world)
 
     # ---- arguments

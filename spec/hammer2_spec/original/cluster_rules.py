@@ -1,6 +1,7 @@
 """Invariants of a cluster that claims C10-C71 require of the operations.
 
-The operations' contracts and their checker call these by name, and print the docstring of a violated one.
+The operations' contracts and their checker call these by name, and the checker prints the docstring of a violated one.
+``quorum_rules`` has the rules of the vote.
 
 The ``View`` classes describe the implementation's objects, which the specification does not import. ``array`` holds the
 slots, of which the first ``nchains`` are in use. ``owes`` counts the replies that a slot's node has yet to send.
@@ -10,6 +11,7 @@ slots, of which the first ``nchains`` are in use. ``owes`` counts the replies th
 from collections.abc import Sequence
 from typing import Protocol
 
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, ChainFlag, ClusterFlag
 
 
@@ -22,6 +24,10 @@ class BlockrefView(Protocol):
     def key(self) -> int: ...
     @property
     def keybits(self) -> int: ...
+    @property
+    def methods(self) -> int: ...
+    @property
+    def mirror_tid(self) -> int: ...
 
 
 class ChainView(Protocol):
@@ -41,6 +47,8 @@ class ChainView(Protocol):
     def locks(self) -> int: ...
     @property
     def data(self) -> bytearray | None: ...
+    @property
+    def parent(self) -> "ChainView | None": ...
 
 
 class ItemView(Protocol):
@@ -50,6 +58,15 @@ class ItemView(Protocol):
     def chain(self) -> ChainView | None: ...
     @property
     def owes(self) -> int: ...
+
+
+class PfsView(Protocol):
+    """The nodes of a filesystem."""
+
+    @property
+    def pfs_types(self) -> Sequence[int]: ...
+    @property
+    def pfs_nmasters(self) -> int: ...
 
 
 class ClusterView(Protocol):
@@ -67,6 +84,15 @@ class ClusterView(Protocol):
     def focus(self) -> ChainView | None: ...
     @property
     def array(self) -> Sequence[ItemView]: ...
+    @property
+    def pmp(self) -> PfsView | None: ...
+
+
+class RunnerView(Protocol):
+    """The environment of an operation."""
+
+    @property
+    def semantics(self) -> Semantics: ...
 
 
 def chains_of(cluster: ClusterView) -> list[ChainView]:

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.lookups import Element, element
+from hammer2_cluster.original.matching import Element, element
 from hammer2_cluster.original.modifying import Edited, copy_edited
 from hammer2_cluster.original.objects import Blockref, ClusterItem, Pfs
 from hammer2_cluster.store.device.device import FullError, ReadError, WriteError

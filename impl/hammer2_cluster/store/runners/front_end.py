@@ -20,7 +20,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.locking import forget_decision, nmasters_of, resolve, tid_of
-from hammer2_cluster.original.lookups import identity_of
+from hammer2_cluster.original.matching import identity_of
 from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, release
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Answer, Step, Until

@@ -64,16 +64,6 @@ class Watched(Semantics):
             self.read.add(name)
         return super().__getattribute__(name)
 
-    def __eq__(self, other: object) -> bool:
-        """Compare by identity, which disables the contracts that apply to one semantics only."""
-        return self is other
-
-    def __ne__(self, other: object) -> bool:
-        """Compare by identity, overriding the tuple's method."""
-        return self is not other
-
-    __hash__ = Semantics.__hash__
-
 
 class Listening(Recorded):
     """A chain layer that answers like ``Below`` and records the calls."""
@@ -126,12 +116,10 @@ def right_for(semantics: Semantics, performance: OperationCase) -> OperationCase
 
 
 def _performed(semantics: Semantics, performance: OperationCase) -> tuple[Listening, Done | None]:
-    if not isinstance(semantics, Watched):
-        semantics = Watched(*semantics)  # these replies may violate contracts, which a port does not have
     question = performance.question
     world = world_of(question.world)
     layer = Listening(world)
-    replay = Replay(world, semantics, layer)
+    replay = Replay(world, semantics, layer, accepts_misuse=True)  # a port has no contracts
     args = msgspec.convert(question.args, records.STEPS[question.op].__annotations__["args"])
     try:
         outcome, result = replay.perform(question.op, args, performance.calls)

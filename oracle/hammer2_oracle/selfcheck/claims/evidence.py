@@ -34,7 +34,7 @@ DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
 RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli")
 """These load only aliases and the named command, which are both followed anyway."""
 FACADE = "hammer2_cluster"
-API = "hammer2_cluster.store.api."
+API = ("hammer2_cluster.store.api.", "hammer2_cluster.reference")
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""
 MAIN: Final = "hammer2_oracle/__main__.py"
 """It starts every command, although no module imports it."""

@@ -118,6 +118,14 @@ def _decision_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         yield prop.claims, Check(Means.PROOF, prop.name, prop.sentence, "properties")
 
 
+def _postconditions(operation: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[str]:
+    """Yield the descriptions in an operation's ``ensure`` decorators."""
+    for decorator in operation.decorator_list:
+        match decorator:
+            case ast.Call(func=ast.Name(id="ensure"), args=[_, ast.Constant(value=str(description))]):
+                yield description
+
+
 def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for number, finding in FINDINGS.items():
         if finding.repair not in RESOLVE_REPAIRS:  # its counterexample passes with all repairs
@@ -140,7 +148,7 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
                 if "checked_by" not in contract:
                     means = Means.PATHS
                     by = "contracts"
-                statement = "; ".join(text.partition(": ")[0] for text in contract["ensures"])
+                statement = "; ".join(_postconditions(node))
                 yield (
                     _claims_at_cited_lines(ast.get_docstring(node) or ""),
                     Check(means, f"{module}.{node.name}", statement, by),

@@ -1,11 +1,11 @@
 """Check the contracts of hammer2_cluster with CrossHair. This is a step of `make verify`.
 
-contracts.toml lists every function with a contract, either as confirmed or with the step or test that checks it. The
-run fails if any contract is refuted, if a confirmed one is no longer confirmed, or if the list differs from the source.
+contracts.toml counts the contracts of each function, and names the step or test that checks any unconfirmed one. The
+run fails if any contract is refuted, if a confirmed one is no longer confirmed, or if a count differs from the source.
 
 "All paths" covers all arguments of the annotated types that meet the preconditions, with clusters and chains from
-symbolic_clusters. symbolic_operations has the bounds for lock, unlock, modify and modsync. An exception that the
-function's docstring names is not a failure.
+symbolic_clusters. symbolic_operations has the bounds for resolve, lock, unlock, modify and modsync. An exception that
+the function's docstring names is not a failure.
 """
 
 import ctypes
@@ -37,7 +37,7 @@ from crosshair.options import AnalysisKind, AnalysisOptionSet
 from crosshair.statespace import MessageType
 
 from hammer2_proofs.engines.mutation.runner import in_workers
-from hammer2_proofs.original.contracts.symbolic_clusters import with_words
+from hammer2_proofs.original.contracts.symbolic_clusters import MEMBERS, with_words
 from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS, as_plain_function
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.progress import progress_display
@@ -51,7 +51,7 @@ CONFIRM_SECONDS: Final = 30
 EASY_SECONDS: Final = 4
 """CPU seconds allowed when a condition is first listed. The margin is for slower machines."""
 OPERATION_FACTOR: Final = 10
-"""A whole operation, whose contracts are checked together, gets so many times as long as one condition."""
+"""A whole operation has its contracts checked together. Each master after the first multiplies its time by this."""
 SEARCH_SECONDS: Final = 1
 """CPU seconds spent searching for a counterexample to an unconfirmed condition."""
 
@@ -78,6 +78,8 @@ class Target:
     function: Callable[..., Any]
     requires: Sequence[str]
     ensures: Sequence[str]
+    masters: int = MEMBERS
+    """The size of the cluster, if this is one of the whole operations."""
 
     @property
     def is_coroutine(self) -> bool:
@@ -89,10 +91,16 @@ class Target:
 class Entry:
     """A function's entry in the list."""
 
-    requires: Sequence[str]
-    ensures: Sequence[str]
+    requires: int | Sequence[str]
+    ensures: int | Sequence[str]
+    """The numbers of its contracts. The lists of earlier releases have their texts."""
     checked_by: Sequence[str]
     """The steps and tests that check it. Empty if CrossHair confirms it."""
+
+
+def _counts(one: Target | Entry) -> list[int]:
+    """Return the numbers of preconditions and of postconditions."""
+    return [contracts if isinstance(contracts, int) else len(contracts) for contracts in (one.requires, one.ensures)]
 
 
 @dataclass(frozen=True)
@@ -188,8 +196,8 @@ def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
 def examine(one: Target, seconds: float) -> Finding:
     """Run CrossHair on each contract of a function, with a limit in CPU seconds."""
     if one.function in OPERATIONS:
-        with as_plain_function(one.function) as function:
-            return examine(replace(one, function=function), seconds * OPERATION_FACTOR)
+        with as_plain_function(one.function, one.masters) as function:
+            return examine(replace(one, function=function), seconds * OPERATION_FACTOR ** (one.masters - 1))
     if one.is_coroutine:
         return Finding(Verdict.NOT_CONFIRMED, "a coroutine function", 0)
     longest = 0.0
@@ -252,17 +260,13 @@ def write_list(file: Path, entries: dict[str, Entry]) -> None:
         "# CrossHair confirms the entries without checked_by on all paths. Edit checked_by to name steps of",
         "# `make verify`, and test files.",
     ]
-    blocks = ["\n".join(head)]
+    lines = [*head, ""]
     for name in [*sorted(confirmed), *sorted(others)]:
-        lines = [f'["{name}"]']
-        for field in ("requires", "ensures", "checked_by"):
-            values = getattr(entries[name], field)
-            if values or field != "checked_by":
-                lines.append(
-                    f"{field} = [" + "".join(f"\n    {quoted(value)}," for value in values) + ("\n]" if values else "]")
-                )
-        blocks.append("\n".join(lines))
-    file.write_text("\n\n".join(blocks) + "\n", encoding="utf-8")
+        requires, ensures = _counts(entries[name])
+        checkers = ", ".join(map(quoted, entries[name].checked_by))
+        checked_by = f", checked_by = [{checkers}]" if checkers else ""
+        lines.append(f"{quoted(name)} = {{ requires = {requires}, ensures = {ensures}{checked_by} }}")
+    file.write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
 def quoted(text: str) -> str:
@@ -281,12 +285,10 @@ def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> I
         elif name not in found:
             yield f"{name}: it is on the list and has no contract any more"
         else:
-            for field in ("requires", "ensures"):
-                here, there = list(getattr(found[name], field)), list(getattr(listed[name], field))
-                yield from (f"{name}: {field} {text!r} is not on the list" for text in here if text not in there)
-                yield from (f"{name}: {field} {text!r} is gone" for text in there if text not in here)
-                if sorted(here) == sorted(there) and here != there:
-                    yield f"{name}: {field}: the order is not that of the list"
+            kinds = ("preconditions", "postconditions")
+            for kind, here, there in zip(kinds, _counts(found[name]), _counts(listed[name]), strict=True):
+                if here != there:
+                    yield f"{name}: it has {here} {kind}, and the list has {there}"
             if UNCHECKED in listed[name].checked_by:
                 yield f"{name}: CrossHair does not confirm it, and nobody checks it instead"
 
@@ -301,7 +303,7 @@ def judged(name: str, confirmed: bool, finding: Finding) -> tuple[ExitStatus, st
             f"{name}: no longer confirmed: {finding.message or 'CrossHair cannot follow every path to its end'}",
         )
     if confirmed and finding.verdict is Verdict.OUT_OF_TIME:
-        return UNDECIDED, f"{name}: undecided: not confirmed within {CONFIRM_SECONDS} CPU seconds"
+        return UNDECIDED, f"{name}: undecided: not confirmed within {finding.seconds:.0f} CPU seconds"
     return HOLDS, ""
 
 
@@ -325,13 +327,16 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
             contracts += max(1, len(found[name].ensures)) if finding.verdict is Verdict.CONFIRMED else 0
             if description:
                 print(description)
-                print(f"Reproduce with: {shlex.join([sys.executable, '-m', f'{__package__}.check', name])}")
+                command = [sys.executable, "-m", f"{__package__}.check", f"--masters={found[name].masters}", name]
+                print(f"Reproduce with: {shlex.join(command)}")
     except KeyboardInterrupt:
         statuses.add(UNDECIDED)
         print(f"interrupted: {len(to_do) - sum(counts.values())} functions were not checked")
     others = counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME] + len(left_out)
+    masters = [one.masters for one in found.values() if one.function in OPERATIONS]
+    bound = f" (operations on {min(masters)} masters)" if masters else ""
     print(
-        f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths, "
+        f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths{bound}, "
         f"{counts[Verdict.REFUTED]} functions refuted, {others} left to other checks; "
         f"contracts.toml is {'out of date' if wrong else 'current'}"
     )
@@ -364,11 +369,14 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--write", "writes", is_flag=True, help="Rewrite the list.")
 @click.option("--confirmed", is_flag=True, help="Do not search for counterexamples to the unconfirmed contracts.")
+@click.option("--masters", type=click.IntRange(2, 3), default=MEMBERS, show_default=True, help="For whole operations.")
 @click.option("--package", default=PACKAGE, show_default=True, help="The package to check.")
 @click.option("--list", "file", type=click.Path(path_type=Path), default=LIST, help="The list of contracts.")
-def main(functions: Sequence[str], writes: bool, package: str, file: Path, confirmed: bool = False) -> None:
+def main(
+    functions: Sequence[str], writes: bool, package: str, file: Path, confirmed: bool = False, masters: int = MEMBERS
+) -> None:
     """Check the contracts of a package, or of the named functions, with CrossHair, and compare with the list."""
-    found = targets_in(package)
+    found = {name: replace(one, masters=masters) for name, one in targets_in(package).items()}
     listed = {} if writes and not file.exists() else read_list(file)
     for name in functions:
         if name not in found and name not in listed:

@@ -38,6 +38,7 @@ from hammer2_proofs.original.contracts.check import (
     target,
 )
 from hammer2_proofs.original.contracts.check import targets_in as targets_of
+from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS
 from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_proofs.support.options import seed_option
 
@@ -82,7 +83,7 @@ def _judge(job: tuple[str, Mutant]) -> MutantResult:
         found = in_subprocess(lambda: judged(mutant), LIMIT_SECONDS)
     except Died as died:
         return MutantResult(mutant, outcome_of(died, LIMIT_SECONDS))
-    check = name.removeprefix("operations.") if found.verdict is Verdict.REFUTED else ""
+    check = name.removeprefix("original.") if found.verdict is Verdict.REFUTED else ""
     return MutantResult.of(mutant, check, UNREFUTED.get(found.verdict, Outcome.UNDECIDED))
 
 
@@ -96,7 +97,11 @@ def main(functions: Sequence[str], most: int | None, seconds: float | None, seed
     """Mutate the named functions, or all confirmed ones, and list which mutants CrossHair refutes."""
     found = targets_of(PACKAGE)
     # A whole operation takes CrossHair too long for each mutant. tools/mutate_operations.py mutates those.
-    confirmed = [name for name, entry in read_list(LIST).items() if not (entry.checked_by or found[name].is_coroutine)]
+    confirmed = [
+        name
+        for name, entry in read_list(LIST).items()
+        if not entry.checked_by and found[name].function not in OPERATIONS
+    ]
     mutants = [
         (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, seed)
     ]
@@ -104,9 +109,7 @@ def main(functions: Sequence[str], most: int | None, seconds: float | None, seed
     draw = Draw(mutants, None, seed, seconds)
     score = measure("the functions with contracts", in_workers(_judge, draw, None), draw.count)
     untried = Counter(name for name, _ in mutants) - Counter(name for name, _ in draw.chosen[: score.mutants])
-    idle = {
-        name for name, _ in mutants if found[name].ensures and not score.properties[name.removeprefix("operations.")]
-    }
+    idle = {name for name, _ in mutants if found[name].ensures and not score.properties[name.removeprefix("original.")]}
     vacuous = idle - untried.keys()
     not_judged = f", {len(idle - vacuous)} not judged" if idle - vacuous else ""
     none = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"

@@ -127,8 +127,8 @@ def make_chain(make: SymbolicFactory) -> Chain:
     return chain
 
 
-def make_cluster(make: SymbolicFactory, pfs: Pfs | None = None) -> Cluster:
-    """Return a symbolic cluster of 0 to MEMBERS slots, which may be empty, with or without a focus.
+def make_cluster(make: SymbolicFactory, pfs: Pfs | None = None, members: int = MEMBERS) -> Cluster:
+    """Return a symbolic cluster of 0 to ``members`` slots, which may be empty, with or without a focus.
 
     Its PFS is symbolic too, and may be absent, unless ``pfs`` is given.
     """
@@ -138,7 +138,7 @@ def make_cluster(make: SymbolicFactory, pfs: Pfs | None = None) -> Cluster:
     if pfs is None and make.space.smt_fork(desc="has_pmp"):
         types = [number(make, 255, f"type{i}") for i in range(MAXCLUSTER)]
         cluster.pmp = Pfs(0, types, number(make, NMASTERS_MAX, "nmasters"))
-    while cluster.nchains < MEMBERS and make.space.smt_fork(desc=f"has_slot{cluster.nchains}"):
+    while cluster.nchains < members and make.space.smt_fork(desc=f"has_slot{cluster.nchains}"):
         if make.space.smt_fork(desc=f"has_chain{cluster.nchains}"):
             chain = make_member(make, f"chain{cluster.nchains}")
             cluster.array[cluster.nchains].chain = chain

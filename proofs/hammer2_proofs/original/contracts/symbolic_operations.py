@@ -1,15 +1,16 @@
-"""Let CrossHair check lock, unlock, modify and modsync, which are coroutines and call the chain layer.
+"""Let CrossHair check whole operations: resolve, lock, unlock, modify and modsync.
 
 CrossHair does not run a coroutine's body. So it checks a plain function that assumes the operation's preconditions,
 runs the body to its end, and returns the postcondition that fails, if any.
 
-The bounds: all repairs, and an inode on a PFS of two masters. Either member may be absent. Tids, flags, errors and the
-previous focus are arbitrary, and each call of the chain layer may fail.
+The bounds: all repairs, and an inode on a PFS of a given number of masters. Any member may be absent. Tids, flags,
+errors and the previous focus are arbitrary, and each call of the chain layer may fail.
 """
 
 import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from types import SimpleNamespace
 from typing import Any, Final, cast
 from unittest.mock import patch
 
@@ -24,19 +25,19 @@ from hammer2_proofs.original.contracts.symbolic_clusters import MEMBERS, WORD_BI
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefType, ChainFlag, Error, PfsType
 
-OPERATIONS: Final = (locking.lock, locking.unlock, modifying.modify, modifying.modsync)
+OPERATIONS: Final = (locking.resolve, locking.lock, locking.unlock, modifying.modify, modifying.modsync)
 
 
 class SymbolicNodes:
     """The arguments of one operation, and the chain layer below it."""
 
-    def __init__(self, make: SymbolicFactory) -> None:
-        pfs = Pfs(0, [PfsType.MASTER] * MEMBERS + [PfsType.NONE] * (MAXCLUSTER - MEMBERS), MEMBERS)
-        self.cluster: Final = make_cluster(make, pfs)
+    def __init__(self, make: SymbolicFactory, masters: int = MEMBERS) -> None:
+        pfs = Pfs(0, [PfsType.MASTER] * masters + [PfsType.NONE] * (MAXCLUSTER - masters), masters)
+        self.cluster: Final = make_cluster(make, pfs, masters)
         self.flags: Final = flag_word(make, WORD_BITS, "flags")
-        self.errors: Final = [number(make, max(Error), f"error{slot}") for slot in range(MEMBERS)]
+        self.errors: Final = [number(make, max(Error), f"error{slot}") for slot in range(masters)]
         """The result of each member's call."""
-        self.is_loaded: Final = [number(make, 1, f"is_loaded{slot}") for slot in range(MEMBERS)]
+        self.is_loaded: Final = [number(make, 1, f"is_loaded{slot}") for slot in range(masters)]
         for slot, chain in self.cluster.members():
             chain.id = slot
             chain.bref.type = BrefType.INODE
@@ -88,12 +89,18 @@ def _first_broken(contracts: Iterable[Any], values: Mapping[str, object]) -> str
 
 
 @contextmanager
-def as_plain_function(operation: Callable[..., Any]) -> Iterator[Callable[[SymbolicNodes], str]]:
+def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> Iterator[Callable[..., str]]:
     """Yield a function whose contract holds exactly if all contracts of the operation do."""
     declared = cast("Any", icontract._checkers.find_checker(operation))  # noqa: SLF001 - icontract documents it for tools
-    [preconditions] = declared.__preconditions__
+    preconditions = [contract for group in declared.__preconditions__ for contract in group]
     body = inspect.unwrap(operation)
+    is_coroutine = inspect.iscoroutinefunction(body)
     parameters = list(inspect.signature(body).parameters)
+
+    class Nodes(SymbolicNodes):
+        """CrossHair builds an argument from its type, so each number of masters needs a type."""
+
+    register_type(Nodes, lambda make: Nodes(make, masters))
 
     def meets_preconditions(nodes: SymbolicNodes) -> bool:
         if body.__name__ == "modsync":  # the others never read a member's earlier data
@@ -106,10 +113,18 @@ def as_plain_function(operation: Callable[..., Any]) -> Iterator[Callable[[Symbo
 
     @icontract.require(meets_preconditions)
     @icontract.ensure(lambda result: result == "")
-    def broken_postcondition(nodes: SymbolicNodes) -> str:
+    def broken_postcondition(nodes: Nodes) -> str:
         arguments = arguments_for(nodes)
-        result = arguments["on"].run(body(**arguments))
-        return _first_broken(declared.__postconditions__, {**arguments, "result": result})
+        old = {
+            snapshot.name: snapshot.capture(**{name: arguments[name] for name in snapshot.args})
+            for snapshot in declared.__postcondition_snapshots__
+        }
+        result = body(**arguments)
+        if is_coroutine:
+            result = arguments["on"].run(result)
+        return _first_broken(
+            declared.__postconditions__, {**arguments, "result": result, "OLD": SimpleNamespace(**old)}
+        )
 
     # CrossHair would test the postconditions of a called coroutine before its body has run.
     with ExitStack() as stack:
@@ -117,6 +132,3 @@ def as_plain_function(operation: Callable[..., Any]) -> Iterator[Callable[[Symbo
             for name in {"unlock", "ref", "resolve", "tid_of"} & vars(module).keys():
                 stack.enter_context(patch.object(module, name, inspect.unwrap(getattr(module, name))))
         yield broken_postcondition
-
-
-register_type(SymbolicNodes, SymbolicNodes)

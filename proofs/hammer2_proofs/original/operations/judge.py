@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple, Protocol, TypeGuard
 from icontract import ViolationError
 
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.original import lookups
+from hammer2_cluster.original import lookups, matching
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.original.objects import Chain, Cluster
@@ -381,7 +381,7 @@ class Judge:
             if not self.answer_counts(cluster, chain):
                 continue
             first = self.first_of(node, chain, beg, end)
-            element = None if first is None else lookups.element(first)
+            element = None if first is None else matching.element(first)
             answers[element] += 1
             found[element] = first
         agreed = [element for element, count in answers.items() if count >= self.needed(decides)]

@@ -15,7 +15,8 @@ from typing import Any, Final, NamedTuple
 from hammer2_proofs.original.operations.specialised import branch_points, functions_of
 
 MODULES: Final = (
-    "accessors", "life_cycle", "locking", "membership", "modifying", "data", "lookups", "topology", "snapshot",
+    "accessors", "life_cycle", "locking", "membership", "modifying", "data", "matching", "lookups", "topology",
+    "snapshot",
 )  # fmt: skip
 """The modules of the operations. The decision has its own mutation testing (`prove --mutation`)."""
 STATEMENT_KIND: Final = "statement"

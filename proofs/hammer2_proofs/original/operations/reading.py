@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups
+from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, matching
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_proofs.original.operations.chain_model import inode_above
 from hammer2_proofs.original.operations.judge import ALONE, Judge
@@ -52,7 +52,7 @@ class Before(NamedTuple):
     """The parent's members, by slot."""
     unread: frozenset[int]
     """The slots with an error."""
-    there: Mapping[int, lookups.Element | None]
+    there: Mapping[int, matching.Element | None]
     """The first element in the range on each member that is asked."""
     is_above: bool
     """Whether no member needs to ascend, because each is a directory or covers the whole range."""
@@ -214,7 +214,7 @@ class Reader(Judge):
         self.demand(is_agreed and expected is not None, "A lookup returns the quorum's element")
         assert expected is not None  # noqa: S101 - just demanded
         for _, chain in found.members():
-            same = lookups.element(chain) == lookups.element(expected)
+            same = matching.element(chain) == matching.element(expected)
             where = f"key {chain.bref.key}, expected {expected.bref.key}"
             self.demand(same, "A lookup returns the quorum's element", where)
 
@@ -226,7 +226,7 @@ class Reader(Judge):
             follows=parent.slot_of(parent.focus),
             members=tuple(item.chain for item in parent.array),
             unread=frozenset(i for i, chain in parent.members() if chain.error),
-            there={i: None if first is None else lookups.element(first) for i, first in firsts.items()},
+            there={i: None if first is None else matching.element(first) for i, first in firsts.items()},
             is_above=all(
                 chain.bref.type != BrefType.INDIRECT
                 or chain.bref.key <= beg <= end < chain.bref.key + 2**chain.bref.keybits
@@ -241,7 +241,7 @@ class Reader(Judge):
         first_elements = dict(before.there)
         for i in first_elements:
             first = self.first_of(self.model.nodes[i], parent.array[i].chain or deref(before.members[i]), beg, end)
-            first_elements[i] = None if first is None else lookups.element(first)
+            first_elements[i] = None if first is None else matching.element(first)
         return None if first_elements == before.there else before._replace(there=first_elements)
 
     def _check_departures(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
@@ -257,7 +257,7 @@ class Reader(Judge):
             or parent.slot_of(parent.focus) == focus_slot,
             "The parent's focus stays where it is while that member stays",
         )
-        found_elements = [None] if found is None else [lookups.element(chain) for _, chain in found.members()]
+        found_elements = [None] if found is None else [matching.element(chain) for _, chain in found.members()]
         for i, old_chain in enumerate(before.members):
             new_chain = parent.array[i].chain
             if old_chain is not None and i not in first_elements and not self.was_late(i):
@@ -454,7 +454,7 @@ class Reader(Judge):
 
     def _keys_of_a_quorum(self, parent: Cluster, beg: int, end: int) -> list[int]:
         votes = Counter(
-            lookups.element(child)
+            matching.element(child)
             for node, chain in self.deciding(parent)
             if self.answer_counts(parent, chain)
             for child in node.elements(self.inode_of(chain))
@@ -493,7 +493,7 @@ class Reader(Judge):
         """Check that the parent's members are all one directory. Return False if it rightly reports no agreement."""
         inodes = {i: inode_above(chain) for i, chain in before.items()}
         answers = {
-            i: None if inode is self.model.nodes[i].root else lookups.element(inode)  # a PFS root's key is per node
+            i: None if inode is self.model.nodes[i].root else matching.element(inode)  # a PFS root's key is per node
             for i, inode in inodes.items()
             if inode is not None and not deref(before[i].parent).error and self.had_answered(above, i)
         }

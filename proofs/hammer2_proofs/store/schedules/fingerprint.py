@@ -230,7 +230,7 @@ def _find_handler(kind: type) -> Handler:
         return lambda _, value: ("class", value.__qualname__)
     if issubclass(kind, BaseException):
         return lambda canon, value: (kind.__name__, canon(value.args))
-    if kind in FIXED:
+    if kind in FIXED or kind is types.SimpleNamespace:  # the second is a contract's OLD, which no step reads
         return lambda _, __: (kind.__name__,)
     if is_dataclass(kind):
         return _object(kind)

@@ -1,0 +1,51 @@
+"""The decorators of earlier releases, in terms of ``require`` and ``ensure``. The operations no longer use them."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import icontract
+
+from hammer2_cluster.original.contracts import Condition, Operation, ensure, is_void_in_the_original, require
+from hammer2_spec.original.cluster_rules import ClusterView
+from hammer2_spec.original.semantics import REPAIRED
+
+Rule = Callable[[ClusterView], bool]
+_ALL_REPAIRS: Final = [repair for repair, is_on in REPAIRED._asdict().items() if is_on]
+
+
+def _of_rules(declare: Callable[..., Any], condition_for: Callable[[Rule], Condition]) -> Callable[..., Any]:
+    def decorator(*rules: Rule) -> Callable[[Operation], Operation]:
+        def decorate(operation: Operation) -> Operation:
+            for rule in reversed(rules):
+                operation = declare(condition_for(rule), rule.__doc__ or rule.__name__, needs=_ALL_REPAIRS)(operation)
+            return operation
+
+        return decorate
+
+    return decorator
+
+
+def _result_obeys(rule: Rule, result: Any) -> bool:  # noqa: ANN401 - a cluster, or a tuple that begins with one
+    cluster = result[0] if isinstance(result, tuple) else result
+    return cluster is None or rule(cluster)
+
+
+cluster_must_be = _of_rules(require, lambda rule: lambda cluster: rule(cluster))
+ocluster_must_be = _of_rules(require, lambda rule: lambda ocluster: rule(ocluster))
+cparent_must_be = _of_rules(require, lambda rule: lambda cparent: rule(cparent))
+success_means = _of_rules(ensure, lambda rule: lambda cluster, result: result != 0 or rule(cluster))
+failure_means = _of_rules(ensure, lambda rule: lambda cluster, result: result == 0 or rule(cluster))
+a_chain_means = _of_rules(ensure, lambda rule: lambda cluster, result: result is None or rule(cluster))
+leaves_a_cluster_that = _of_rules(ensure, lambda rule: lambda cluster: rule(cluster))
+returns_a_cluster_that = _of_rules(ensure, lambda rule: lambda result: _result_obeys(rule, result))
+returns_zero_without_repairs = void_in_the_seed = ensure(is_void_in_the_original, "the result is 0 without repairs")
+
+
+def always(condition: Condition, sentence: str) -> Callable[[Operation], Operation]:
+    """Ensure a condition under all semantics."""
+    return icontract.ensure(condition, sentence, enabled=True)
+
+
+def before(name: str, value: Condition) -> Callable[[Operation], Operation]:
+    """Capture a value on entry as ``OLD.name``."""
+    return icontract.snapshot(value, name=name, enabled=True)
