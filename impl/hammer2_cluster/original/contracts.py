@@ -111,10 +111,9 @@ def _contract(
             details = _details(values) if scope.kind is Kind.POSTCONDITION else []
             return icontract.ViolationError("\n".join([headline, *details]))
 
-        error = _taking(_parameters(condition), violation)
-        return compiled(declare(_within(scope, condition, operation), description, enabled=True, error=error))(
-            operation
-        )
+        cast("Any", violation).__signature__ = inspect.signature(condition)  # so icontract passes the same values
+        scoped = _within(scope, condition, operation)
+        return compiled(declare(scoped, description, enabled=True, error=violation))(operation)
 
     return decorate
 
@@ -126,30 +125,17 @@ def _within(scope: Scope, condition: Condition, operation: Callable[..., Any]) -
         return condition
     wanted = _parameters(condition)
     clusters = [name for name in _CLUSTERS if name in offered]
-    added = [name for name in ("on", *clusters) if name not in wanted]
-
-    def scoped(**arguments: Any) -> object:  # noqa: ANN401 - the operation's arguments
-        for name in clusters:
-            if arguments[name] is None:
-                return True
-        if not scope.covers(arguments["on"]):
-            return True
-        for name in added:
-            del arguments[name]
-        return condition(**arguments)
-
-    return _taking([*wanted, *added], scoped)
+    parameters = ", ".join(dict.fromkeys(["on", *clusters, *wanted]))
+    exempt = " or ".join([*(f"{name} is None" for name in clusters), "not scope.covers(on)"])
+    # icontract reads the names of the parameters, and passing them on as **keywords would double the cost.
+    source = f"def scoped({parameters}): return {exempt} or condition({', '.join(wanted)})"
+    namespace: dict[str, Any] = {"scope": scope, "condition": condition}
+    exec(source, namespace)  # noqa: S102 - the text holds only the names of parameters
+    return cast("Condition", namespace["scoped"])
 
 
 def _parameters(function: Callable[..., object]) -> list[str]:
     return list(inspect.signature(function).parameters)
-
-
-def _taking(names: Sequence[str], function: Condition) -> Condition:
-    """Name the keywords that a function takes, because icontract passes only those in its signature."""
-    parameters = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in names]
-    cast("Any", function).__signature__ = inspect.Signature(parameters)
-    return function
 
 
 def _details(values: Mapping[str, object]) -> list[str]:

@@ -14,8 +14,10 @@ from hammer2_spec.original.quorum_rules import (
     MAJORITY,
     QUORUM,
     a_sound_majority_is_served,
+    access_follows_the_focus,
+    hard_access_has_a_majority,
     hard_access_has_a_quorum_at_the_focus,
-    vote_of,
+    the_focus_is_at_the_quorum,
 )
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
 
@@ -85,21 +87,9 @@ def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
 )
 @ensure(rules.the_focus_is_none_or_a_member, "the focus is none or a member", needs=["fresh_focus"])
 @ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=MAJORITY)
-@ensure(
-    lambda on, cluster: vote_of(on, cluster).access_follows_the_focus,
-    "the access flags are exactly those that a sound focus grants",
-    needs=["fresh_focus", "honest_access"],
-)
-@ensure(
-    lambda on, cluster: vote_of(on, cluster).focus_is_at_the_quorum,
-    "a focused master or slave is at the tid of that majority",
-    needs=["fresh_focus", "sound_votes"],
-)
-@ensure(
-    lambda on, cluster: vote_of(on, cluster).access_has_a_majority,
-    "hard access needs a super-root, or a sound majority of masters at one tid",
-    needs=["sound_votes"],
-)
+@ensure(access_follows_the_focus, "the access flags are those of a sound focus", needs=["fresh_focus", "honest_access"])
+@ensure(the_focus_is_at_the_quorum, "the focus is at the quorum's tid", needs=["fresh_focus", "sound_votes"])
+@ensure(hard_access_has_a_majority, "hard access has a sound majority, or a super-root", needs=["sound_votes"])
 def resolve(on: Runner, cluster: Cluster | None) -> None:
     """Decide which members to trust, and set the focus, the error and the six ZFLAGS (L379-554).
 

@@ -7,7 +7,7 @@ the implementation takes part, so a wrong vote cannot confirm itself. A member w
 from collections.abc import Callable
 from functools import lru_cache
 from types import SimpleNamespace
-from typing import Final, NamedTuple
+from typing import Final
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView
 from hammer2_spec.original.decision import properties
@@ -20,53 +20,46 @@ MAJORITY: Final = ("sound_votes", "majority_tid")
 """The repairs that ``a_sound_majority_is_served`` needs."""
 
 
+_FOCUS_IS_AT_THE_QUORUM: Final = properties.a_focused_master_or_slave_is_at_the_tid_of_the_quorum
+_HARD_ACCESS: Final = (
+    properties.reading_hard_is_for_a_sound_master_slave_or_super_root,
+    properties.writing_hard_is_for_a_sound_master_or_super_root,
+)
+_SOFT_ACCESS: Final = (
+    properties.reading_softly_is_for_a_sound_soft_focus,
+    properties.writing_softly_is_for_a_sound_soft_master,
+)
+
+
+def hard_access_has_a_majority(on: RunnerView, cluster: ClusterView) -> bool:
+    """Hard access implies a super-root, or a majority of error-free masters at one tid."""
+    return _satisfies(on, cluster, properties.hard_access_needs_a_majority_of_sound_masters_at_one_tid)
+
+
+def the_focus_is_at_the_quorum(on: RunnerView, cluster: ClusterView) -> bool:
+    """A focused master or slave is error-free, and at the tid of such a majority."""
+    return _satisfies(on, cluster, _FOCUS_IS_AT_THE_QUORUM)
+
+
+def access_follows_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
+    """Each of the four access flags is set exactly if the focus is error-free, and of a type that grants it."""
+    return _satisfies(on, cluster, *_HARD_ACCESS, *_SOFT_ACCESS)
+
+
 def hard_access_has_a_quorum_at_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
     """Hard access implies a sound super-root as the focus, or a sound majority of masters at the focus's tid."""
-    vote = vote_of(on, cluster)
-    return vote.access_has_a_majority and vote.focus_is_at_the_quorum and vote.access_follows_the_focus
+    return _satisfies(on, cluster, *_HARD_ACCESS, _FOCUS_IS_AT_THE_QUORUM)
 
 
 def a_sound_majority_is_served(on: RunnerView, cluster: ClusterView) -> bool:
     """A majority of error-free masters at one tid gives hard access, unless a soft member or a super-root decides."""
-    return vote_of(on, cluster).majority_is_served
+    return _satisfies(on, cluster, _a_plain_majority_is_enough)
 
 
-class Vote(NamedTuple):
-    """The results of the proved properties for one cluster."""
-
-    access_has_a_majority: bool
-    focus_is_at_the_quorum: bool
-    access_follows_the_focus: bool
-    majority_is_served: bool
-    accepted: frozenset[int]
-    """The slots that may be written: the masters of the quorum, and error-free soft masters and super-roots."""
-
-
-def evaluate(configuration: Configuration, verdict: Verdict) -> Vote:
-    """Apply the properties of the quorum and the focus."""
-
-    def holds(prop: Callable[[Configuration, Verdict], bool]) -> bool:
-        return prop(configuration, verdict)
-
-    masters = properties.having(configuration, PfsType.MASTER)
-    alone = properties.having(configuration, PfsType.SOFT_MASTER) | properties.having(configuration, PfsType.SUPROOT)
-    return Vote(
-        access_has_a_majority=holds(properties.hard_access_needs_a_majority_of_sound_masters_at_one_tid),
-        focus_is_at_the_quorum=holds(properties.a_focused_master_or_slave_is_at_the_tid_of_the_quorum),
-        access_follows_the_focus=(
-            holds(properties.reading_hard_is_for_a_sound_master_slave_or_super_root)
-            and holds(properties.writing_hard_is_for_a_sound_master_or_super_root)
-            and holds(properties.reading_softly_is_for_a_sound_soft_focus)
-            and holds(properties.writing_softly_is_for_a_sound_soft_master)
-        ),
-        majority_is_served=(
-            not holds(properties.a_plain_majority) or holds(properties.a_majority_of_sound_masters_at_one_tid_is_enough)
-        ),
-        accepted=frozenset(
-            [slot for slot in masters if properties.at_the_quorum(configuration, slot)]
-            + [slot for slot in alone if configuration.slots[slot].error == 0]
-        ),
-    )
+def _a_plain_majority_is_enough(configuration: Configuration, verdict: Verdict) -> bool:
+    if not properties.a_plain_majority(configuration, verdict):
+        return True
+    return properties.a_majority_of_sound_masters_at_one_tid_is_enough(configuration, verdict)
 
 
 # ---- writes
@@ -95,7 +88,7 @@ def rejected_members_are_unchanged(cluster: ClusterView, OLD: SimpleNamespace) -
 
 
 def _rejected_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
-    accepted = vote_of(on, cluster).accepted
+    accepted = _accepted_slots(_members_of(on, cluster), _masters_of(on, cluster))
     items = cluster.array[: cluster.nchains]
     if not accepted and any(item.owes for item in items):
         return []  # the pending replies may still complete a quorum
@@ -114,17 +107,48 @@ def _written_state(chain: ChainView | None) -> object:
 # ---- reading a cluster
 
 _ACCESS: Final = int(CLUSTER_RDOK | CLUSTER_WROK)
+_INDIRECT: Final = int(BrefType.INDIRECT)
 _MAX_DEPTH: Final = 64
 """Block tables nest at most once for each bit of a key."""
 
-_Member = tuple[int, int, int]
-"""A member's type, tid and error."""
+_Members = tuple[tuple[int, int, int] | None, ...]
+"""The type, tid and error in each slot."""
+_Property = Callable[[Configuration, Verdict], bool]
 
 
-def vote_of(on: RunnerView, cluster: ClusterView) -> Vote:
-    """Apply the properties to a cluster's members, and to its present focus, error and flags."""
-    members: list[_Member | None] = []
-    focus = None if cluster.focus is None else FOREIGN
+def _satisfies(on: RunnerView, cluster: ClusterView, *required: _Property) -> bool:
+    """Apply properties to a cluster's members, and to its present focus, error and access flags."""
+    verdict = _focus_of(cluster), cluster.error, cluster.flags & _ACCESS
+    return _all_hold(required, _members_of(on, cluster), _masters_of(on, cluster), verdict)
+
+
+@lru_cache(maxsize=4096)
+def _all_hold(
+    required: tuple[_Property, ...], members: _Members, masters: int | None, verdict: tuple[int | None, int, int]
+) -> bool:
+    arguments = _configuration(members, masters), Verdict(Outcome.OK, *verdict)
+    return all(holds(*arguments) for holds in required)
+
+
+@lru_cache(maxsize=4096)
+def _accepted_slots(members: _Members, masters: int | None) -> tuple[int, ...]:
+    """Return the slots that may be written: the masters of the quorum, and error-free soft masters and super-roots."""
+    configuration = _configuration(members, masters)
+    return tuple(
+        i
+        for i, slot in enumerate(configuration.slots)
+        if (slot.type == PfsType.MASTER and properties.at_the_quorum(configuration, i))
+        or (slot.type in (PfsType.SOFT_MASTER, PfsType.SUPROOT) and slot.error == 0)
+    )
+
+
+def _configuration(members: _Members, masters: int | None) -> Configuration:
+    return Configuration([ABSENT if member is None else Slot(True, *member) for member in members], masters, None, 0)
+
+
+def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
+    """Read the slots. The properties only compare tids, so these are relative ones, which recur in the caches."""
+    members: list[tuple[int, int, int] | None] = []
     first_tid = None
     for slot in range(cluster.nchains):
         item = cluster.array[slot]
@@ -132,32 +156,27 @@ def vote_of(on: RunnerView, cluster: ClusterView) -> Vote:
         if chain is None or item.owes:
             members.append(None)
             continue
-        if chain is cluster.focus:
-            focus = slot
-        tid = _tid_of(on, chain)
+        tid = _tid_of_table(on, chain) if chain.bref.type == _INDIRECT else chain.bref.mirror_tid
         if first_tid is None:
             first_tid = tid
-        # The properties only compare tids. Relative ones recur, so the cache answers almost every call.
-        members.append((_type_of(cluster, slot), tid - first_tid, chain.error))
-    return _cached_vote(tuple(members), _masters_of(on, cluster), focus, cluster.error, cluster.flags & _ACCESS)
+        pfs_type = PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
+        members.append((pfs_type, tid - first_tid, chain.error))
+    return tuple(members)
 
 
-@lru_cache(maxsize=4096)
-def _cached_vote(
-    members: tuple[_Member | None, ...], masters: int | None, focus: int | None, error: int, access: int
-) -> Vote:
-    slots = [ABSENT if member is None else Slot(True, *member) for member in members]
-    return evaluate(Configuration(slots, masters, None, 0), Verdict(Outcome.OK, focus, error, access))
+def _focus_of(cluster: ClusterView) -> int | None:
+    if cluster.focus is None:
+        return None
+    for slot in range(cluster.nchains):
+        if cluster.array[slot].chain is cluster.focus:
+            return slot
+    return FOREIGN
 
 
-def _type_of(cluster: ClusterView, slot: int) -> int:
-    return PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
-
-
-def _tid_of(on: RunnerView, chain: ChainView) -> int:
-    """Return the tid that a member votes with. With inode_tids, a block table has that of its inode."""
+def _tid_of_table(on: RunnerView, chain: ChainView) -> int:
+    """Return the tid that a block table votes with. With inode_tids, it is that of its inode."""
     depth = 0
-    while chain.bref.type == BrefType.INDIRECT and on.semantics.inode_tids and chain.parent and depth < _MAX_DEPTH:
+    while on.semantics.inode_tids and chain.bref.type == _INDIRECT and chain.parent and depth < _MAX_DEPTH:
         chain = chain.parent
         depth += 1
     return chain.bref.mirror_tid

@@ -103,11 +103,11 @@ EVERY_MEMBER_IS_WRITTEN = membership, "writable", "not on.semantics.believed_wri
 @pytest.mark.parametrize(
     ("edit", "tids", "contract"),
     [
-        ((resolve, "quorum", "pfs_nmasters // 2 + 1", "1"), (5, None, None), "hard access needs"),
-        (HALF_IS_A_QUORUM, (5, 5, None, None), "hard access needs"),
-        ((resolve, "choose", "slot.tid == agreed.tid", "slot.tid >= agreed.tid"), (6, 5, 5), "a focused master"),
+        ((resolve, "quorum", "pfs_nmasters // 2 + 1", "1"), (5, None, None), "hard access has"),
+        (HALF_IS_A_QUORUM, (5, 5, None, None), "hard access has"),
+        ((resolve, "choose", "slot.tid == agreed.tid", "slot.tid >= agreed.tid"), (6, 5, 5), "the focus is at"),
         ((resolve, "quorum", "nvotes >= nquorum", "nvotes > nquorum"), (5, 5, 4), "a sound majority is not refused"),
-        ((locking, "slots_of", "tid_of(on, item.chain)", "0"), (4, 5, 6), "hard access needs"),
+        ((locking, "slots_of", "tid_of(on, item.chain)", "0"), (4, 5, 6), "hard access has"),
         ((locking, "resolve", "verdict.flags", "verdict.flags | ClusterFlag.WRSOFT"), (5, 5), "the access flags"),
     ],
     ids=["one is a quorum", "half is a quorum", "ahead is believed", "too strict", "tids are ignored", "extra access"],
