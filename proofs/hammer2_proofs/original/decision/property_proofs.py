@@ -60,7 +60,7 @@ def cases(prop: AnyProperty, count: int) -> Sequence[int]:
 
 
 class Question(NamedTuple):
-    """A property as conditions over symbolic configurations."""
+    """The formula ``Implies(And(*given), holds)``, over the z3 constants in ``inputs`` and ``other``."""
 
     inputs: Inputs
     other: Inputs | None
@@ -68,53 +68,85 @@ class Question(NamedTuple):
     holds: Truth
 
 
+# For every configuration c of ``count`` slots, with v = resolve(c):
+#
+#     valid(c) and prop.given(c, v)  ==>  prop.holds(c, v) and nothing raises
+#
+# A pair property, such as "two views that may both write share a sound master", relates two configurations.
+# For every c and other, with c2 = prop.second(c, v, other, case) and v2 = resolve(c2):
+#
+#     valid(c) and valid(other) and prop.given(c, v, c2, v2)  ==>  prop.holds(c, v, c2, v2) and nothing raises
+#
+# The fields of c and other are free z3 constants, and ``Lifter.lift(f, x)`` turns the Python source of f into the z3
+# term for f(x). The property is proved if And(*assumptions, Not(And(*goals))) is unsat.
 def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, counts: Counts | None = None) -> Question:
-    """Lift a property and the decision. With ``counts``, use the specification with abstract vote counts.
+    """Build the formula above.
 
-    ``equivalence`` proves that on valid configurations the specification equals the implementation and never raises.
+    Without ``counts``, resolve is the implementation, and a model is a counterexample. With ``counts``, resolve is the
+    specification, and the number of votes for a tid is an uninterpreted function, which z3 handles faster than a sum.
     """
-    standing_in: dict[Callable[..., object], Stand] = {specification.votes_at: counts.votes_at} if counts else {}
-    saying, deciding = Lifter(standing_in), Lifter(standing_in)
     decision = specification.resolve if counts else resolve.resolve
+    stubs: dict[Callable[..., object], Stand] = {specification.votes_at: counts.votes_at} if counts else {}
+    # A lifter collects the conditions under which its code raises. Those of the decision are needed separately.
+    decision_lifter = Lifter(stubs)
+    property_lifter = Lifter(stubs)
+
     inputs = any_configuration(count)
+    first = inputs.configuration  # c
+    first_verdict = _record(decision_lifter.lift(decision, *first, semantics))  # v
+    assumptions = list(inputs.domain)  # valid(c)
+    configurations: list[Value] = [first]
+    arguments: list[Value] = [first, first_verdict]
+
     other = None
-    verdict = _lifted(deciding, decision, *inputs.configuration, semantics)
-    case_of: tuple[Value, ...] = (inputs.configuration, verdict)
     if isinstance(prop, PairProperty):
         other = any_configuration(count, "other_")
-        second = _lifted(saying, prop.second, *case_of, other.configuration, case)
-        case_of = (*case_of, second, _lifted(deciding, decision, *second, semantics))
-    known = [*inputs.domain, *(other.domain if other else ())]
-    if semantics.counted_masters and prop not in INTERSECTION:  # master_count.py reduces other counts to these
-        known += [equal(saying.lift(with_raised_count, case), case) for case in case_of[::2]]
-    given = _truth(saying.lift(prop.given, *case_of))
-    to_show = [_truth(saying.lift(prop.holds, *case_of))]
+        second = _record(property_lifter.lift(prop.second, first, first_verdict, other.configuration, case))  # c2
+        second_verdict = _record(decision_lifter.lift(decision, *second, semantics))  # v2
+        assumptions += other.domain  # valid(other)
+        configurations.append(second)
+        arguments += [second, second_verdict]
+
+    if semantics.counted_masters and prop not in INTERSECTION:
+        # Assume that pfs_nmasters is at least the number of masters. ``master_count`` reduces lower counts to these.
+        for configuration in configurations:
+            assumptions.append(equal(property_lifter.lift(with_raised_count, configuration), configuration))
+
+    hypothesis = _truth(property_lifter.lift(prop.given, *arguments))
+    goals = [_truth(property_lifter.lift(prop.holds, *arguments))]
+
     if counts:
-        known += [*counts.facts(), *_defined(deciding)]
-        if other:
-            to_show.append(_truth(saying.lift(a_past_of_these_members, *case_of)))  # the second must be valid too
+        assumptions += counts.facts()  # the laws of finite sets, which ``counting`` proves
+        # ``equivalence`` proves that the specification equals the implementation and never raises. That covers only
+        # valid configurations, so the previous focus of c2 must be shown to be valid.
+        assumptions += _never_raises(decision_lifter)
+        if isinstance(prop, PairProperty):
+            goals.append(_truth(property_lifter.lift(a_past_of_these_members, *arguments)))
     else:
-        to_show += _defined(deciding)
-    return Question(inputs, other, (*known, given), conjunction(*to_show, *_defined(saying)))
+        goals += _never_raises(decision_lifter)
+
+    assumptions.append(hypothesis)
+    goals += _never_raises(property_lifter)
+    return Question(inputs, other, given=tuple(assumptions), holds=conjunction(*goals))
 
 
-def _defined(lifter: Lifter) -> list[Truth]:
-    """Return the conditions that the lifted code never raises."""
-    return [negation(demanded.when) for demanded in lifter.demanded]
+def _never_raises(lifter: Lifter) -> list[Truth]:
+    """Return the conditions that the code lifted so far raises no exception."""
+    return [negation(failure.when) for failure in lifter.demanded]
 
 
-def _lifted(lifter: Lifter, function: Callable[..., object], *arguments: object) -> tuple[Value, ...]:
-    """Lift a function that returns a record."""
-    record = lifter.lift(function, *arguments)
-    if not isinstance(record, tuple):
-        raise TypeError(f"{function.__name__} returns no record")
-    return record
+def _record(value: Value) -> tuple[Value, ...]:
+    """Check that a lifted value is a named tuple of terms, such as a configuration or a verdict."""
+    if isinstance(value, tuple):
+        return value
+    raise TypeError(f"{value} is no record")
 
 
-def _truth(x: Value) -> Truth:
-    if isinstance(x, bool) or z3.is_bool(x):
-        return x
-    raise TypeError(f"{x} is no condition")
+def _truth(value: Value) -> Truth:
+    """Check that a lifted value is a Boolean term or constant."""
+    if isinstance(value, bool) or z3.is_bool(value):
+        return value
+    raise TypeError(f"{value} is no condition")
 
 
 # ---------------------------------------------------------------- proofs
