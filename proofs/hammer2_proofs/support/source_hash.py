@@ -5,7 +5,7 @@ and formatting do not count. Renaming a variable does, because it changes the tr
 """
 
 import ast
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from hashlib import sha256
 from itertools import takewhile
@@ -84,6 +84,17 @@ def module_name(file: Path) -> str:
     return ".".join([*reversed(packages), file.stem]).removesuffix(".__init__")
 
 
+def import_identity(dotted: str, logic: Mapping[str, str]) -> str:
+    """Identify an imported name, given the ``Syntax.logic`` of each hashed module.
+
+    Our modules are identified by content: moving one changes nothing, importing another one does.
+    """
+    if not dotted.startswith(OWN_PREFIX):
+        return dotted
+    module, _, name = dotted.rpartition(".")
+    return logic.get(dotted, f"{logic.get(module, '')}.{name}")
+
+
 def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
     """Hash modules without their comments, docstrings and locations, and other files by name and content.
 
@@ -96,18 +107,11 @@ def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
             modules.append((module_name(file), syntax_of(file.read_bytes())))
         else:
             parts.append(f"{file.name} {sha256(file.read_bytes()).hexdigest()}")
-    logic = {name: syntax.logic for name, syntax in modules if name.startswith(OWN_PREFIX)}
-
-    def target(dotted: str) -> str:
-        # Our modules are identified by content: moving one changes nothing, importing another one does.
-        module, _, name = dotted.rpartition(".")
-        return logic.get(dotted, f"{logic.get(module, '')}.{name}") if dotted.startswith(OWN_PREFIX) else dotted
-
+    logic = {name: syntax.logic for name, syntax in modules}
     for _, syntax in modules:
         if syntax.logic or syntax.imports:
-            parts.append(
-                _hashed((syntax.logic, sorted((target(imported), local) for imported, local in syntax.imports)))
-            )
+            imports = sorted((import_identity(dotted, logic), local) for dotted, local in syntax.imports)
+            parts.append(_hashed((syntax.logic, imports)))
             if with_places:
                 parts.append(_hashed((syntax.logic, sorted(syntax.places))))
     return _hashed(sorted(parts))

@@ -20,7 +20,7 @@ import hammer2_spec.original.decision.resolve
 import hammer2_spec.vocabulary
 from hammer2_proofs.original.decision.examples import Example
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_proofs.support.source_hash import source_hash, syntax_of
+from hammer2_proofs.support.source_hash import import_identity, source_hash, syntax_of
 from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.original.semantics import RESOLVE_REPAIRS
 
@@ -45,7 +45,9 @@ def digest() -> str:
 def row_digests() -> dict[str, str]:
     """Hash the inputs of each row: the decision, the property, and the definitions that the property uses."""
     properties = hammer2_spec.original.decision.properties
-    common = source_hash(Path(str(module.__file__)) for module in SOURCES if module is not properties)
+    files = {module.__name__: Path(str(module.__file__)) for module in SOURCES if module is not properties}
+    common = source_hash(files.values())
+    module_logic = {name: syntax_of(file.read_bytes()).logic for name, file in files.items()}
     # For each global name, the statements that bind it; "" stands for the statements that bind none.
     statements: dict[str, list[tuple[str, frozenset[str]]]] = {}
     for node in ast.parse(Path(properties.__file__).read_bytes()).body:
@@ -56,7 +58,8 @@ def row_digests() -> dict[str, str]:
         for name in [node.name] if isinstance(node, ast.FunctionDef | ast.ClassDef) else bound or [""]:
             statements.setdefault(name, []).extend([(syntax.logic, syntax.names)] if syntax.logic else [])
         for dotted, local in syntax.imports:
-            statements.setdefault(local or dotted.partition(".")[0], []).append((dotted, frozenset()))
+            identity = import_identity(dotted, module_logic)
+            statements.setdefault(local or dotted.partition(".")[0], []).append((identity, frozenset()))
 
     def of(name: str) -> str:
         # Collect the global names that the property uses, directly or through others.
