@@ -9,6 +9,33 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
+def stubs(root: Path) -> dict[str, str]:
+    """Return the stub file of each old module path, with its present module. Submodules follow their package."""
+    compat = runpy.run_path(f"{root}/spec/hammer2_spec/_compat.py")
+    aliases: dict[str, str] = compat["ALIASES"]  # the table that present_name reads
+    modules = set[str]()
+    for table in root.glob("*/hammer2_*/_aliases.py"):
+        package = table.parent
+        for old, new in runpy.run_path(str(table))["MOVED"].items():
+            aliases[f"{package.name}.{old}"] = new if new.startswith("hammer2_") else f"{package.name}.{new}"
+        for file in package.rglob("*.py"):
+            modules.add(".".join(file.relative_to(package.parent).with_suffix("").parts).removesuffix(".__init__"))
+
+    children: dict[str, list[str]] = {}
+    for name in sorted({*modules, *aliases}):
+        parent, _, child = name.rpartition(".")
+        children.setdefault(parent, []).append(child)
+
+    found = {}
+    waiting = sorted(aliases)
+    while waiting:
+        old = waiting.pop()
+        module = compat["present_name"](old)
+        found[old.replace(".", "/") + ("/__init__.pyi" if module in children else ".pyi")] = module
+        waiting += [f"{old}.{child}" for child in children.get(module, ())]
+    return found
+
+
 class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parameters differ between hatchling versions
     """Adds the files that an editable install does not need."""
 
@@ -23,14 +50,10 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
         index = Path(self._stubs.name, "marked_tests.json")
         index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")
         included[str(index)] = f"hammer2_proofs/data/{index.name}"
-        for table in sorted(Path(self.root).glob("*/hammer2_*/_aliases.py")):
-            package = table.parent.name
-            for old, new in runpy.run_path(str(table))["MOVED"].items():
-                module = new if new.startswith("hammer2_") else f"{package}.{new}"
-                stub = Path(self._stubs.name, f"{package}.{old}")
-                stub.write_text(f"from {module} import *\n", encoding="utf-8")
-                is_package = any(Path(self.root).glob(f"*/{module.replace('.', '/')}/__init__.py"))
-                included[str(stub)] = stub.name.replace(".", "/") + ("/__init__.pyi" if is_package else ".pyi")
+        for file, module in stubs(Path(self.root)).items():
+            stub = Path(self._stubs.name, file.replace("/", "."))
+            stub.write_text(f"from {module} import *\n", encoding="utf-8")
+            included[str(stub)] = file
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         """Remove the generated stubs."""

@@ -88,6 +88,18 @@ def test_released_import_paths_work_and_have_stubs(built, python):
     assert built[1][Path("hammer2_cluster/resolve.pyi")] == b"from hammer2_cluster.original.resolve import *\n"
 
 
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("api/cluster", "store.api.cluster"),
+        ("api/health", "store.api.monitoring.health"),
+        ("decision/resolve", "original.resolve"),
+    ],
+)
+def test_the_modules_of_a_moved_package_have_stubs(built, old, new):
+    assert built[1][Path(f"hammer2_cluster/{old}.pyi")].decode() == f"from hammer2_cluster.{new} import *\n"
+
+
 def test_every_stub_imports_a_module_of_the_wheel(built):
     files = built[1]
     targets = {text.split()[1].decode().replace(".", "/") for name, text in files.items() if name.suffix == ".pyi"}

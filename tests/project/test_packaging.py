@@ -132,7 +132,7 @@ def test_the_wheel_holds_the_typed_packages_and_nothing_else(tmp_path: Path) -> 
     tops = {name.partition("/")[0] for name in files}
     assert {top for top in tops if not top.endswith(".dist-info")} == set(PACKAGES)
     assert {f"{package}/py.typed" for package in PACKAGES} <= files
-    assert {f"{path.relative_to(path.parents[1])}" for path in PACKAGES["hammer2_spec"].glob("*.py")} <= files
+    assert {str(path.relative_to(ROOT / "spec")) for path in PACKAGES["hammer2_spec"].rglob("*.py")} <= files
     assert {f"hammer2_oracle/harnesses/{name}" for name in HARNESSES.values()} <= files
     assert any(name.endswith("licenses/LICENSE") for name in files)
     assert "License-Expression: BSD-3-Clause\n" in metadata

@@ -128,7 +128,7 @@ def interrupted(call, moment=None):
         caller = frame.f_back
         if any(
             part in caller.f_code.co_filename
-            for part in ("_cluster/api/", "/core/deadline", "/queued", "/locks", "futures")
+            for part in ("hammer2_cluster/store/api/", "/core/deadline", "/queued", "/locks", "futures")
         ):
             places.append((frame.f_code, caller.f_code, caller.f_lineno))
             if places[-1] == moment:
