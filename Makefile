@@ -52,6 +52,7 @@ pages: environment
 	@$(PY) -m hammer2_oracle.schemas docs/reference
 	@$(PY) tools/properties.py
 	@$(PY) tools/operations_table.py
+	@$(PY) tools/protocol_tables.py
 	@$(PY) tools/findings.py
 	@$(PY) tools/sync_findings.py
 	@$(PY) tools/claims.py

@@ -1,13 +1,18 @@
-"""A second copy of the lists of checks, so that none is dropped unnoticed."""
+"""No check of the last release is missing, and the proofs cover all that the specification defines.
+
+At a release, ``python -m tests.project.test_check_lists`` prints the new checks.json.
+"""
 
 import ast
+import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 import pytest
 
-from hammer2_oracle.selfcheck.verify.steps import DEEP_STEPS, STEPS
+from hammer2_oracle.selfcheck.verify.step import Step
+from hammer2_oracle.selfcheck.verify.steps import STEPS, level, named
 from hammer2_proofs.engines.smt.obligations import SOLVERS, Obligation, Wanted
 from hammer2_proofs.original.decision import (
     completeness,
@@ -26,7 +31,8 @@ from hammer2_proofs.store.protocol import induction as protocol_induction
 from hammer2_proofs.store.protocol import verification
 from hammer2_proofs.store.protocol.models import build
 from hammer2_proofs.store.protocol.mutation import EXPLORATIONS, TREES
-from hammer2_proofs.store.schedules.scenarios import COMPLETE
+from hammer2_proofs.store.schedules.scenarios import COMPLETE, STANDARD
+from hammer2_spec._compat import present_name
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.store.protocol.inductive import CONSEQUENCES, INDUCTIVE
@@ -43,173 +49,87 @@ from hammer2_spec.store.protocol.model import (
     STEPS_OF_SOFT_MASTERS,
     TWO_CLIENTS,
 )
-from tests.support.paths import ROOT
+from tests.support.paths import RELEASED_CHECKS
 
-COMMANDS = {
-    "recorded-current": "hammer2-cluster check --records 172007 data/golden/check-public.jsonl.xz "
-    "data/golden/collect-public.jsonl.xz data/golden/sync-public.jsonl.xz",
-    "check-proofs": "python -m hammer2_proofs.upstream.vote prove",
-    "c-example": "hammer2-cluster prove --source harnesses/example_cluster.c --decision check --semantics upstream",
-    "collect-interleavings": "python -m hammer2_proofs.upstream.vote explore",
-    "advice": "python -m hammer2_proofs.upstream.vote advice",
-    "callers": "python -m hammer2_proofs.upstream.vote callers",
-    "collect-random": "python -m hammer2_proofs.upstream.vote random",
-    "recorded-original": "hammer2-cluster check --records 94112 data/golden/resolve-public.jsonl.xz "
-    "data/golden/traces-public.jsonl.xz",
-    "every-small-configuration": "python -m hammer2_proofs.original.decision.enumeration",
-    "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness master-count",
-    "properties": "python -m hammer2_proofs.original.decision.matrix",
-    "mutation": "hammer2-cluster prove --mutation --sample 100",
-    "operations": "python -m hammer2_proofs.original.operations 1 8 --quick",
-    "contracts": "python -m hammer2_proofs.original.contracts.check --confirmed",
-    "calibration": "python -m hammer2_proofs.store.protocol.verification calibration",
-    "protocol": "python -m hammer2_proofs.store.protocol.verification protocol tree",
-    "schedules": "python -m hammer2_proofs.store.schedules",
-    "findings": "python -m hammer2_oracle.selfcheck.verify.defects",
-}
-DEEP_CHECKS = [
-    "survival --deep",
-    "contracts.check$",
-    "contracts.mutation",
-    "vote explore --more-faults",
-    "vote mutate",
-    "sync explore --deep",
-    "sync advice --derive",
-    "enumeration --deep",
-    "operations$",
-    "operations.advice --slots 6",
-    "schedules --complete",
-    "schedules --deep",
-    "schedules.ablation",
-    "stateful --runs",
-    "stateful.reach",
-    "prove --mutation$",
-    "prove protocol",
-    "protocol.ablations --again",
-    "protocol.decisions",
-    "protocol.mutation",
-    "protocol.verification --deep",
-    "vectors .* --mutation",
-    "fuzz.ports",
-    "pytest .* claims or hypothesis",
-    "pytest .*test_service",
-    "needs.py --check",
-    "find_injected_bugs.py",
-    "mutate_claims.py",
-    "mutate_operations.py properties",
-    "mutate_operations.py replay",
-    "mutate_port.py",
-    "mutate_store.py",
-]
-PROPERTY_NAMES = [
-    "no_configuration_ends_in_an_assertion",
-    "a_cluster_without_a_pfs_is_readable_and_writable",
-    "hard_access_needs_a_majority_of_sound_masters_at_one_tid",
-    "a_majority_of_sound_masters_at_one_tid_is_enough",
-    "an_errored_master_is_never_the_focus",
-    "an_errored_slave_is_never_the_focus",
-    "a_focused_master_or_slave_is_at_the_tid_of_the_quorum",
-    "a_slave_is_the_focus_only_where_no_master_will_do",
-    "a_soft_master_always_wins",
-    "a_soft_slave_wins_over_all_but_a_soft_master",
-    "no_like_member_outranks_the_focus",
-    "the_super_root_is_readable_and_writable",
-    "msynced_means_that_all_masters_are_at_the_quorum",
-    "ssynced_means_that_all_slaves_are_at_the_quorum",
-    "reading_goes_through_a_sound_focus",
-    "writing_goes_through_a_focus_that_may_be_written",
-    "what_cannot_be_read_is_an_error",
-    "an_error_grants_no_access",
-    "the_error_is_that_of_the_focus",
-    "the_focus_is_none_or_a_member",
-    "no_other_flag_changes",
-    "the_focus_has_a_part_in_the_cluster",
-    "the_super_root_wins_over_all_that_is_not_soft",
-    "writing_softly_is_for_a_sound_soft_master",
-    "reading_softly_is_for_a_sound_soft_focus",
-    "reading_hard_is_for_a_sound_master_slave_or_super_root",
-    "writing_hard_is_for_a_sound_master_or_super_root",
-    "where_there_is_no_focus_the_error_says_so",
-    "two_views_that_may_both_write_share_a_sound_master",
-    "two_views_of_one_moment_focus_one_tid",
-    "an_added_master_takes_nothing_away",
-    "an_added_slave_takes_nothing_away",
-    "the_order_of_slots_decides_only_between_equals",
-    "the_past_plays_no_part",
-    "resolving_twice_gives_the_same",
-]
-EXPLORED = [
-    "one client, faults unlimited",
-    "one client, from a cold start",
-    "two masters, two slaves",
-    "five masters",
-    "a soft master, the quorum lost and regained",
-    "the inductive invariants",
-    "a read in parts",
-    "below the root, two tids",
-    "progress, faults unlimited",
-    "progress, two clients",
-    "progress, endless writes",
-    "progress, operations complete",
-]
-FAMILY_NAMES = {"equivalence", "induction", "counting", "sizes", "completeness", "properties"}
+RELEASED = json.loads(RELEASED_CHECKS.read_text())
 
 
-def test_every_verify_step_is_listed_and_documented() -> None:
-    assert {step.name: " ".join(step.command) for step in STEPS}.items() >= COMMANDS.items()
-    deep_parts = [" ".join(part.command) for step in DEEP_STEPS for part in step.parts]
-    assert [check for check in DEEP_CHECKS if not any(re.search(check, part) for part in deep_parts)] == []
-    assert [step.name for step in COMPLETE] == [
-        "one-write",
-        "two-clients-on-two-nodes",
-        "a-node-is-away",
-        "four-masters",
-        "two-writers-and-resync",
-        "two-writers-and-a-returning-node",
-        "two-writers-and-a-pass",
-        "write-and-read-on-two-nodes",
-        "a-read-during-a-write",
-        "answers-in-flight",
-        "a-replaced-file-is-copied",
-        "a-node-comes-back",
-        "a-file-is-replaced",
-        "more-writes-than-are-told-apart",
-        "a-pass-is-cut-short",
-        "two-clients-lose-two-nodes",
-    ]
-    page = (ROOT / "docs" / "explanation" / "trusted-base.md").read_text()
-    assert {*re.findall(r"`([a-z-]+)`", page)} >= {step.name for step in (*STEPS, *DEEP_STEPS)}
+def command_lines(steps: Iterable[Step]) -> list[str]:
+    """Return the commands that the steps run, without their numbers: seeds, counts and bounds may change."""
+    commands = (part.command for step in steps for part in step.parts)
+    return [re.sub(r"[ =]\d+\b", "", " ".join(command)) for command in commands]
 
 
-def test_no_protocol_invariant_or_mutation_exploration_is_dropped() -> None:
-    assert (len(INVARIANTS), len(INDUCTIVE), len(CONSEQUENCES)) == (7, 20, 5)
-    assert len(EXPLORATIONS) - len(TREES) >= 20
+def present_checks() -> dict[str, list[str]]:
+    """Return the checks by their kind."""
+    return {
+        "steps": [step.name for step in STEPS],
+        "standard commands": command_lines(level(deep=False, nightly=False)),
+        "deep commands": command_lines(level()),
+        "proof families": list(FAMILIES),
+        "properties": [prop.name for prop in PROPERTIES],
+        "laws of counting": [law.name for law in counting.laws()],
+        "protocol invariants": [invariant.__name__ for invariant in INVARIANTS],
+        "inductive invariants": [invariant.__name__ for invariant in INDUCTIVE],
+        "proved consequences": [invariant.__name__ for invariant in CONSEQUENCES],
+        "proved step invariants": [step.holds.__name__ for step in protocol_induction.STEPS],
+        "proved actions": [action.name for action in protocol_induction.ACTIONS],
+        "standard explorations": [run.name for run in verification.STANDARD],
+        "explorations of progress": [run.name for run in verification.STANDARD if run.live],
+        "deep explorations": [run.name for run in verification.DEEP],
+        "standard schedules": [scenario.name for scenario in STANDARD],
+        "complete schedules": [scenario.name for scenario in COMPLETE],
+    }
+
+
+def missing_commands(released: list[str], present: list[str]) -> list[str]:
+    """Return the released commands that no longer run. A command may gain arguments, and its module may move."""
+
+    def words(command: str) -> set[str]:
+        return {present_name(word) for word in command.split()}
+
+    unmatched = sorted(map(words, present), key=len)
+    missing = []
+    # Each command stands for only one, so that `survival --deep` does not hide the loss of `survival`.
+    for command in sorted(released, key=len, reverse=True):
+        if match := next(filter(words(command).issubset, unmatched), None):
+            unmatched.remove(match)
+        else:
+            missing.append(command)
+    return missing
+
+
+@pytest.mark.parametrize("kind", RELEASED)
+def test_no_check_of_the_last_release_is_missing(kind: str) -> None:
+    present = present_checks()[kind]
+    if kind.endswith("commands"):
+        missing = missing_commands(RELEASED[kind], present)
+    elif kind == "steps":
+        missing = [name for name in RELEASED[kind] if named(name, STEPS) is None]
+    else:
+        missing = [name for name in RELEASED[kind] if name not in present]
+    assert missing == []
+
+
+@pytest.mark.parametrize(
+    ("present", "missing"),
+    [
+        (["prove --new", "prove --new --deep", "explore"], []),
+        (["prove --deep"], ["prove"]),
+        (["prove", "prove --new"], ["prove --deep"]),
+    ],
+)
+def test_a_lost_command_or_option_is_detected_and_a_new_one_is_allowed(present: list[str], missing: list[str]) -> None:
+    assert missing_commands(["prove", "prove --deep"], present) == missing
 
 
 def test_the_protocol_proofs_cover_every_action() -> None:
     every = {action.name for action in protocol_induction.ACTIONS}
     judged = (*ACTIONS, *PARTITION, ELECT_FREELY, BEGIN_AGAIN, *SOFT_MASTER)
     assert {action.name for action in judged} - every == {"BeginReplacement"}
-    assert len(every) == 28
-    assert [step.holds.__name__ for step in protocol_induction.STEPS] == [
-        "durable_tids_never_decrease",
-        "promised_epochs_never_decrease",
-        "disconnected_nodes_do_not_change",
-        "soft_master_writes_are_preserved",
-        "write_disabled_media_is_unchanged",
-        "writable_sessions_end_only_when_preempted",
-        "known_writes_stay_known",
-        "acknowledged_writes_become_known",
-        "writes_returned_by_a_read_become_known",
-    ]
 
 
-def test_no_exploration_is_dropped_and_every_invariant_is_checked() -> None:
-    assert [run.name for run in verification.STANDARD[2:]] == EXPLORED  # after two that compare symmetry
-    assert len(verification.DEEP) == 24
-    assert [run.name for run in verification.STANDARD if run.live] == [
-        name for name in EXPLORED if name.startswith(("progress", "below the root"))
-    ]
+def test_every_protocol_invariant_is_explored() -> None:
     models = [build(run.model, run.bounds, run.switches) for run in verification.STANDARD]
     checked = {judged for model in models for judged in (*model.invariants, *(s.holds for s in model.step_invariants))}
     assert checked >= {
@@ -217,24 +137,6 @@ def test_no_exploration_is_dropped_and_every_invariant_is_checked() -> None:
         *TWO_CLIENTS,
         *NONATOMIC_READS,
         *(step.holds for step in (*STEP_INVARIANTS, *STEPS_OF_NONATOMIC_READS, *STEPS_OF_SOFT_MASTERS)),
-    }
-
-
-def test_no_property_is_dropped() -> None:
-    assert [prop.name for prop in PROPERTIES] == PROPERTY_NAMES
-
-
-def test_verify_proves_every_family_of_obligations() -> None:
-    assert set(FAMILIES) >= FAMILY_NAMES
-    [proofs] = [step for step in STEPS if step.name == "proofs"]
-    assert {*proofs.command[2:], "properties"} >= FAMILY_NAMES  # those are the step of that name
-
-
-def test_every_law_of_counting_is_proved() -> None:
-    assert {law.name for law in counting.laws()} == {
-        "a set is empty or has an element",
-        "a part is no larger than the whole",
-        "parts that are large together overlap",
     }
 
 
@@ -265,10 +167,10 @@ def offered(family: Callable[[Wanted], Iterator[Obligation]]) -> list[str]:
 def test_every_property_is_carried_from_each_size_to_the_next() -> None:
     by_exchange = "the_order_of_slots_decides_only_between_equals"
     assert set(offered(sizes.obligations)) == {
-        f"{name}: {count} slots and an absent one"
-        for name in PROPERTY_NAMES
+        f"{prop.name}: {count} slots and an absent one"
+        for prop in PROPERTIES
         for count in range(1, 8)
-        if name != by_exchange
+        if prop.name != by_exchange
     }
 
 
@@ -303,3 +205,8 @@ def test_mutation_thresholds_are_not_lowered() -> None:
     assert LEAST_MUTANTS >= 900
     assert 0 < SAMPLE <= 45
     assert LEAST_ASKED >= 10
+    assert len(EXPLORATIONS) - len(TREES) >= 20
+
+
+if __name__ == "__main__":
+    print(json.dumps(present_checks(), indent=1))

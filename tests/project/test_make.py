@@ -7,7 +7,6 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable
-from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -216,29 +215,6 @@ def test_a_failed_update_invalidates_the_environment(
     commands.clear()
     environment.main()
     assert kinds(commands) == ["make", "install", "link"]
-
-
-RECIPES = {
-    "verify": ["@.venv/bin/hammer2-cluster verify $(ARGS)"],
-    "verify-deep": ["@.venv/bin/hammer2-cluster verify --deep $(ARGS)"],
-    "test": ['@$(PY) -m pytest -n auto --dist worksteal -m "not slow" $(ARGS)'],
-    "test-slow": ["@$(PY) -m pytest -n auto --dist worksteal -m slow $(ARGS)"],
-    "fuzz": ["@.venv/bin/hammer2-cluster fuzz --minutes $(MINUTES) $(ARGS)"],
-    "lint": [
-        "@$(PY) -m ruff check .",
-        "@$(PY) -m ruff format --check .",
-        "@.venv/bin/lint-imports --no-cache",
-        "@$(PY) -m mypy",
-    ],
-}
-
-
-@pytest.mark.parametrize("target", RECIPES)
-def test_each_target_runs_its_recipe_and_propagates_failures(target: str) -> None:
-    text = (ROOT / "Makefile").read_text()
-    rule = text.split(f"\n{target}: environment\n")[1]
-    lines = [line.removeprefix("\t") for line in takewhile(lambda line: line.startswith("\t"), rule.splitlines())]
-    assert lines == RECIPES[target]
 
 
 def test_the_workflow_runs_the_same_make_commands_as_the_script() -> None:

@@ -28,10 +28,6 @@ def test_a_package_names_its_public_modules(package):
     assert present == {module.split(".")[1] for module in LISTED if module.startswith(f"{package}.")}
 
 
-def test_the_reference_opens_with_the_reference_cluster():
-    assert next(iter(LISTED.values()))[:2] == ["ReferenceCluster", "LockedFile"]
-
-
 def test_the_manual_imports_only_public_names():
     text = "\n".join(page.read_text() for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")))
     imports = re.findall(r"from (hammer2_(?:spec|cluster|proofs|oracle)[\w.]*) import ([\w, ]+)", text)

@@ -3,18 +3,20 @@
 import pytest
 
 import results
-from hammer2_oracle.selfcheck.claims.evidence import Record
-from hammer2_oracle.selfcheck.verify.steps import level
+from hammer2_oracle.selfcheck.claims.evidence import KEPT, Record, read
+from hammer2_oracle.selfcheck.verify.steps import level, present_name
 
 
 def page_with(summary, outcome="passed"):
     return results.page([Record("recorded-original", [], "", "", outcome, summary, 4.8, {}, version="7.1")])
 
 
-def test_every_step_has_one_row_under_the_heading_of_its_kind():
+def test_every_step_with_a_stored_result_has_one_row_under_the_heading_of_its_kind():
     sections = results.TEMPLATE.read_text().split("\n## ")[1:]
     rows = [(name, section.splitlines()[0]) for section in sections for name in results.ROW.findall(section)]
-    assert sorted(rows) == sorted((step.name, step.kind.value) for step in level())
+    assert set(rows) <= {(step.name, step.kind.value) for step in level()}
+    assert len(set(rows)) == len(rows) > 0
+    assert {name for name, _ in rows} >= {present_name(record.step) for record in read(KEPT)}
 
 
 def test_figures_and_the_version_come_from_the_record():

@@ -1,6 +1,7 @@
 """Every step of `make verify` fails when a bug is injected into a copy of the sources that it checks."""
 
 import compileall
+import json
 import lzma
 import os
 import shutil
@@ -15,7 +16,8 @@ from typing import NamedTuple
 import pytest
 
 from hammer2_oracle.selfcheck.verify.steps import STEPS, named
-from tests.support.paths import ROOT
+from hammer2_proofs.engines.mutation.injection import rewritten
+from tests.support.paths import RELEASED_CHECKS, ROOT
 
 
 class Bug(NamedTuple):
@@ -26,6 +28,13 @@ class Bug(NamedTuple):
     after: str
     command: Sequence[str]
     expected: str
+
+    def injected_into(self, source: str) -> str:
+        """Return the file's source with the bug. Python is matched by its syntax tree, and C by its text."""
+        if self.file.endswith(".py"):
+            return rewritten(source, self.before, self.after)
+        assert source.count(self.before) == 1
+        return source.replace(self.before, self.after)
 
 
 def program(*words: str) -> list[str]:
@@ -50,7 +59,9 @@ VOTE = ["-m", "hammer2_proofs.upstream.vote"]
 THREAD, SYNC = "impl/hammer2_cluster/upstream/sync/thread.py", ["-m", "hammer2_proofs.upstream.sync"]
 BUGS = {
     "recorded-votes": Bug(CHECK, "flags |= NOSOFT", "flags |= 0", program("check", "check.jsonl"), " diverged"),
-    "check-proofs": Bug(CHECK, "return repairs.wait_for_pending or slot", "return slot", [*VOTE, "prove"], ": refuted"),
+    "check-proofs": Bug(
+        CHECK, "repairs.wait_for_pending or slot.chain.tid == 0", "slot.chain.tid == 0", [*VOTE, "prove"], ": refuted"
+    ),
     "c-example": Bug(
         C_EXAMPLE,
         "modify_tid < limit",
@@ -59,32 +70,44 @@ BUGS = {
         "refuted with 1 slot",
     ),
     "collect-interleavings": Bug(
-        XOP, "if gone and not flags", "if gone and flags", [*VOTE, "explore"], "Reproduce with"
+        XOP, "gone and not flags & NULL", "gone and flags & NULL", [*VOTE, "explore"], "Reproduce with"
     ),
     "advice": Bug(
         "spec/hammer2_spec/upstream/vote/advice.py",
-        '("clear_flags",),',
-        '("clear_flags", "wait_for_pending"),',
+        '("clear_flags",)',
+        '("clear_flags", "wait_for_pending")',
         [*VOTE, "advice"],
         "wait_for_pending breaks the_scan_terminates",
     ),
-    "callers": Bug(XOP, "or repairs.report_conflict", "or True", [*VOTE, "callers"], "the callers reach other"),
-    "collect-random": Bug(XOP, "chain.key < cursor:", "chain.key <= cursor:", [*VOTE, "random"], "Reproduce with"),
+    "callers": Bug(
+        XOP,
+        "code != EDEADLK or repairs.report_conflict",
+        "code != EDEADLK or True",
+        [*VOTE, "callers"],
+        "the callers reach other",
+    ),
+    "collect-random": Bug(XOP, "chain.key < cursor", "chain.key <= cursor", [*VOTE, "random"], "Reproduce with"),
     "recorded-syncs": Bug(
         THREAD, "max(mine.snap, theirs.snap)", "theirs.snap", program("check", "sync.jsonl"), "tree at /"
     ),
     "recorded-real": Bug(
         "impl/hammer2_cluster/upstream/sync/disk.py",
-        "or child.is_queued",
-        "or True",
+        "child.type != INODE or child.is_queued or self._repairs.deep_flush",
+        "child.type != INODE or True or self._repairs.deep_flush",
         program("check", "data/real/records/real-disk-public.jsonl.xz"),
         "tree at /",
     ),
-    "sync-orders": Bug(THREAD, "tid=0, has_space", "tid=tid, has_space", [*SYNC, "explore"], "is refuted with"),
+    "sync-orders": Bug(
+        THREAD,
+        "resize(mine, theirs.bytes, tid=0, has_space=code == OK)",
+        "resize(mine, theirs.bytes, tid=tid, has_space=code == OK)",
+        [*SYNC, "explore"],
+        "is refuted with",
+    ),
     "sync-advice": Bug(
         "spec/hammer2_spec/upstream/sync/findings.py",
-        '    ("resize",),\n',
-        '    ("vote",),\n',
+        '(("resize",), ("scan_inodes_only",), ("avoid_panics",))',
+        '(("vote",), ("scan_inodes_only",), ("avoid_panics",))',
         [*SYNC, "advice"],
         "vote breaks ",
     ),
@@ -113,8 +136,8 @@ BUGS = {
     ),
     "mutation": Bug(
         "proofs/hammer2_proofs/engines/mutation/mutants.py",
-        "in _functions(statement):",
-        "in list(_functions(statement))[1:]:",
+        "_functions(statement)",
+        "list(_functions(statement))[1:]",
         program("prove", "--mutation"),
         "expected",
     ),
@@ -131,8 +154,8 @@ BUGS = {
     ),
     "original-advice": Bug(
         "spec/hammer2_spec/original/decision/advice.py",
-        '("honest_access",),',
-        '("ranked_soft",),',
+        '("honest_access",)',
+        '("ranked_soft",)',
         narrowed(
             "hammer2_proofs.original.operations.advice", "m.GROUPS = ()", "m.RESOLVE_GROUPS = m.RESOLVE_GROUPS[:1]"
         ),
@@ -147,8 +170,8 @@ BUGS = {
     ),
     "survival": Bug(
         "spec/hammer2_spec/store/protocol/sessions.py",
-        "node.promised >= client.epoch:",
-        "node.promised > client.epoch:",
+        "m.promise and node.promised >= client.epoch",
+        "m.promise and node.promised > client.epoch",
         narrowed(
             "hammer2_proofs.store.survival.__main__",
             "m.PARTS = {'link': lambda update: m.prove_link(update, [(1, 2, 2)])}",
@@ -178,8 +201,8 @@ BUGS = {
     ),
     "interleavings": Bug(
         "impl/hammer2_cluster/store/tree/locks.py",
-        "or (shared and not self.is_exclusive)",
-        "or not self.is_exclusive",
+        "shared and not self.is_exclusive",
+        "not self.is_exclusive",
         narrowed(
             "hammer2_proofs.original.interleavings.__main__",
             "m.STANDARD = [m.Plan(m.Bounds(faults=0), 2)]",
@@ -238,13 +261,9 @@ SLOW_STEPS = (
 """Too slow to also run without the bug. Their expected output can only come from it."""
 
 
-def test_every_step_has_an_injected_bug() -> None:
-    assert {named(name, STEPS).name for name in BUGS} == {
-        *(step.name for step in STEPS),
-        "tests",
-        "sync-advice",
-        "original-advice",
-    }
+def test_every_released_standard_step_has_an_injected_bug() -> None:
+    released = json.loads(RELEASED_CHECKS.read_text())["steps"]
+    assert {named(name, STEPS).name for name in BUGS} >= {named(name, STEPS).name for name in released}
 
 
 @pytest.fixture(scope="module")
@@ -281,11 +300,11 @@ def test_an_injected_bug_fails_its_step(copy: Path, step: str) -> None:
     bug = BUGS[step]
     file = copy / bug.file
     text = file.read_text(encoding="utf-8")
-    assert text.count(bug.before) == 1
+    broken = bug.injected_into(text)
     if step not in SLOW_STEPS:
         status, output = run(copy, bug.command)
         assert status == 0, output
-    file.write_text(text.replace(bug.before, bug.after), encoding="utf-8")
+    file.write_text(broken, encoding="utf-8")
     try:
         status, output = run(copy, bug.command)
     finally:

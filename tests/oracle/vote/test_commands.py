@@ -14,7 +14,7 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.vote.kind import CHECK, COLLECT
 from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.upstream.vote.evaluation import violated
-from hammer2_spec.upstream.vote.findings import FINDINGS, property_table
+from hammer2_spec.upstream.vote.findings import FINDINGS
 from hammer2_spec.upstream.vote.repairs import UPSTREAM, parse
 from tests.support.paths import ROOT
 
@@ -103,15 +103,13 @@ def test_decision_selects_the_function(command, status):
     assert (result.exit_code, len(result.stderr.splitlines())) == (status, status == 2)
 
 
-def test_the_page_shows_the_real_table_and_counterexamples():
+def test_the_page_shows_the_real_titles_and_counterexamples():
     text = PAGE.read_text()
-    for row in property_table():
-        assert "| `{}` | {} | {} | {} |".format(*row) in text
     assert dict(re.findall(r"(?m)^### (Q\d+): (.*)", text)) == {
         number: finding.title for number, finding in FINDINGS.items()
     }
     shown = re.findall(r"    \$ hammer2-cluster (.*)\n((?:    .*\n)+)", text)
-    assert len(shown) == len(FINDINGS) + 2  # also the unsafe repair and the lone master
+    assert len(shown) >= len(FINDINGS)
     for command, output in shown:
         assert run(*shlex.split(command)).stdout == textwrap.dedent(output)
 

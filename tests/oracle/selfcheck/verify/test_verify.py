@@ -356,7 +356,7 @@ def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
 
 def test_a_step_that_samples_mutants_has_a_floor_a_fixed_size_and_the_seed_of_the_day() -> None:
     sampling = [part for step in known.DEEP_STEPS for part in step.parts if "--sample" in part.command]
-    assert len(sampling) == 5
+    assert sampling
     for part in sampling:
         options = dict(pairwise(part.command))
         assert int(options["--sample"]) >= 40

@@ -1,6 +1,5 @@
 """The protocol's stored counterexamples replay in plain Python, and an invalid one is detected."""
 
-import re
 from collections.abc import Callable
 from typing import Any
 
@@ -14,11 +13,8 @@ from hammer2_spec.store.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_F
 from hammer2_spec.store.protocol.model import ALTERNATIVE_DESCRIPTIONS
 from hammer2_spec.store.protocol.state import ALTERNATIVES, MECHANISMS
 from hammer2_spec.store.protocol.tree import MECHANISMS as TREE_MECHANISMS
-from tests.support.paths import ROOT
 
 ROWS = load()
-PAGE = ROOT / "docs" / "reference" / "protocol-results.md"
-NAMED = {*MECHANISMS, *ALTERNATIVES}
 NOT_NEEDED = {
     "disable_on_disconnect",
     "disable_on_write_failure",
@@ -39,39 +35,6 @@ def test_each_mechanism_has_a_finding_or_is_listed_as_redundant() -> None:
     assert not needed & NOT_NEEDED
     for name in NOT_NEEDED:
         assert {row["standing"] for row in ROWS if row["without"] == [name]} - {BROKEN} == {HOLDS}
-
-
-def expected_cell(rows: list[dict[str, Any]], situation: str) -> str:
-    """Return the expected cell of the page's table; empty if that situation was not explored."""
-    its = [row for row in rows if row["situation"] == situation]
-    return "".join("holds" if row["standing"] == HOLDS else str(len(row["steps"])) for row in its)
-
-
-def test_protocol_page_matches_the_stored_matrix() -> None:
-    page = PAGE.read_text(encoding="utf-8")
-    table = [[cell.strip() for cell in line.split("|")[1:-1]] for line in page.splitlines() if line.startswith("|")]
-    matrix_rows = [
-        cells for cells in table if len(cells) == 5 and {*re.split(r", ", cells[1].replace("-", "_"))} <= NAMED
-    ]
-    seen = set()
-    for first, names, one, two, _ in matrix_rows:
-        listed = tuple(names.replace("-", "_").split(", "))
-        is_other = listed[0] in ALTERNATIVES
-        without = [first.replace("-", "_")] if is_other and first else [] if is_other else list(listed)
-        instead = list(listed) if is_other else []
-        rows = [row for row in ROWS if row["without"] == without and row["instead"] == instead]
-        if without == ["spare_kept_version"]:
-            assert one == expected_cell(rows, "nodes run out of space")
-            continue
-        assert one == expected_cell(rows, "one client"), names
-        assert two.partition(";")[0] == expected_cell(rows, "two clients"), names
-        seen.add((*without, *instead))
-    two_clients = (row for row in ROWS if row["situation"] == "two clients" and len(row["without"]) < 2)
-    wanted = {(*row["without"], *row["instead"]) for row in two_clients}
-    assert seen == wanted - {("spare_kept_version",)}
-    for row in ROWS:
-        if row["standing"] == HOLDS and len(row["without"]) > 5:
-            assert f"| {row['states']:,} |" in page, row["without"]
 
 
 def test_every_alternative_is_described_and_explored() -> None:

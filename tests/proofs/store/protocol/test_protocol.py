@@ -2,10 +2,8 @@
 
 import ast
 import inspect
-import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
-from types import ModuleType
 from typing import Any
 
 import pytest
@@ -19,7 +17,6 @@ from hammer2_proofs.store.protocol.findings import broken_by, followed
 from hammer2_proofs.store.protocol.folding import called as calls_in
 from hammer2_proofs.store.protocol.models import build
 from hammer2_spec.store.protocol import model as protocol_model
-from hammer2_spec.store.protocol import tree_model
 from hammer2_spec.store.protocol.invariants import may_write
 from hammer2_spec.store.protocol.model import DESCRIPTIONS, protocol
 from hammer2_spec.store.protocol.resynchronization import target_tid
@@ -33,8 +30,7 @@ from hammer2_spec.store.protocol.state import (
     State,
     sequence_of,
 )
-from hammer2_spec.transition_system import Action, Model, replaced
-from tests.support.paths import ROOT
+from hammer2_spec.transition_system import Model, replaced
 
 MEDIA = "every majority of intact media yields what was acknowledged"
 READ = "a hard read returns everything acknowledged"
@@ -318,31 +314,6 @@ def test_ignoring_disabled_nodes_is_safe_but_cannot_recover_from_an_outage() -> 
 def test_split_views_switch_creates_a_partition() -> None:
     model = build("protocol", {"clients": 2, "masters": 3}, frozenset({"split-views"}))
     assert model.setup.views == (0b011, 0b110)
-
-
-def actions_in(module: ModuleType) -> Iterator[Action[Any, Any]]:
-    for value in vars(module).values():
-        for one in value if isinstance(value, tuple) else (value,):
-            if isinstance(one, Action):
-                yield one
-
-
-def test_protocol_page_lists_every_action() -> None:
-    page = ROOT.joinpath("docs", "reference", "protocol-results.md").read_text(encoding="utf-8")
-    section = page.partition("## Steps by their usual names")[2].partition("\n## ")[0]
-    table = "\n".join(line for line in section.splitlines() if line.startswith("|"))
-    assert {*re.findall(r"`(\w+)`", table)} == {
-        action.name for action in (*actions_in(protocol_model), *actions_in(tree_model))
-    }
-    for step in ("lock", "unlock", "resolve", "modsync", "stalls", "acknowledge", "abort", "free space", "interrupt"):
-        assert step in table
-
-
-def test_protocol_page_explains_every_unfair_action() -> None:
-    page = ROOT.joinpath("docs", "reference", "protocol-results.md").read_text(encoding="utf-8")
-    table = page.partition("| action | need not happen because |")[2].partition("\n\n")[0]
-    every = {*actions_in(protocol_model), *actions_in(tree_model)}
-    assert {*re.findall(r"`(\w+)`", table)} == {action.name for action in every if not action.fair}
 
 
 A_WRITE = [("Begin", [0]), ("Deliver", [0, 0]), ("Deliver", [0, 1]), ("Flush", [0]), ("Flush", [1])]

@@ -34,7 +34,6 @@ from hammer2_proofs.store.schedules.scripts import SCRIPTS
 from hammer2_proofs.store.schedules.search import Counterexample, search, search_all
 from hammer2_proofs.store.schedules.world import ANY, FAULTS, Move, Scenario, World
 from hammer2_spec.store.protocol.state import MECHANISMS
-from tests.support.paths import ROOT
 
 TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
 
@@ -525,8 +524,3 @@ def test_scenario_names_are_unique() -> None:
     assert len(EVERY) == len(STANDARD) + len(COMPLETE) + len(DEEP) + len(WALKS) + len(GUIDED)
     for plant in PLANTS.values():
         assert EVERY.get(plant.scenario.name, plant.scenario) == plant.scenario
-
-
-def test_manual_gives_the_number_of_standard_scenarios() -> None:
-    page = ROOT / "docs" / "explanation" / "schedules.md"
-    assert f"`verify` explores {len(STANDARD)} scenarios" in page.read_text(encoding="utf-8")

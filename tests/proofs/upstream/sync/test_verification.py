@@ -18,7 +18,6 @@ from hammer2_oracle.sync.records import SyncRecord
 from hammer2_proofs.upstream.sync import advice
 from hammer2_proofs.upstream.sync.advice import planner, problems_with
 from hammer2_proofs.upstream.sync.evaluation import history_of, violated
-from hammer2_proofs.upstream.sync.exploration import BOUNDS, DEEP_BOUNDS
 from hammer2_proofs.upstream.sync.orders import every_order
 from hammer2_proofs.upstream.sync.random_cases import numbered_case
 from hammer2_proofs.upstream.sync.worlds import FEW, Bounds, with_limit, worlds
@@ -144,8 +143,4 @@ def test_the_pages_are_up_to_date():
     import sync_findings
 
     assert sync_findings.PAGE.read_text(encoding="utf-8") == sync_findings.page()
-    manual = (ROOT / "docs/reference/sync.md").read_text(encoding="utf-8")
-    for tier, all_bounds in (("standard", BOUNDS), ("deep", DEEP_BOUNDS)):
-        for masters, slaves, steps, faults, disturbances, mounted in all_bounds:
-            label = f"{tier}, mounted" if mounted else tier
-            assert f"| {label} | {masters} | {slaves} | {len(steps)} | {faults} | {disturbances} |" in manual
+    assert sync_findings.BOUNDS_PAGE.read_text(encoding="utf-8") == sync_findings.bounds_page()

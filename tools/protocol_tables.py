@@ -1,0 +1,107 @@
+"""Write the tables of actions, mechanisms and rejected variants in docs/reference/protocol-results.md.
+
+The rows and their results come from the models and the stored explorations. The last column of the two tables of
+results is a comment, which is edited in the page and kept.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final, TypeAlias
+
+from hammer2_proofs.store.protocol.findings import HOLDS, load
+from hammer2_spec.store.protocol import model, tree_model
+from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_spec.store.protocol.state import MECHANISMS
+from hammer2_spec.transition_system import Action
+
+PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "protocol-results.md"
+
+Cells: TypeAlias = list[str]
+Run: TypeAlias = dict[str, Any]
+
+
+def action_rows(module: ModuleType) -> Iterator[Cells]:
+    """Yield the name, fairness and summary of each action that a module defines, alone or in a tuple."""
+    actions: dict[str, Action[Any, Any]] = {}
+    for value in vars(module).values():
+        members = value if isinstance(value, tuple) else (value,)
+        actions |= {member.name: member for member in members if isinstance(member, Action)}
+    for name, action in actions.items():
+        fairness = "fair" if action.fair else "optional"
+        summary = (action.step.__doc__ or "").partition("\n")[0]
+        yield [f"`{name}`", "fault" if action.fault else fairness, summary]
+
+
+def switches(names: Iterable[str]) -> str:
+    """Spell mechanisms or variants as the command line does."""
+    return ", ".join(names).replace("_", "-")
+
+
+def result_cells(runs: list[Run], without: list[str], instead: list[str]) -> Cells:
+    """Return a variant's results with one client and with two. A cell is empty if that was not explored."""
+    results = {
+        run["situation"]: HOLDS if run["standing"] == HOLDS else str(len(run["steps"]))
+        for run in runs
+        if run["without"] == without and run["instead"] == instead
+    }
+    one_client = results.get("one client", "")
+    if with_full_nodes := results.get("nodes run out of space"):
+        one_client += f"; {with_full_nodes} with full nodes"
+    two_clients = results.get("two clients", "")
+    in_partition = results.get("two clients in a partition", two_clients)
+    if in_partition != two_clients:
+        two_clients += f"; {in_partition} in a partition"
+    return [one_client, two_clients]
+
+
+def mechanism_rows(runs: list[Run]) -> Iterator[Cells]:
+    """Yield the results without each mechanism, starting with those that have a finding."""
+    links = {finding.repair: f"[{number}](findings/{number}.md)" for number, finding in PROTOCOL_FINDINGS.items()}
+    needed = [name for name in links if name in MECHANISMS]
+    redundant = [name for name in MECHANISMS if name not in links]
+    for name in needed + redundant:
+        yield [links.get(name, ""), switches([name]), *result_cells(runs, [name], [])]
+
+
+def variant_rows(runs: list[Run]) -> Iterator[Cells]:
+    """Yield the results of each rejected variant."""
+    for run in runs:
+        without, instead = run["without"], run["instead"]
+        if instead and run["situation"] == "two clients":
+            yield [switches(without), switches(instead), *result_cells(runs, without, instead)]
+
+
+def as_line(cells: Cells) -> str:
+    """Render a table row."""
+    return f"| {' | '.join(cells)} |".replace("|  |", "| |")
+
+
+def with_comments(text: str, rows: Iterable[Cells]) -> Iterator[Cells]:
+    """Add to each row the comment that it has in the page. The first two cells identify a row."""
+    for cells in rows:
+        found = re.search(rf"(?m)^{re.escape(as_line(cells[:2]))}.*\|(.*)\|$", text)
+        yield [*cells, found[1].strip() if found else ""]
+
+
+def with_table(text: str, header: str, rows: Iterable[Cells]) -> str:
+    """Replace the rows of the table whose header starts like this. Raise ValueError if there is none."""
+    table = re.search(rf"(?m)^{re.escape(header)}.*\n\|-.*\n((?:\|.*\n)*)", text)
+    if table is None:
+        raise ValueError(f"no table starts with {header}")
+    return text[: table.start(1)] + "".join(f"{as_line(cells)}\n" for cells in rows) + text[table.end(1) :]
+
+
+def page() -> str:
+    """Return the page with current tables."""
+    runs = load()
+    text = PAGE.read_text(encoding="utf-8")
+    text = with_table(text, "| action |", action_rows(model))
+    text = with_table(text, "| action in the tree |", action_rows(tree_model))
+    text = with_table(text, "| finding | without | one client |", with_comments(text, mechanism_rows(runs)))
+    return with_table(text, "| instead of | variant |", with_comments(text, variant_rows(runs)))
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page(), encoding="utf-8")
