@@ -117,8 +117,10 @@ def test_the_decision_page_shows_what_the_command_prints(tmp_path):
 
 @pytest.mark.slow
 def test_a_property_is_added_as_the_page_says(tmp_path):
-    page = "docs/how-to/add-a-property.md"
-    [code] = re.findall(r"(?s)```python\n(.*?)```", (ROOT / page).read_text())
+    # Under another name, because a reader may have added the page's property already.
+    page = tmp_path / "add-a-property.md"
+    page.write_text((ROOT / "docs/how-to" / page.name).read_text().replace("a_slave_is_never", "no_slave_is_ever"))
+    [code] = re.findall(r"(?s)```python\n(.*?)```", page.read_text())
     shutil.copytree(ROOT / "spec", tmp_path / "spec")
     with (tmp_path / "spec/hammer2_spec/original/decision/properties.py").open("a") as file:
         file.write(code)
@@ -133,7 +135,7 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
         return subprocess.check_output([sys.executable, *words], cwd=tmp_path, env=environment, text=True).splitlines()
 
     [computed, _summary] = run("-m", "hammer2_proofs.original.decision.matrix", "--write")
-    assert "a_slave_is_never_the_focus" in computed
+    assert "no_slave_is_ever_the_focus" in computed
     run("tools/properties.py")
     assert f"[{len(PROPERTIES) + 1} properties]" in (tmp_path / "README.md").read_text()
 
