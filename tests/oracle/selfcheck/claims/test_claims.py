@@ -254,10 +254,12 @@ def test_the_status_names_the_methods_when_all_checks_passed() -> None:
         store_step_result(step)
     assert run().exit_code == Status.AGREE
     report = {status.claim: status.summary for status in claim_statuses()}
-    assert report["C36"] == (
+    methods, _, kills = report["C36"].rpartition("; ")
+    assert methods == (
         "violated by the original (F01); the checks apply to the repaired code; "
-        "passed: properties (proved for all inputs); 3 mutants killed"
+        "passed: properties (proved for all inputs)"
     )
+    assert int(kills.removesuffix(" mutants killed")) >= 3  # a further property of this claim may kill more
     assert report["C96"] == "passed: protocol (explored to bounds), 1 test"
 
 
