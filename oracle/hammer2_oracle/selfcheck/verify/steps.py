@@ -115,7 +115,7 @@ STEPS: tuple[Step, ...] = (
         _module("original.contracts.check", "--confirmed"),
         105,
         Kind.PROVED,
-        "Contracts of lock, modify and small functions hold on all paths",
+        "Contracts of resolve, lock, modify and others hold on all paths",
     ),
     Step(
         "interleavings",
@@ -265,6 +265,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         300,
         joined(
             _module("original.contracts.check"),
+            _module("original.contracts.check", "--masters", "3", "original.locking.resolve", "original.locking.lock"),
             _module("original.contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
         ),
     ),
