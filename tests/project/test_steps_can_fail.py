@@ -1,7 +1,6 @@
 """Every step of `make verify` fails when a bug is injected into a copy of the sources that it checks."""
 
 import compileall
-import json
 import lzma
 import os
 import shutil
@@ -17,7 +16,7 @@ import pytest
 
 from hammer2_oracle.selfcheck.verify.steps import STEPS, named
 from hammer2_proofs.engines.mutation.injection import rewritten
-from tests.support.paths import RELEASED_CHECKS, ROOT
+from tests.support.paths import ROOT
 
 
 class Bug(NamedTuple):
@@ -261,9 +260,8 @@ SLOW_STEPS = (
 """Too slow to also run without the bug. Their expected output can only come from it."""
 
 
-def test_every_released_standard_step_has_an_injected_bug() -> None:
-    released = json.loads(RELEASED_CHECKS.read_text())["steps"]
-    assert {named(name, STEPS).name for name in BUGS} >= {named(name, STEPS).name for name in released}
+def test_every_standard_step_has_an_injected_bug() -> None:
+    assert {named(name, STEPS).name for name in BUGS} >= {step.name for step in STEPS}
 
 
 @pytest.fixture(scope="module")
