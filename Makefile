@@ -53,6 +53,7 @@ pages: environment
 	@$(PY) tools/properties.py
 	@$(PY) tools/operations_table.py
 	@$(PY) tools/repairs_table.py
+	@$(PY) tools/protocol_tables.py
 	@$(PY) tools/findings.py
 	@$(PY) tools/sync_findings.py
 	@$(PY) tools/claims.py

@@ -1,0 +1,191 @@
+"""The quorum and the focus of a cluster in memory, for the contracts of the operations.
+
+Each rule reads a cluster as a configuration and a verdict, and applies properties that z3 proves of resolve. No code of
+the implementation takes part, so a wrong vote cannot confirm itself. A member whose reply is pending counts as absent.
+"""
+
+from collections.abc import Callable
+from functools import lru_cache
+from types import SimpleNamespace
+from typing import Final
+
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView
+from hammer2_spec.original.decision import properties
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ChainFlag, PfsType
+
+QUORUM: Final = ("fresh_focus", "sound_votes", "honest_access")
+"""The repairs that ``hard_access_has_a_quorum_at_the_focus`` needs."""
+MAJORITY: Final = ("sound_votes", "majority_tid")
+"""The repairs that ``a_sound_majority_is_served`` needs."""
+
+
+_FOCUS_IS_AT_THE_QUORUM: Final = properties.a_focused_master_or_slave_is_at_the_tid_of_the_quorum
+_HARD_ACCESS: Final = (
+    properties.reading_hard_is_for_a_sound_master_slave_or_super_root,
+    properties.writing_hard_is_for_a_sound_master_or_super_root,
+)
+_SOFT_ACCESS: Final = (
+    properties.reading_softly_is_for_a_sound_soft_focus,
+    properties.writing_softly_is_for_a_sound_soft_master,
+)
+
+
+def hard_access_has_a_majority(on: RunnerView, cluster: ClusterView) -> bool:
+    """Hard access implies a super-root, or a majority of error-free masters at one tid."""
+    return _satisfies(on, cluster, properties.hard_access_needs_a_majority_of_sound_masters_at_one_tid)
+
+
+def the_focus_is_at_the_quorum(on: RunnerView, cluster: ClusterView) -> bool:
+    """A focused master or slave is error-free, and at the tid of such a majority."""
+    return _satisfies(on, cluster, _FOCUS_IS_AT_THE_QUORUM)
+
+
+def access_follows_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
+    """Each of the four access flags is set exactly if the focus is error-free, and of a type that grants it."""
+    return _satisfies(on, cluster, *_HARD_ACCESS, *_SOFT_ACCESS)
+
+
+def hard_access_has_a_quorum_at_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
+    """Hard access implies a sound super-root as the focus, or a sound majority of masters at the focus's tid."""
+    return _satisfies(on, cluster, *_HARD_ACCESS, _FOCUS_IS_AT_THE_QUORUM)
+
+
+def a_sound_majority_is_served(on: RunnerView, cluster: ClusterView) -> bool:
+    """A majority of error-free masters at one tid gives hard access, unless a soft member or a super-root decides."""
+    return _satisfies(on, cluster, _a_plain_majority_is_enough)
+
+
+def _a_plain_majority_is_enough(configuration: Configuration, verdict: Verdict) -> bool:
+    if not properties.a_plain_majority(configuration, verdict):
+        return True
+    return properties.a_majority_of_sound_masters_at_one_tid_is_enough(configuration, verdict)
+
+
+# ---- writes
+
+
+def rejected_members(on: RunnerView, cluster: ClusterView) -> dict[int, object]:
+    """Return the state of each member that must not be written, by slot."""
+    return {slot: _written_state(cluster.array[slot].chain) for slot in _rejected_slots(on, cluster)}
+
+
+def rejected_children(on: RunnerView, cparent: ClusterView, supplied: ClusterView | None) -> dict[int, object]:
+    """Return the state of an element in each slot where it must not be created or attached."""
+    if supplied is None:
+        return dict.fromkeys(_rejected_slots(on, cparent))
+    slots = _rejected_slots(on, cparent) + _rejected_slots(on, supplied)
+    return {slot: _written_state(supplied.array[slot].chain) for slot in slots if not supplied.array[slot].owes}
+
+
+def rejected_members_are_unchanged(cluster: ClusterView, OLD: SimpleNamespace) -> bool:
+    """The members in ``OLD.rejected`` still have that state. The lock no longer protects one that is leaving."""
+    for slot, state in OLD.rejected.items():
+        item = cluster.array[slot]
+        if item.chain is not None and not item.owes and _written_state(item.chain) != state:
+            return False
+    return True
+
+
+def _rejected_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
+    accepted = _accepted_slots(_members_of(on, cluster), _masters_of(on, cluster))
+    items = cluster.array[: cluster.nchains]
+    if not accepted and any(item.owes for item in items):
+        return []  # the pending replies may still complete a quorum
+    return [slot for slot, item in enumerate(items) if slot not in accepted and item.chain and not item.owes]
+
+
+def _written_state(chain: ChainView | None) -> object:
+    """Return the parts of a chain that a write changes."""
+    if chain is None:
+        return None
+    flags = chain.flags & (ChainFlag.MODIFIED | ChainFlag.DELETED)
+    data = None if chain.data is None else chain.data.copy()
+    return flags, chain.parent, chain.bref.key, chain.bref.methods, chain.bytes, data
+
+
+# ---- reading a cluster
+
+_ACCESS: Final = int(CLUSTER_RDOK | CLUSTER_WROK)
+_INDIRECT: Final = int(BrefType.INDIRECT)
+_MAX_DEPTH: Final = 64
+"""Block tables nest at most once for each bit of a key."""
+
+_Members = tuple[tuple[int, int, int] | None, ...]
+"""The type, tid and error in each slot."""
+_Property = Callable[[Configuration, Verdict], bool]
+
+
+def _satisfies(on: RunnerView, cluster: ClusterView, *required: _Property) -> bool:
+    """Apply properties to a cluster's members, and to its present focus, error and access flags."""
+    verdict = _focus_of(cluster), cluster.error, cluster.flags & _ACCESS
+    return _all_hold(required, _members_of(on, cluster), _masters_of(on, cluster), verdict)
+
+
+@lru_cache(maxsize=4096)
+def _all_hold(
+    required: tuple[_Property, ...], members: _Members, masters: int | None, verdict: tuple[int | None, int, int]
+) -> bool:
+    arguments = _configuration(members, masters), Verdict(Outcome.OK, *verdict)
+    return all(holds(*arguments) for holds in required)
+
+
+@lru_cache(maxsize=4096)
+def _accepted_slots(members: _Members, masters: int | None) -> tuple[int, ...]:
+    """Return the slots that may be written: the masters of the quorum, and error-free soft masters and super-roots."""
+    configuration = _configuration(members, masters)
+    return tuple(
+        i
+        for i, slot in enumerate(configuration.slots)
+        if (slot.type == PfsType.MASTER and properties.at_the_quorum(configuration, i))
+        or (slot.type in (PfsType.SOFT_MASTER, PfsType.SUPROOT) and slot.error == 0)
+    )
+
+
+def _configuration(members: _Members, masters: int | None) -> Configuration:
+    return Configuration([ABSENT if member is None else Slot(True, *member) for member in members], masters, None, 0)
+
+
+def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
+    """Read the slots. The properties only compare tids, so these are relative ones, which recur in the caches."""
+    members: list[tuple[int, int, int] | None] = []
+    first_tid = None
+    for slot in range(cluster.nchains):
+        item = cluster.array[slot]
+        chain = item.chain
+        if chain is None or item.owes:
+            members.append(None)
+            continue
+        tid = _tid_of_table(on, chain) if chain.bref.type == _INDIRECT else chain.bref.mirror_tid
+        if first_tid is None:
+            first_tid = tid
+        pfs_type = PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
+        members.append((pfs_type, tid - first_tid, chain.error))
+    return tuple(members)
+
+
+def _focus_of(cluster: ClusterView) -> int | None:
+    if cluster.focus is None:
+        return None
+    for slot in range(cluster.nchains):
+        if cluster.array[slot].chain is cluster.focus:
+            return slot
+    return FOREIGN
+
+
+def _tid_of_table(on: RunnerView, chain: ChainView) -> int:
+    """Return the tid that a block table votes with. With inode_tids, it is that of its inode."""
+    depth = 0
+    while on.semantics.inode_tids and chain.bref.type == _INDIRECT and chain.parent and depth < _MAX_DEPTH:
+        chain = chain.parent
+        depth += 1
+    return chain.bref.mirror_tid
+
+
+def _masters_of(on: RunnerView, cluster: ClusterView) -> int | None:
+    """Return the number of masters, of which a quorum is more than half."""
+    if cluster.pmp is None:
+        return None
+    if on.semantics.counted_masters:
+        return max(cluster.pmp.pfs_nmasters, cluster.pmp.pfs_types.count(PfsType.MASTER))
+    return cluster.pmp.pfs_nmasters
