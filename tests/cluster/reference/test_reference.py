@@ -10,12 +10,6 @@ from hammer2_cluster.reference import ReferenceCluster, WouldBlockError, operati
 from hammer2_cluster.reference.operations import BrefType, ChainFlag, Inode, Lookup, Resolve
 
 
-@pytest.fixture
-def cluster():
-    with ReferenceCluster() as made:
-        yield made
-
-
 def write(cluster, data):
     with cluster.lock() as file:
         file.modify(data)
@@ -182,3 +176,53 @@ def test_all_33_operations_can_be_called(cluster):
     assert len(called) == 33
     with pytest.raises(NotFoundError):
         cluster.lock()
+
+
+def test_the_masters_are_in_sync_after_a_rollback(cluster):
+    with cluster.lock() as file:
+        file.modify(b"discarded")
+        file.rollback()
+    assert {(node.state, node.data) for node in cluster.nodes} == {("in sync", b"")}
+
+
+def test_a_restart_keeps_only_the_disks_and_the_planned_failures(cluster):
+    cluster.fail(0)
+    write(cluster, b"kept")
+    files = [cluster.lock(client, queue=True) for client in (0, 1)]
+    files[0].modify(b"lost")
+    cluster.fail(1, during="read")
+    cluster.restart()
+    assert [file.state for file in files] == ["failed"] * 2
+    assert (cluster.nodes[0].state, cluster.planned_failures) == ("failed", {1: "read"})
+    cluster.cancel_planned_failures()
+    assert read(cluster) == b"kept"
+    cluster.reconnect(0)
+    assert cluster.resync(0)
+    assert cluster.nodes[0].data == b"kept"
+
+
+def test_a_reader_without_a_quorum_delays_only_its_last_node(cluster):
+    reader = cluster.lock(1, shared=True)
+    for node in (1, 2):
+        cluster.fail(node)
+        cluster.reconnect(node)
+        cluster.resync(node)
+    write(cluster, b"new")
+    assert (reader.decision.quorum, list(reader.copies), reader.copies[0].data) == ((), [0], b"")
+    assert cluster.late_nodes == [0]
+    assert cluster.leaks()
+    reader.unlock()
+    assert (cluster.late_nodes, cluster.leaks(), reader.copies) == ([], [], {})
+
+
+def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
+    with ReferenceCluster(masters=2, slaves=1) as cluster:
+        for node in (0, 1):
+            cluster.fail(node, during="blocks")
+        with pytest.raises((NoQuorumError, WouldBlockError)):
+            cluster.lock(1)
+        for node in (0, 1):
+            cluster.reconnect(node)
+        cluster.lock(1).rollback()
+        assert cluster.nodes[2].tid < cluster.nodes[0].tid
+        assert cluster.nodes[2].state != "in sync"
