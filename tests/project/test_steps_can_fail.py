@@ -204,7 +204,7 @@ BUGS = {
         "not self.is_exclusive",
         narrowed(
             "hammer2_proofs.original.interleavings.__main__",
-            "m.STANDARD = [m.Plan(m.Bounds(faults=0), 2)]",
+            "m.STANDARD = [m.Replay([m.BASIC[0]._replace(steps=())], 2)]",
         ),
         "an_exclusive_lock_excludes is violated",
     ),

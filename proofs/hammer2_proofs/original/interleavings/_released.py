@@ -38,5 +38,5 @@ class ReleasedMachine(Machine):
 
     def observe(self) -> None:
         """Look at the cluster again, after a call that bypassed the machine."""
-        self._now = self._now.after((), cast("ReferenceSubject", self._subject).look_again(), self._features)
+        self._now = self._now.after((), cast("ReferenceSubject", self._subject).look_again())
         self._unchecked.append(self._now)

@@ -3,10 +3,10 @@
 The specification of the file, and that of the directory, is a register with atomic writes.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from typing import NamedTuple
 
-from hammer2_proofs.original.interleavings.subject import Answer, Content, Feature, Reply, Target
+from hammer2_proofs.original.interleavings.subject import Answer, Content, Reply, Target
 from hammer2_spec.transition_system import replaced
 
 
@@ -68,7 +68,7 @@ class Expectations(NamedTuple):
         attempt = self.attempts[answer.client]
         return attempt if attempt and attempt.written is not None else None
 
-    def after(self, answer: Answer, features: Collection[Feature]) -> "Expectations":
+    def after(self, answer: Answer) -> "Expectations":
         """Return the expectations after one more answer."""
         if answer.client is None:
             return self
@@ -76,7 +76,7 @@ class Expectations(NamedTuple):
         attempt = self.attempts[answer.client]
         match answer.reply:
             case Reply.GRANTED:
-                register = register.after_read(answer.content, is_final=Feature.FINAL_READS in features)
+                register = register.after_read(answer.content, is_final=answer.is_final)
                 attempt = Attempt(answer.target, answer.content)
             case Reply.MODIFIED if attempt:
                 attempt = attempt._replace(written=answer.content)

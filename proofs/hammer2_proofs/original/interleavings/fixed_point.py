@@ -121,7 +121,7 @@ class _Search:
         if outcome.error:
             raise outcome.error
         seen = self._observer.observe(outcome.state)
-        now = before.after(outcome.answers, seen, self._model.offers)
+        now = before.after(outcome.answers, seen)
         invariants.check(now)
         return self._simplified(Point(outcome.state, now.expected))
 

@@ -6,8 +6,17 @@ from itertools import combinations
 from typing import Final, NamedTuple, TypeVar
 
 from hammer2_cluster.reference import NodeState
-from hammer2_proofs.original.interleavings.expectations import Expectations
-from hammer2_proofs.original.interleavings.subject import Answer, Feature, Member, Observation, Reply, Vote, majority_of
+from hammer2_proofs.original.interleavings.expectations import Expectations, Register
+from hammer2_proofs.original.interleavings.subject import (
+    Answer,
+    Feature,
+    Member,
+    Node,
+    Observation,
+    Reply,
+    Vote,
+    majority_of,
+)
 from hammer2_spec.vocabulary import PfsType
 
 Checked = TypeVar("Checked")
@@ -23,13 +32,13 @@ class Situation(NamedTuple):
     running_before: Sequence[int] = ()
     """The masters that were up when the step began."""
 
-    def after(self, answers: Sequence[Answer], seen: Observation, features: frozenset[Feature]) -> "Situation":
+    def after(self, answers: Sequence[Answer], seen: Observation) -> "Situation":
         """Return the situation after the next step."""
         expected = self.expected
         history = []
         for answer in answers:
             history.append((answer, expected))
-            expected = expected.after(answer, features)
+            expected = expected.after(answer)
         return Situation(seen, expected, history, self.seen.running_masters)
 
     @property
@@ -194,17 +203,18 @@ def a_resynchronized_node_equals_the_quorum(now: Situation) -> Iterator[str]:
 # ---- checking
 
 OF_A_VOTE: Final = (the_focus_is_at_the_quorums_tid, the_flags_match_the_vote)
-OF_A_SITUATION: Final = {
-    an_exclusive_lock_excludes: None,
-    an_acknowledged_write_survives: None,
-    nothing_is_written_without_a_quorum: None,
-    only_commits_reach_a_disk: Feature.DISKS,
-    every_majority_has_the_last_write: Feature.DISKS,
-    a_resynchronized_node_equals_the_quorum: Feature.DISKS,
-    a_sound_quorum_serves_every_request: None,
-    unlocking_releases_everything: Feature.LEAKS,
-}
-"""Each with the observation without which it has nothing to check."""
+OF_THE_CLIENTS: Final = (
+    an_exclusive_lock_excludes,
+    an_acknowledged_write_survives,
+    nothing_is_written_without_a_quorum,
+    a_sound_quorum_serves_every_request,
+    unlocking_releases_everything,
+)
+OF_THE_DISKS: Final = (
+    only_commits_reach_a_disk,
+    every_majority_has_the_last_write,
+    a_resynchronized_node_equals_the_quorum,
+)
 HEALING: Final = "every_state_can_heal"
 """Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""
 
@@ -231,12 +241,21 @@ def check(now: Situation) -> None:
     """Raise AssertionError for the first invariant that is violated."""
     for vote in now.votes:
         check_vote(vote)
-    for invariant in OF_A_SITUATION:
+    for invariant in OF_THE_CLIENTS:
         require(invariant, now)
+    _check_disks(now.seen.nodes, now.expected.registers)
+
+
+@lru_cache(maxsize=1 << 14)  # most steps change no disk
+def _check_disks(nodes: tuple[Node, ...], registers: tuple[Register, ...]) -> None:
+    without_clients = Situation(Observation(nodes, locks=()), Expectations(registers, attempts=()))
+    for invariant in OF_THE_DISKS:
+        require(invariant, without_clients)
 
 
 def unchecked(features: frozenset[Feature]) -> dict[str, str]:
     """Return the invariants that a subject's features leave unchecked, each with the observation that it needs."""
     needs = {invariant.__name__: Feature.VOTES for invariant in OF_A_VOTE}
-    needs |= {invariant.__name__: feature for invariant, feature in OF_A_SITUATION.items() if feature}
+    needs |= {invariant.__name__: Feature.DISKS for invariant in OF_THE_DISKS}
+    needs[unlocking_releases_everything.__name__] = Feature.LEAKS
     return {name: feature.value for name, feature in needs.items() if feature not in features}

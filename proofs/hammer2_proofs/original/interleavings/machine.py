@@ -117,7 +117,7 @@ class Machine(RuleBasedStateMachine):
         self.steps.append(step)
         failed_before = set(self._now.seen.nodes_in(NodeState.FAILED))
         answers = self._subject.take(self._with_data(step))
-        self._now = self._now.after(answers, self._subject.observe(), self._features)
+        self._now = self._now.after(answers, self._subject.observe())
         self._unchecked.append(self._now)
         self._commits += sum(bool(before.acknowledged_change(answer)) for answer, before in self._now.answers)
         self._faults += len(set(self._now.seen.nodes_in(NodeState.FAILED)) - failed_before)

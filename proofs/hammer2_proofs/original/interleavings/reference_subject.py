@@ -194,7 +194,8 @@ class ReferenceSubject:
             if request.reported is LockState.WAITING:
                 request.reported = LockState.HELD
                 request.sound_masters = self._masters_in_sync()
-                answers.append(Answer(Reply.GRANTED, lock.client, lock.content, lock.target))
+                is_final = not lock.shared  # only a session decides an open commit, and a reader may need none
+                answers.append(Answer(Reply.GRANTED, lock.client, lock.content, lock.target, is_final=is_final))
         return answers
 
     def _masters_in_sync(self) -> frozenset[int]:

@@ -18,7 +18,7 @@ Content = Hashable
 
 
 class Feature(StrEnum):
-    """The steps, observations and guarantees that a subject may offer beyond the six basic rules."""
+    """The steps and observations that a subject may offer beyond the six basic rules."""
 
     SHARED_LOCKS = "lock_shared"
     HALF_COPIES = "halfway"
@@ -30,9 +30,6 @@ class Feature(StrEnum):
     DISKS = "disk"
     VOTES = "vote"
     LEAKS = "leaks"
-
-    FINAL_READS = "final_reads"
-    """A write of unknown outcome never takes effect after a read has missed it."""
 
 
 class Target(IntEnum):
@@ -83,6 +80,8 @@ class Answer(NamedTuple):
     target: Target = Target.FILE
     sound_masters: frozenset[int] = frozenset()
     """For a failure: the masters that no fault and no other lock kept from serving the call."""
+    is_final: bool = False
+    """For a new lock: the promise that no earlier commit of unknown outcome takes effect any more."""
 
 
 class Member(NamedTuple):

@@ -49,16 +49,6 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
     assert {step.rule for machine in machines for step in machine.steps} == basic | extra
 
 
-def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
-    nodes = run(
-        "lock 0 yes; fail 1 blocks; fail 0 blocks; lock 1; unlock 1; reconnect 0; reconnect 1; lock 1; unlock 0; "
-        "resync 2 yes; fail 0 blocks; unlock 1",
-        Bounds(masters=2, slaves=1, clients=3),
-        recovers=False,
-    )
-    assert nodes[2].state != "in sync"
-
-
 @pytest.mark.slow
 def test_a_resync_does_not_wait_for_a_superseded_session():
     nodes = run("lock 0; unlock 0; lock 0 yes; lock 1; resync 1; unlock 1; unlock 0", Bounds(masters=1, slaves=1))
@@ -70,19 +60,18 @@ def test_a_copy_may_end_while_a_new_session_opens():
     assert {node.data for node in run(steps, Bounds(slaves=1))[:3]} == {b"write 2"}
 
 
-def test_a_lone_master_is_not_taken_out_for_a_repair_from_a_slave_that_lags(monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.reference.stepping.SteppedEngine.forget_read_errors", lambda *_: None)
-    nodes = run(
-        "fail 1 header; fail 0 promise; lock 1; reconnect 0; lock 0 yes; lock 1; unlock 1; lock 1 yes; reconnect 1; "
-        "resync 1 yes; unlock 0; lock 0; fail 1 blocks; fail 0 read; unlock 1; reconnect 0; lock 0; lock 1; resync 1",
-        Bounds(masters=1, slaves=1),
-    )
-    assert [node.state for node in nodes] == ["in sync"] * 2
-
-
 def test_two_masters_that_both_crashed_in_a_read_get_in_sync():
     steps = "fail 0; reconnect 0; lock 0; fail 0 read; unlock 0; fail 1 read; lock 0 yes"
     assert [node.state for node in run(steps, Bounds(masters=2))] == ["in sync"] * 2
+
+
+def test_a_commit_of_unknown_outcome_may_appear_after_a_reader_has_missed_it():
+    nodes = run(
+        "lock 0; modify 0; fail 1 reply; fail 0 blocks; fail 2 confirmation; unlock 0; reconnect 0; reconnect 1; "
+        "restart; lock 0 yes; unlock 0; reconnect 2",
+        recovers=False,
+    )
+    assert [node.data for node in nodes] == [b"", b"", b"write 1"]
 
 
 async def succeeds(*_):

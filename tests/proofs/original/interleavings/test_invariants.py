@@ -5,7 +5,7 @@ import pytest
 from hammer2_cluster.reference import Decision, NodeState
 from hammer2_proofs.original.interleavings.expectations import Expectations
 from hammer2_proofs.original.interleavings.invariants import Situation, check, check_vote
-from hammer2_proofs.original.interleavings.subject import Answer, Feature, Lock, Member, Node, Observation, Reply, Vote
+from hammer2_proofs.original.interleavings.subject import Answer, Lock, Member, Node, Observation, Reply, Vote
 from hammer2_spec.vocabulary import PfsType
 
 MASTER = Node(PfsType.MASTER, NodeState.IN_SYNC)
@@ -14,9 +14,9 @@ NEW = MASTER._replace(tid=2, contents=("new",))
 FAILED = MASTER._replace(state=NodeState.FAILED)
 
 
-def after(*answers, nodes=(MASTER,) * 3, locks=(), leaks=(), features=()):
+def after(*answers, nodes=(MASTER,) * 3, locks=(), leaks=()):
     seen = Observation(nodes, locks, leaks=leaks)
-    return Situation(seen, Expectations.at_start(["old"], 2)).after(answers, seen, frozenset(features))
+    return Situation(seen, Expectations.at_start(["old"], 2)).after(answers, seen)
 
 
 def read(content, client=0):
@@ -41,7 +41,7 @@ CASES = {
         (after(*DOUBT, read("old"), read("new")), after(*DOUBT, read("new"), read("old"))),
         (
             after(*DOUBT, read("old"), read("new")),
-            after(*DOUBT, read("old"), read("new"), features=[Feature.FINAL_READS]),
+            after(*DOUBT, read("old")._replace(is_final=True), read("new")),
         ),
         (after(read("old"), locks=[lock(0)]), after(read("old"), locks=[lock(0, content="new")])),
     ],
