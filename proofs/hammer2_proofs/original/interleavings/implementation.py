@@ -4,7 +4,7 @@ import secrets
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 import hypothesis
 from hypothesis.stateful import initialize, run_state_machine_as_test
@@ -90,7 +90,7 @@ def check_implementation(
     __tracebackhide__ = True  # for pytest
     if not callable(factory):
         raise TypeError(f"factory must be a class or a function, not an instance of {type(factory).__name__}")
-    if not isinstance(masters, Sequence) or not masters:
+    if type(masters) not in (list, tuple, range) or not masters:
         raise TypeError(f"masters must be a list of numbers, such as [3], not {masters!r}")
     for count in masters:
         check_number("masters", count, 1, MAXCLUSTER)
@@ -119,7 +119,7 @@ def _random_runs(factory: Factory, masters: int, runs: int, seed: int) -> Counte
         return latest
 
     try:
-        run_state_machine_as_test(new_machine, settings=_settings(runs))
+        run_state_machine_as_test(cast("type[Machine]", new_machine), settings=_settings(runs))
     except Exception as error:  # noqa: BLE001 - it is raised below
         found = error
     else:

@@ -79,7 +79,7 @@ def the_focus_is_at_the_quorums_tid(vote: Vote) -> Iterator[str]:
     quorum = [member.node for member in quorum_of(vote)]
     if sorted(vote.decision.quorum) != quorum:
         yield f"masters {sorted(vote.decision.quorum)} of {vote.masters} count as the quorum, expected {quorum}"
-    candidates = [member.node for member in _candidates_for_focus(vote)]
+    candidates: list[int | None] = [member.node for member in _candidates_for_focus(vote)]
     if vote.decision.focus not in (candidates or [None]):
         yield f"the focus is {vote.decision.focus}, but the nodes that qualify are {candidates}"
 

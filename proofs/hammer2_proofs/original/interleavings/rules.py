@@ -52,7 +52,7 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
         rules["modify"]["size"] = SIZES
     if Feature.ENTRIES in features:
         directories = [lock for lock in exclusive if lock.target is Target.DIRECTORY]
-        with_entries = [lock.client for lock in directories if lock.content]
+        with_entries = [lock.client for lock in directories if lock.content != ()]
         rules["lock_directory"] = rules["lock"]
         rules["create"] = {"client": [lock.client for lock in directories], "entries": ENTRIES_AT_ONCE}
         rules["delete"] = {"client": with_entries, "entries": ENTRIES_AT_ONCE}

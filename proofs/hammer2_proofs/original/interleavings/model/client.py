@@ -206,7 +206,7 @@ class Client:
 
     def _check_written(self, stamp: int) -> None:
         file = deref(self.file)
-        written = {node for node, chain in file.members() if chain.data == block_of(stamp)}
+        written = {node for node, chain in file.members() if chain.data and stamp_in(chain.data) == stamp}
         if not self._quorum - self._struck_nodes <= written <= self._memory.writable_nodes:
             raise violation("exactly_the_quorum_is_written", f"nodes {sorted(written)} have the new data")
         if self._read(file) != stamp:

@@ -49,7 +49,7 @@ def with_sorted_clients(point: Point) -> Point:
 
     def rank(client: int) -> tuple[object, ...]:
         attempt = expected.attempts[client]
-        return (state.holders[client], attempt.read or NO_STAMP) if attempt else ()
+        return (state.holders[client], str(attempt.read)) if attempt else ()
 
     clients = list(range(len(state.holders)))
     order = sorted(clients, key=rank, reverse=True)
