@@ -258,6 +258,12 @@ class ReferenceCluster:
         self._require_open()
         return [node.number for node in self._engine.runner.nodes if node.owes]
 
+    @property
+    def mounted_nodes(self) -> list[int]:
+        """The nodes that vote. A reconnected node is missing while its earlier resync still waits behind a lock."""
+        self._require_open()
+        return list(self._engine.roots())
+
     def leaks(self) -> list[str]:
         """Describe each chain that is locked or has a stray reference. Without a lock or a resync, there is none."""
         self._require_open()

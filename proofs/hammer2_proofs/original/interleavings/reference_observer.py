@@ -32,6 +32,8 @@ def observation_of(cluster: reference.ReferenceCluster, listings: Mapping[int, E
 def _root_votes(cluster: reference.ReferenceCluster, nodes: Sequence[Node], masters: int) -> tuple[Vote, ...]:
     """Return the vote as replication takes it, and the one in which soft members have their own types."""
     running = {number: node for number, node in enumerate(nodes) if node.state is not NodeState.FAILED}
+    if cluster.locks:  # only a lock may delay the mount of a node that is up
+        running = {number: node for number, node in running.items() if number in cluster.mounted_nodes}
     hard = tuple(Member(number, _replicated_type(number, masters), node.tid) for number, node in running.items())
     soft = tuple(Member(number, node.type, node.tid) for number, node in running.items())
     vote = Vote(masters, hard, cluster.resolve())

@@ -117,7 +117,8 @@ class ReferenceSubject:
         try:
             is_in_sync = self._cluster.resync(node, halfway=halfway)
         except NoQuorumError:
-            return Answer(Reply.REFUSED, None, sound_masters=frozenset(self._seen.running_masters))
+            mounted_masters = frozenset(self._seen.masters).intersection(self._cluster.mounted_nodes)
+            return Answer(Reply.REFUSED, None, sound_masters=mounted_masters)
         if is_unhindered and not is_in_sync and self._cluster.nodes[node].state is not NodeState.FAILED:
             return Answer(Reply.REFUSED, None, sound_masters=self._masters_in_sync())
         return None

@@ -74,6 +74,13 @@ def test_a_commit_of_unknown_outcome_may_appear_after_a_reader_has_missed_it():
     assert [node.data for node in nodes] == [b"", b"", b"write 1"]
 
 
+def test_only_a_lock_may_keep_a_reconnected_node_from_voting(monkeypatch):
+    run("lock_directory 1 yes; fail 2; reconnect 2; resync 2 yes; fail 2; reconnect 2")
+    monkeypatch.setattr("hammer2_cluster.store.replication.failures.Failures.returned", lambda *_: None)
+    with pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"):
+        run("fail 2; reconnect 2", recovers=False)
+
+
 async def succeeds(*_):
     return 0
 
