@@ -9,8 +9,8 @@ from hammer2_spec.original.findings import FINDINGS
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "repair-traces.md"
 TEMPLATE: Final = """# A trace for each missing repair
 
-[The fixed point](../explanation/interleavings.md#every-order) detects {detected} of the {total} repairs when each is
-removed alone. The repairs were known when the search was written, so this shows its sensitivity, and is no blind test.
+[The model's search](../explanation/interleavings.md#every-order) detects {detected} of the {total} repairs when each
+is removed alone. They were known when the search was written, so this shows its sensitivity, and is no blind test.
 
 The search tries these worlds in turn, and the table has a shortest trace of the first one that fails.
 
@@ -25,7 +25,7 @@ the traces and writes this page. `hammer2-cluster verify --deep interleavings` f
 
 ## Repairs that other checks cover
 
-These worlds pass without the following repairs. For each, `hammer2-cluster verify findings` replays the counterexample
+These searches pass without the following repairs. For each, `hammer2-cluster verify findings` replays the counterexample
 on its finding's page.
 
 | missing repair | defect |
@@ -48,7 +48,9 @@ def page() -> str:
     return TEMPLATE.format(
         detected=len(traces),
         total=len(traces) + len(others),
-        worlds="\n".join(f"- *{name}*: {world}" for name, world in repairs.SMALL_WORLDS.items()),
+        worlds="\n".join(
+            f"- *{name}*: {world}; up to {repairs.DEPTHS[name]} steps" for name, world in repairs.SMALL_WORLDS.items()
+        ),
         traces="\n".join(traces),
         others="\n".join(others),
     )

@@ -49,6 +49,11 @@ def explore(world: World) -> FixedPoint:
     return _Search(world, renumbered).run()
 
 
+def check_short_runs(world: World, depth: int) -> None:
+    """Check the invariants in all runs of at most ``depth`` steps. Raises Counterexample."""
+    _Search(world, renumbered).expand(depth)
+
+
 def compare_without_renumbering(world: World) -> str:
     """Check that a world with limits has the same states if they are renumbered only after the search."""
     plain = _Search(world, lambda point: point).run().points
@@ -73,19 +78,24 @@ class _Search:
         self._steps = 0
 
     def run(self) -> FixedPoint:
+        self.expand(depth=None)
+        self._check_healing()
+        return FixedPoint(self._points, self._steps, len(self._path_to(len(self._points) - 1)))
+
+    def expand(self, depth: int | None) -> None:
         try:
             invariants.check(self._situation_at(self._points[0]))
         except Exception as error:
             raise Counterexample(self._world, error, []) from error
         with progress_display(str(self._world)) as update:
             for number, _ in enumerate(self._points):  # the list grows meanwhile
-                self._expand(number)
+                if depth is not None and len(self._path_to(number)) == depth:
+                    return
+                self._add_successors(number)
                 if number % 100 == 0:
                     update(text=f"{self._world}: {number:,} of {len(self._points):,} states")
-        self._check_healing()
-        return FixedPoint(self._points, self._steps, len(self._path_to(len(self._points) - 1)))
 
-    def _expand(self, number: int) -> None:
+    def _add_successors(self, number: int) -> None:
         try:
             for step, outcome, point in self._successors(self._points[number]):
                 self._steps += 1

@@ -3,7 +3,7 @@
 import json
 from typing import Final, TypedDict
 
-from hammer2_proofs.original.interleavings.fixed_point import Counterexample, explore
+from hammer2_proofs.original.interleavings.fixed_point import Counterexample, check_short_runs
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_spec.original.semantics import Semantics
@@ -17,6 +17,8 @@ SMALL_WORLDS: Final = {
     "all routes": _SMALL._replace(all_routes=True),
 }
 """The standard run shows that each of them passes with all repairs."""
+DEPTHS: Final = dict.fromkeys(SMALL_WORLDS, 2) | {"three masters": 4}
+"""The longest runs that are tried without a repair."""
 
 
 class Detection(TypedDict):
@@ -31,7 +33,7 @@ def detection_of(repair: str) -> Detection | None:
     """Return how the model fails without a repair, or None if it passes."""
     for name, world in SMALL_WORLDS.items():
         try:
-            explore(world._replace(semantics=f"{world.semantics},-{repair}"))
+            check_short_runs(world._replace(semantics=f"{world.semantics},-{repair}"), DEPTHS[name])
         except Counterexample as found:
             return Detection(world=name, trace=found.trace, error=str(found))
     return None
@@ -45,7 +47,10 @@ def stored() -> dict[str, Detection | None]:
 
 def store() -> None:
     """Find all detections again, and store them."""
-    detections = {repair: detection_of(repair) for repair in Semantics._fields}
+    detections = {}
+    for repair in Semantics._fields:
+        detections[repair] = detection_of(repair)
+        print(f"without {repair}: {'fails' if detections[repair] else 'passes'}", flush=True)
     STORED.write_text(json.dumps(detections, indent=1) + "\n", encoding="utf-8")
 
 

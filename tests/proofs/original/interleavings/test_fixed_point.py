@@ -1,7 +1,5 @@
 """The model reaches its fixed points, and fails with a bug in the operations or in its own replication."""
 
-import subprocess
-import sys
 from dataclasses import fields
 
 import pytest
@@ -14,8 +12,7 @@ from hammer2_proofs.original.interleavings.__main__ import main
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
 from hammer2_proofs.original.interleavings.model.values import ChainValue, ClusterValue, World
 from hammer2_spec.original.semantics import Semantics
-from tests.support.bug_kit import HALF_IS_A_QUORUM, Bug
-from tests.support.paths import ROOT
+from tests.support.bug_kit import A_MASTER_AHEAD_IS_BELIEVED, HALF_IS_A_QUORUM, Bug
 
 MODEL = "hammer2_proofs.original.interleavings.model"
 SMALL = World(clients=1, writes=1, faults=2)
@@ -35,16 +32,13 @@ def test_the_values_have_every_field_of_the_objects():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", ["HALF_IS_A_QUORUM", "A_MASTER_AHEAD_IS_BELIEVED"])
-def test_the_step_finds_a_wrong_vote_without_contracts(bug):
-    program = (
-        f"from tests.support.bug_kit import {bug}\n"
-        "from hammer2_proofs.original.interleavings.__main__ import main\n"
-        f"with {bug}.injected(): main()"
-    )
-    done = subprocess.run([sys.executable, "-O", "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 1
-    assert "the_focus_is_at_the_quorums_tid is violated" in done.stdout
+@pytest.mark.parametrize("bug", [HALF_IS_A_QUORUM, A_MASTER_AHEAD_IS_BELIEVED])
+def test_the_step_finds_a_wrong_vote_without_contracts(bug, monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.original.contracts.Scope.covers", lambda *_: False)
+    with bug.injected():
+        result = CliRunner().invoke(main)
+    assert result.exit_code == 1
+    assert "the_focus_is_at_the_quorums_tid is violated" in result.output
 
 
 def test_the_last_line_of_a_failure_reproduces_it():

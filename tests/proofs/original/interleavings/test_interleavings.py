@@ -67,8 +67,8 @@ def test_two_masters_that_both_crashed_in_a_read_get_in_sync():
 
 def test_a_commit_of_unknown_outcome_may_appear_after_a_reader_has_missed_it():
     nodes = run(
-        "lock 0; modify 0; fail 1 reply; fail 0 blocks; fail 2 confirmation; unlock 0; reconnect 0; reconnect 1; "
-        "restart; lock 0 yes; unlock 0; reconnect 2",
+        "lock 1; modify 1; fail 1 reply; fail 0 blocks; fail 2 confirmation; unlock 1; reconnect 0; reconnect 1; "
+        "restart; fail 1 blocks; lock 0 yes; unlock 0; lock 0; unlock 0; reconnect 1; reconnect 2",
         recovers=False,
     )
     assert [node.data for node in nodes] == [b"", b"", b"write 1"]
@@ -114,8 +114,10 @@ def test_a_focus_on_a_stale_master_violates_the_invariant(monkeypatch):
     machine.fail(0)
     for take_step in (machine.lock, machine.modify, machine.unlock, machine.reconnect):
         take_step(0)
-    monkeypatch.setattr("hammer2_cluster.original.locking.tid_of", lambda *_: 0)
-    machine.lock(0, shared=True)
+    machine.the_focus_is_at_the_quorums_tid()
+    stale_focus = machine.cluster.resolve()._replace(focus=0)
+    monkeypatch.setattr(machine.cluster, "resolve", lambda: stale_focus)
+    machine.observe()
     with machine.cluster, pytest.raises(AssertionError, match=r"the_focus_is_at_the_quorums_tid is violated"):
         machine.the_focus_is_at_the_quorums_tid()
 
@@ -156,8 +158,9 @@ def test_the_search_merges_nothing():
     assert (result.error, result.steps) == ("", 2 + 2 + 4)
 
 
-def test_half_of_the_masters_is_no_quorum():
-    with HALF_IS_A_QUORUM.injected(), pytest.raises(AssertionError):
+def test_half_of_the_masters_is_no_quorum_even_without_contracts(monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.original.contracts.Scope.covers", lambda *_: False)
+    with HALF_IS_A_QUORUM.injected(), pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"):
         run("lock 0; fail 0; fail 1", Bounds(masters=4), recovers=False)
 
 
