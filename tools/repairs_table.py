@@ -25,8 +25,8 @@ the traces and writes this page. `hammer2-cluster verify --deep interleavings` f
 
 ## Repairs that other checks cover
 
-These searches pass without the following repairs. For each, `hammer2-cluster verify findings` replays the counterexample
-on its finding's page.
+These searches pass without the following repairs. For each, `hammer2-cluster verify findings` replays the
+counterexample on its finding's page.
 
 | missing repair | defect |
 |---|---|

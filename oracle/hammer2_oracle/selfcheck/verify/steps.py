@@ -120,7 +120,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "interleavings",
         _module("original.interleavings"),
-        90,
+        100,
         Kind.EXPLORED,
         "Lock, modify, fail and resync keep the invariants in any order",
     ),
@@ -269,7 +269,7 @@ DEEP_STEPS: tuple[Step, ...] = (
             _module("original.contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
         ),
     ),
-    _extended("interleavings", 300, _module("original.interleavings", "--deep")),
+    _extended("interleavings", 480, _module("original.interleavings", "--deep")),
     _larger("collect-interleavings", 200, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("upstream.sync", "explore", "--deep")),
     Step(

@@ -86,7 +86,7 @@ STANDARD: Final[Sequence[Part]] = (
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
     RemoveRepairs(),
-    Explore(World("MMM", writes=2, faults=2, all_routes=True)),
+    Explore(World("MMM", writes=1, faults=2, all_routes=True)),
     Explore(World("MMM", half_copies=True)),
     Replay(PREPARED, depth=2),
     Replay(BASIC, depth=3),

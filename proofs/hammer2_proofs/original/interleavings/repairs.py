@@ -15,6 +15,7 @@ SMALL_WORLDS: Final = {
     "soft members": _SMALL._replace(nodes="Mssm"),
     "miscounted masters": _SMALL._replace(pfs_nmasters=1),
     "all routes": _SMALL._replace(all_routes=True),
+    "three faults": _SMALL._replace(writes=0, faults=3),
 }
 """The standard run shows that each of them passes with all repairs."""
 DEPTHS: Final = dict.fromkeys(SMALL_WORLDS, 2) | {"three masters": 4}
