@@ -84,6 +84,11 @@ def test_a_bug_in_an_operation_is_found(function, right, wrong):
         explore(SMALL._replace(nodes="MMMS", all_routes=True))
 
 
+@pytest.mark.slow
+def test_renumbering_keeps_the_states_after_a_write_that_reached_no_disk():
+    assert "map onto" in compare_without_renumbering(World("MM", clients=1, writes=2, faults=2))
+
+
 def test_arithmetic_on_tids_shows_in_the_comparison_without_renumbering():
     world = World("MM", clients=1, writes=2, faults=0)
     compare_without_renumbering(world)

@@ -55,8 +55,10 @@ class Model:
         if holder.write_tid:
             return
         tid = _new_tid(state)
+        # Without renumbering, the clients remember a lost write, so its stamp must not be used again.
+        stamp = NEW if state.writes_left is None else NEW + deref(self.world.writes) - state.writes_left
         for route in WriteRoute if self.world.all_routes else [WriteRoute.IN_PLACE]:
-            call = Call(Client.modify, (route, tid), holder.nodes)
+            call = Call(Client.modify, (route, stamp), holder.nodes)
             for outcome in self._calls.outcomes(state.spending(writes=1), client, call, route):
                 holders = outcome.state.holders
                 if writer := holders[client]:
