@@ -9,7 +9,12 @@ import repairs_table
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_proofs.original.interleavings import repairs
 from hammer2_proofs.original.interleavings.__main__ import main
-from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
+from hammer2_proofs.original.interleavings.fixed_point import (
+    Counterexample,
+    check_short_runs,
+    compare_without_renumbering,
+    explore,
+)
 from hammer2_proofs.original.interleavings.model.values import ChainValue, ClusterValue, World
 from hammer2_spec.original.semantics import Semantics
 from tests.support.bug_kit import A_MASTER_AHEAD_IS_BELIEVED, HALF_IS_A_QUORUM, Bug
@@ -109,3 +114,16 @@ def test_a_stored_trace_is_found_again_and_a_wrong_one_is_not(monkeypatch):
     detection = repairs.stored()["majority_tid"]
     monkeypatch.setattr(repairs, "stored", lambda: {"majority_tid": detection, "sound_votes": detection})
     assert repairs.outdated() == ["sound_votes"]
+
+
+@pytest.mark.slow
+def test_another_readers_error_excuses_a_refusal_but_no_other_does():
+    world = World("MMM", writes=0, faults=2, all_routes=True)
+    check_short_runs(world, depth=2)
+    bug = Bug(
+        f"{MODEL}.client:Client._find_file",
+        "first_key = ",
+        "self._expect_success(flags & Lookup.NOLOCK, self.directory); first_key = ",
+    )
+    with bug.injected(), pytest.raises(Counterexample, match="a_sound_quorum_serves_every_request"):
+        check_short_runs(world, depth=1)

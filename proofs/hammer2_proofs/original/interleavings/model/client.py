@@ -110,6 +110,9 @@ class Client:
     def _find_file(self, route: LockRoute, shared: bool) -> Cluster:
         flags: int = {LockRoute.RELOCK: Lookup.NOLOCK, LockRoute.NO_DATA: Lookup.NODATA}.get(route, Lookup.ALWAYS)
         flags |= Lookup.SHARED if shared else 0
+        if not flags & Lookup.ALWAYS:  # only a new read clears the error that another reader has left on the file
+            unreadable = [chain for chain in self._memory.chains if chain.error and chain.bref.key == FILE_KEY]
+            self._struck_nodes.update(deref(chain.hmp) for chain in unreadable)
         first_key = FILE_KEY - 1 if route is LockRoute.SCAN else FILE_KEY
         self.file, key = self._on.call(lookups.lookup, self.directory, 0, first_key, FILE_KEY, flags)
         self._expect_entry(first_key, key)
