@@ -120,9 +120,9 @@ STEPS: tuple[Step, ...] = (
     Step(
         "interleavings",
         _module("original.interleavings"),
-        100,
+        90,
         Kind.EXPLORED,
-        "Lock, modify, fail and resync keep the invariants in any order",
+        "Lock, modify, fail, resync: every order; commit and copy modelled",
     ),
     Step(
         "collect-interleavings",
@@ -262,14 +262,14 @@ DEEP_STEPS: tuple[Step, ...] = (
     _extended("survival", 120, _module("store.survival", "--deep")),
     _larger(
         "contracts",
-        300,
+        430,
         joined(
             _module("original.contracts.check"),
             _module("original.contracts.check", "--masters", "3", "original.locking.resolve", "original.locking.lock"),
             _module("original.contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
         ),
     ),
-    _extended("interleavings", 480, _module("original.interleavings", "--deep")),
+    _extended("interleavings", 400, _module("original.interleavings", "--deep")),
     _larger("collect-interleavings", 200, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("upstream.sync", "explore", "--deep")),
     Step(
