@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from types import UnionType
 from typing import Any, get_args, get_origin
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.reference.contents import MAX_DATA_BYTES
@@ -12,7 +13,7 @@ from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.inode_data import NAME_MAX
-from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS
+from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS, Range, live_ranges
 from hammer2_cluster.store.tree.layout import MAX_RADIX, MIN_RADIX
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Lookup, Resolve
 
@@ -90,6 +91,25 @@ def locks_exclusively(operation: str, arguments: Mapping[str, Any]) -> bool:
     if operation == "lock":
         return not arguments["how"] & Resolve.SHARED
     return operation == "parent"
+
+
+def check_key_is_free(operation: str, arguments: Mapping[str, Any]) -> None:
+    """Raise ValueError if a call would attach an element at a key that is taken, or that belongs to another block."""
+    if operation not in ("create", "rename") or (cparent := arguments["cparent"]) is None:
+        return
+    if cparent.slot_of(cparent.focus) is None or cparent.focus.data is None:
+        return  # the operation reports a parent without a usable focus
+    if operation == "create":
+        wanted = [Range(arguments["key"], arguments["keybits"])]
+    elif arguments["key"] is not None:
+        wanted = [Range(*arguments["key"])]
+    else:
+        wanted = [Range(chain.bref.key, chain.bref.keybits) for _, chain in deref(arguments["cluster"]).members()]
+    parent = own(cparent.focus)
+    for new in wanted:
+        is_outside = parent.bref.type == BrefType.INDIRECT and not parent.bref.key <= new.key <= parent.last
+        if is_outside or any(new.key in taken or taken.key in new for taken in live_ranges(parent)):
+            raise ValueError(f"key {new.key:#x} is taken, or belongs to another block; call lookup before {operation}")
 
 
 def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None:

@@ -10,7 +10,7 @@ from icontract import ViolationError
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_cluster.reference.arguments import bind, locks_exclusively
+from hammer2_cluster.reference.arguments import bind, check_key_is_free, locks_exclusively
 from hammer2_cluster.reference.contents import Version, data_in
 from hammer2_cluster.reference.operations import WRITING, snapshot
 from hammer2_cluster.reference.status import Decision, decision_of
@@ -148,6 +148,7 @@ class Lock:
             self._transaction.perform(self._transaction.check_edits)
 
         async def command() -> object:
+            check_key_is_free(operation.__name__, bound.arguments)
             result = operation(*bound.args, **bound.kwargs)
             return await result if inspect.iscoroutine(result) else result
 

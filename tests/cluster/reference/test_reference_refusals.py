@@ -134,3 +134,26 @@ def test_a_cluster_and_its_locks_cannot_be_copied(cluster, duplicate):
     for running in (cluster, cluster.lock()):
         with pytest.raises(TypeError, match="cannot be copied or pickled"):
             duplicate(running)
+
+
+@pytest.mark.parametrize("entries", [1, 12], ids=["in the inode", "in an indirect block"])
+@pytest.mark.parametrize("operation", [op.create, op.rename])
+def test_a_taken_key_is_refused_and_leaves_the_cluster_usable(operation, entries):
+    with ReferenceCluster() as cluster:
+        with cluster.lock_directory() as directory:
+            for number in range(entries):
+                directory.create(b"%d" % number, b"x")
+        cluster.restart()  # the entries are now only on the disks
+        file = cluster.lock()
+        parent = file.call(op.parent, file.cluster)
+        file.call(op.delete, parent, file.cluster, 0)
+        arguments = {
+            op.create: (None, parent, None, op.dirhash(b"0"), 0, op.BrefType.INODE, op.INODE_BYTES, 0),
+            op.rename: (parent, file.cluster, 0, (op.dirhash(b"0"), 0)),
+        }
+        with pytest.raises(ValueError, match="call lookup before"):
+            file.call(operation, *arguments[operation])
+        assert cluster.leaks() == []
+        with cluster.lock() as file:
+            file.modify(b"new")
+        assert cluster.nodes[0].data == b"new"
