@@ -28,6 +28,30 @@ def present_name(module: str) -> str:
     return ALIASES.get(module) or ALIASES.get(name, name)
 
 
+def _complete_old_names() -> None:
+    """Give every loaded module its old names, in ``sys.modules`` and in its package.
+
+    A released program may rely on one import to load other modules, and then reach them without importing them.
+    """
+    old_children: dict[str, set[str]] = {}
+    for name in [*ALIASES, *(name for name in list(sys.modules) if name.startswith("hammer2_"))]:
+        parent, _, leaf = name.rpartition(".")
+        old_children.setdefault(parent, set()).add(leaf)
+
+    def complete(name: str) -> None:
+        present = present_name(name)
+        for leaf in old_children.get(present, ()):
+            child = f"{name}.{leaf}"
+            module = sys.modules.get(present_name(child))
+            if module is not None:
+                sys.modules.setdefault(child, module)
+                vars(sys.modules[present]).setdefault(leaf, module)
+                complete(child)
+
+    for package in {name.partition(".")[0] for name in ALIASES}:
+        complete(package)
+
+
 class _NamesLoader(SourceFileLoader):
     """Loads a module, and adds its released names."""
 
@@ -66,6 +90,7 @@ class _AliasImporter:
 
     def exec_module(self, module: ModuleType) -> None:
         sys.modules[module.__name__] = import_module(present_name(module.__name__))
+        _complete_old_names()
 
     def get_code(self, fullname: str) -> CodeType:
         """Return the code that ``python -m OLD_NAME`` runs."""

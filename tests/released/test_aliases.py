@@ -22,6 +22,16 @@ def test_an_old_path_is_the_same_module_as_the_new_one():
         assert sys.modules[old].__spec__.name == new
 
 
+@pytest.mark.slow
+def test_an_old_import_still_gives_access_to_the_modules_that_it_loads():
+    program = """
+import sys, hammer2_cluster.service
+print(sys.modules["hammer2_cluster.decision.resolve"].__name__, hammer2_cluster.replication.engine.__name__)
+"""
+    printed = subprocess.check_output([sys.executable, "-c", program], text=True)
+    assert printed.split() == ["hammer2_cluster.original.resolve", "hammer2_cluster.store.replication.engine"]
+
+
 def test_an_old_pickle_loads():
     assert pickle.loads(b"chammer2_cluster.objects\nCluster\n.") is Cluster  # noqa: S301 - a literal
 
