@@ -2,8 +2,6 @@
 
 import inspect
 import random
-from contextlib import contextmanager
-from functools import partial
 
 import pytest
 from icontract import ViolationError
@@ -16,11 +14,11 @@ from hammer2_cluster.original.contracts import Kind, Waiving, descriptions, ensu
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Inode, Pfs
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference.operations import OPERATIONS
-from hammer2_proofs.engines.mutation.injection import rewritten, with_source
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import cases
 from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType, Resolve
+from tests.support.bug_kit import Bug
 
 
 class Obedient:
@@ -87,13 +85,8 @@ def call(on, operation, *arguments):
     return on.run(result) if inspect.iscoroutine(result) else result
 
 
-@contextmanager
 def bug(module, name, old, new):
-    """Edit the body of a function, and keep its contracts."""
-    checked = getattr(module, name)
-    with with_source(module, name, partial(rewritten, old=old, new=new)):
-        setattr(module, name, checked)
-        yield
+    return Bug(f"{module.__name__}:{name}", old, new).injected()
 
 
 HALF_IS_A_QUORUM = resolve, "quorum", "pfs_nmasters // 2 + 1", "(pfs_nmasters + 1) // 2"

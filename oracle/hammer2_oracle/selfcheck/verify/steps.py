@@ -122,7 +122,7 @@ STEPS: tuple[Step, ...] = (
         _module("original.interleavings"),
         90,
         Kind.EXPLORED,
-        "Lock, modify, fail, resync: every order; commit and copy modelled",
+        "Fixed points of lock, modify and fail; commit and copy modelled",
     ),
     Step(
         "collect-interleavings",

@@ -124,6 +124,7 @@ def _random_runs(factory: Factory, masters: int, runs: int, seed: int) -> Counte
         found = error
     else:
         return counts + latest.counts
+    found.__notes__ = []  # Hypothesis's list of its draws would bury the program
     failure = latest.shortened_error() or found
     failure.add_note(f"Reproduce with: seed={seed}")
     raise failure

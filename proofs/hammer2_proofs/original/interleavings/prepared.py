@@ -49,6 +49,16 @@ _WRITE: Final = _client("lock", "modify")
 _STALE: Final = _missed_by_master_0(_WRITE)
 _TWO_ENTRIES: Final = _client("lock_directory") + _client("create", entries=2) + _client("unlock")
 _NEW_NAMES: Final = _client("lock_directory", "rename") + _client("delete", "create", entries=1)
+_STALE_SOFT_SLAVE: Final = _nodes("fail", 2) + _WRITE + _client("unlock") + _nodes("resync", 1) + _nodes("reconnect", 2)
+_ORPHANED_COPY: Final = (
+    _WRITE
+    + _nodes("fail", 1, 2, during="blocks")
+    + _client("unlock")
+    + _nodes("reconnect", 1)
+    + _nodes("resync", 1, halfway=True)
+    + _nodes("fail", 0)
+    + _nodes("reconnect", 2)
+)
 
 BASIC: Final = (
     Prepared("a stale master", _STALE, Bounds(phases=())),
@@ -58,8 +68,10 @@ BASIC: Final = (
 PREPARED: Final = (
     *BASIC,
     Prepared("a half-done copy", _STALE + _nodes("resync", 0, halfway=True)),
+    Prepared("a half-done copy that has lost its source", _ORPHANED_COPY),
     Prepared("a write on three of four masters", _nodes("fail", 0) + _WRITE, Bounds(masters=4, clients=1)),
     Prepared("a stale master and a stale slave", _STALE, Bounds(slaves=1, clients=1, phases=())),
+    Prepared("two soft slaves that differ", _STALE_SOFT_SLAVE, Bounds(masters=1, soft_slaves=2, clients=1, phases=())),
     Prepared("a restart after a write on a minority", (*_only_on_master_0(_WRITE), Step.of("restart"))),
     Prepared("a master with stale entries", _TWO_ENTRIES + _missed_by_master_0(_NEW_NAMES)),
     Prepared("a master with lost entries", _TWO_ENTRIES + _lost(_NEW_NAMES)),

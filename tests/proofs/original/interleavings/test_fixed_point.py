@@ -60,7 +60,7 @@ def test_the_last_line_of_a_failure_reproduces_it():
 @pytest.mark.parametrize(
     ("function", "right", "wrong", "invariant"),
     [
-        ("Model._commit", ">= self._majority", ">= 1", "every_majority_has_the_last_write"),
+        ("Model._commit", "self._majority", "1", "every_majority_has_the_last_write"),
         ("Model._recover", "max(disks).stamp", "min(disks).stamp", "every_majority_has_the_last_write"),
         ("Model.resync", "if not halfway:", "if False:", "every_state_can_heal"),
         ("Model._begin_copy", "focus.stamp", "state.nodes[node].disk.stamp", "every_majority|a_resynchronized"),
@@ -78,7 +78,7 @@ def test_a_bug_in_the_models_replication_is_found(function, right, wrong, invari
         ("modifying:copy_edited", "edited.extent()", "edited.extent() - 1"),
         ("modifying:copy_edited", "edited.extent()", "edited.bytes"),
         ("membership:release", "refs - locked", "refs - locked - 1"),
-        ("membership:writable", " & WRITABLE_TYPES", ""),
+        ("membership:writable", "WRITABLE_TYPES", "HARD_TYPES"),
         ("membership:refusal", "cluster.flags & granted", "cluster.flags & ClusterFlag.MSYNCED"),
         ("topology:detach", "chain.parent is not None", "False"),
         ("data:load_async", "another is not None", "False"),
@@ -122,8 +122,9 @@ def test_another_readers_error_excuses_a_refusal_but_no_other_does():
     check_short_runs(world, depth=2)
     bug = Bug(
         f"{MODEL}.client:Client._find_file",
-        "first_key = ",
-        "self._expect_success(flags & Lookup.NOLOCK, self.directory); first_key = ",
+        "first_key = FILE_KEY - 1 if route is LockRoute.SCAN else FILE_KEY",
+        "self._expect_success(flags & Lookup.NOLOCK, self.directory); "
+        "first_key = FILE_KEY - 1 if route is LockRoute.SCAN else FILE_KEY",
     )
     with bug.injected(), pytest.raises(Counterexample, match="a_sound_quorum_serves_every_request"):
         check_short_runs(world, depth=1)

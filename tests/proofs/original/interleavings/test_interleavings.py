@@ -10,7 +10,7 @@ from hammer2_cluster.reference import KernelAssert
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, search
 from hammer2_proofs.original.interleavings.prepared import PREPARED
-from tests.support.bug_kit import HALF_IS_A_QUORUM, RESYNC_KEEPS_A_NEWER_ELEMENT
+from tests.support.bug_kit import HALF_IS_A_QUORUM, RESYNC_KEEPS_A_NEWER_ELEMENT, Bug
 
 TWO_FAULTS = Bounds(faults=2, phases=())
 
@@ -175,13 +175,30 @@ def test_the_prepared_states_are_as_their_names_say():
             disks = map(machine.cluster.entries, range(len(machine.cluster.nodes)))
             return [node for node, entries in enumerate(disks) if entries[b"file"] or b"e2" in entries]
 
-    assert list(map(written_nodes, PREPARED)) == [[1, 2], [0], [0], [1, 2], [], [1, 2], [0], [1, 2], [0]]
+    assert list(map(written_nodes, PREPARED)) == [[1, 2], [0], [0], [1, 2], [0], [], [1, 2], [0, 1], [0], [1, 2], [0]]
 
 
 @pytest.mark.slow
-def test_a_resync_that_keeps_a_lost_write_is_found_from_a_prepared_state():
-    with RESYNC_KEEPS_A_NEWER_ELEMENT.injected():
-        assert any("is violated" in prepared.search(depth=0).error for prepared in PREPARED)
+@pytest.mark.parametrize(
+    "bug",
+    [
+        RESYNC_KEEPS_A_NEWER_ELEMENT,
+        Bug(
+            "hammer2_cluster.original.resolve:choose",
+            "takes_over = outranks(slot, focus_tid, error)",
+            "takes_over = outranks(slot, 0, error)",
+        ),
+        Bug(
+            "hammer2_cluster.store.replication.opening:Opener._has_unfinished_write",
+            "bool(chain.flags & CHAIN_FLUSH_MASK)",
+            "chain.flags & CHAIN_FLUSH_MASK == CHAIN_FLUSH_MASK",
+        ),
+    ],
+    ids=["a resync keeps a lost write", "a stale soft slave is the focus", "a half-done copy is committed"],
+)
+def test_a_bug_is_found_from_a_prepared_state(bug):
+    with bug.injected():
+        assert any("is violated" in prepared.search(depth=1).error for prepared in PREPARED)
 
 
 @pytest.mark.slow
