@@ -13,7 +13,7 @@ from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.resync import CHECKPOINT_EVERY
+from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY
 from hammer2_cluster.store.service import Service
 from hammer2_spec.vocabulary import PfsType
 

@@ -24,7 +24,7 @@ from hammer2_cluster.store.device.device import DisconnectedError
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.directory import NotFoundError, UnavailableError
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.service import Service
 from hammer2_spec.store.protocol import state
 from hammer2_spec.vocabulary import PfsType

@@ -188,7 +188,7 @@ BUGS = {
         "spec/hammer2_spec/store/protocol/state.py", "m.masters // 2 + 1", "m.masters // 2", first_run(3), "broken"
     ),
     "schedules": Bug(
-        "impl/hammer2_cluster/store/replication/numbering.py",
+        "impl/hammer2_cluster/store/replication/state/numbering.py",
         "tids[client.prior_tid] + 1",
         "tids[client.prior_tid]",
         narrowed(
@@ -234,7 +234,7 @@ BUGS = {
         "still fails with the repair",
     ),
     "tests": Bug(
-        "impl/hammer2_cluster/store/replication/tree_diff.py",
+        "impl/hammer2_cluster/store/replication/disks/tree_diff.py",
         "self.check == entry.check != NO_CHECK",
         "True",
         ["-m", "pytest", "-q", "-m", "claims", "tests/cluster/store/replication/test_resync.py", "-k", "took_the_name"],

@@ -30,7 +30,7 @@ A_MASTER_AHEAD_IS_BELIEVED = Bug(
     "hammer2_cluster.original.resolve:choose", "slot.tid == agreed.tid", "slot.tid >= agreed.tid"
 )
 RESYNC_KEEPS_A_NEWER_ELEMENT = Bug(
-    "hammer2_cluster.store.replication.tree_diff:Found.is_as",
+    "hammer2_cluster.store.replication.disks.tree_diff:Found.is_as",
     "(self.what, self.tid) == (element_of(entry), entry.mirror_tid)",
     "self.what == element_of(entry) and entry.mirror_tid <= self.tid < UNDER_WAY",
 )

@@ -14,13 +14,13 @@ from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.pfs import assemble, find_root
 from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.store.replication.control import Control
-from hammer2_cluster.store.replication.failures import Failures, Point
-from hammer2_cluster.store.replication.resync import CHECKPOINT_EVERY, Resync
-from hammer2_cluster.store.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.session_context import RECOVERIES
-from hammer2_cluster.store.replication.sessions import Session
-from hammer2_cluster.store.replication.tree_diff import elements_at
+from hammer2_cluster.store.replication.disks.tree_diff import elements_at
+from hammer2_cluster.store.replication.failure.failures import Failures, Point
+from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
+from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.store.replication.session.session_context import RECOVERIES
+from hammer2_cluster.store.replication.session.sessions import Session
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.node import QUEUE_LIMIT
 from hammer2_cluster.store.runners.simulated import Simulation

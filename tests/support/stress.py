@@ -17,7 +17,7 @@ from hammer2_cluster.store.files.directory import NotFoundError, UnavailableErro
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.fsck import Kind as ProblemKind
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.runners.threaded import TICK_SECONDS
 from hammer2_cluster.store.service import Service
 from hammer2_spec.vocabulary import PfsType

@@ -10,7 +10,7 @@ from icontract import ViolationError
 
 from hammer2_cluster.original.modifying import PFS_IDENTITY
 from hammer2_cluster.reference.stepping import SteppedEngine
-from hammer2_cluster.store.replication.failures import point_above
+from hammer2_cluster.store.replication.failure.failures import point_above
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.check_codes import matches
 from hammer2_cluster.store.tree.inode_data import TABLE_AT

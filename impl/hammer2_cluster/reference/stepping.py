@@ -16,12 +16,12 @@ from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.store.files.replicas import Copies
-from hammer2_cluster.store.replication.actions import Action
 from hammer2_cluster.store.replication.engine import Client, Engine
-from hammer2_cluster.store.replication.resync import Resync, is_out_of_sync
-from hammer2_cluster.store.replication.snapshot_copy import SnapshotCopy
-from hammer2_cluster.store.replication.sources import Sources
-from hammer2_cluster.store.replication.tree_copy import Progress
+from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync
+from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
+from hammer2_cluster.store.replication.resynchronization.sources import Sources
+from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
+from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.simulated import Stuck
 from hammer2_cluster.store.tree.chain import StoredChain

@@ -20,7 +20,7 @@ from hammer2_cluster.reference.edits import require_modify_before_edits, require
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.store.files.directory import lock_again, must_have_answered, trusted
-from hammer2_cluster.store.replication.sessions import LOST, Unwritten
+from hammer2_cluster.store.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_spec.vocabulary import Lookup
 

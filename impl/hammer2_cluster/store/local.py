@@ -15,8 +15,8 @@ from hammer2_cluster.store.files.pfs import Root, create_pfs, find_root, root_ch
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication._released_writer import BufferedWriter
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.store.replication.restores import Evidence, History, examine
+from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
+from hammer2_cluster.store.replication.failure.restores import Evidence, History, examine
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import StoredChains, at_once
 from hammer2_cluster.store.tree.layout import INDIRECT_RADIX

@@ -13,7 +13,7 @@ from hammer2_cluster.store.device.faults import Fault, FaultyDevice
 from hammer2_cluster.store.device.queued import QueuedDevice
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.replication.engine import GRACE_TICKS, Client, Engine, Result, Served
-from hammer2_cluster.store.replication.resync import sessions_by_epoch
+from hammer2_cluster.store.replication.resynchronization.resync import sessions_by_epoch
 from hammer2_cluster.store.replication.soft import SoftMember
 from hammer2_cluster.store.runners.node import Node
 from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads

@@ -17,11 +17,11 @@ from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.directory import FilesystemError, UnavailableError
 from hammer2_cluster.store.files.pfs import Root
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication import reclaim
-from hammer2_cluster.store.replication.control import STEPS
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.resync import Resync
-from hammer2_cluster.store.replication.sessions import LOST, RECOVERIES
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.resynchronization import reclaim
+from hammer2_cluster.store.replication.resynchronization.resync import Resync
+from hammer2_cluster.store.replication.session.sessions import LOST, RECOVERIES
+from hammer2_cluster.store.replication.state.control import STEPS
 from hammer2_cluster.store.runners.threaded import TICK_SECONDS
 from hammer2_cluster.store.service import Service
 from hammer2_cluster.store.tree.chains import at_once

@@ -10,7 +10,7 @@ from hammer2_cluster.core.errors import (
     TimedOutError,
 )
 from hammer2_cluster.core.errors import FilesystemError as ClusterError
-from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.replication.session.sessions import Unwritten
 
 __all__ = [
     "ClusterError",

@@ -10,11 +10,11 @@ from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.store.device.device import ReadError, WriteError
 from hammer2_cluster.store.files.directory import UnavailableError, with_name
-from hammer2_cluster.store.replication.control import Control
 from hammer2_cluster.store.replication.engine import GRACE_TICKS
-from hammer2_cluster.store.replication.failures import Failures
-from hammer2_cluster.store.replication.opening import Opener
-from hammer2_cluster.store.replication.sessions import Session, Unwritten
+from hammer2_cluster.store.replication.failure.failures import Failures
+from hammer2_cluster.store.replication.session.opening import Opener
+from hammer2_cluster.store.replication.session.sessions import Session, Unwritten
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chain import StoredChain

@@ -27,14 +27,14 @@ from hammer2_cluster.store.files.directory import (
 )
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.pfs import LABEL, Root, find_root, root_chain
-from hammer2_cluster.store.replication.control import Control
-from hammer2_cluster.store.replication.failures import Cause, Failures
-from hammer2_cluster.store.replication.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.store.replication.restores import Evidence, History, examine
-from hammer2_cluster.store.replication.resync import Resync, is_out_of_sync, sessions_by_epoch
-from hammer2_cluster.store.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.session_context import RECOVERIES
-from hammer2_cluster.store.replication.sessions import LOST, Session
+from hammer2_cluster.store.replication.failure.failures import Cause, Failures
+from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
+from hammer2_cluster.store.replication.failure.restores import Evidence, History, examine
+from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
+from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.store.replication.session.session_context import RECOVERIES
+from hammer2_cluster.store.replication.session.sessions import LOST, Session
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.node import Node

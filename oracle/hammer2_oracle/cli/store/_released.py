@@ -28,7 +28,7 @@ from hammer2_cluster.store.files.directory import (
 )
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication import replacements
+from hammer2_cluster.store.replication.failure import replacements
 from hammer2_cluster.store.service import Service
 from hammer2_cluster.store.tree.images import REPLACEMENT, unique_id
 from hammer2_cluster.store.tree.volume_header import BadVolumeError

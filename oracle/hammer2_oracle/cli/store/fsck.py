@@ -17,7 +17,7 @@ from hammer2_cluster.store.device.device import Device, ReadError
 from hammer2_cluster.store.device.frozen_queue import lost_views
 from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.fsck import Kind, damaged_headers, fsck, used_bytes
-from hammer2_cluster.store.replication.comparison import Difference, differences, files_on
+from hammer2_cluster.store.replication.disks.comparison import Difference, differences, files_on
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_oracle.cli.store.directory import Counter, byte_progress, media_in, name_in_json

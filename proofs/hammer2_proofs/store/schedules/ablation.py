@@ -30,7 +30,7 @@ from unittest.mock import patch
 
 import click
 
-from hammer2_cluster.store.replication.control import STEPS
+from hammer2_cluster.store.replication.state.control import STEPS
 from hammer2_proofs.engines.mutation.runner import exit_status, run_mutants
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Coverage, cases

@@ -27,16 +27,16 @@ from xxhash import xxh3_128_digest
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.control import Control
 from hammer2_cluster.store.replication.engine import Served
-from hammer2_cluster.store.replication.failures import Failures
-from hammer2_cluster.store.replication.node_steps import NodeSteps
-from hammer2_cluster.store.replication.resync import Resync
-from hammer2_cluster.store.replication.session_context import SessionContext
-from hammer2_cluster.store.replication.sessions import Session
-from hammer2_cluster.store.replication.tree_copy import Progress
-from hammer2_cluster.store.replication.writer_queue import WriterQueue
-from hammer2_cluster.store.replication.writing import Writer
+from hammer2_cluster.store.replication.failure.failures import Failures
+from hammer2_cluster.store.replication.resynchronization.node_steps import NodeSteps
+from hammer2_cluster.store.replication.resynchronization.resync import Resync
+from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
+from hammer2_cluster.store.replication.session.session_context import SessionContext
+from hammer2_cluster.store.replication.session.sessions import Session
+from hammer2_cluster.store.replication.session.writing import Writer
+from hammer2_cluster.store.replication.state.control import Control
+from hammer2_cluster.store.replication.state.writer_queue import WriterQueue
 from hammer2_cluster.store.runners.front_end import FrontEnd, _Question
 from hammer2_cluster.store.runners.node import Errand, Node, Suspended, _Ending
 from hammer2_cluster.store.runners.nodes import Nodes

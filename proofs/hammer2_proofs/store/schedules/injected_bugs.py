@@ -12,14 +12,15 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication import flushing, numbering, reading
-from hammer2_cluster.store.replication.failures import Failures
-from hammer2_cluster.store.replication.resync import Resync
-from hammer2_cluster.store.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.sessions import Session
-from hammer2_cluster.store.replication.sources import Sources
-from hammer2_cluster.store.replication.tree_copy import TreeCopy
-from hammer2_cluster.store.replication.writing import Writer
+from hammer2_cluster.store.replication.failure.failures import Failures
+from hammer2_cluster.store.replication.resynchronization.resync import Resync
+from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.store.replication.resynchronization.sources import Sources
+from hammer2_cluster.store.replication.resynchronization.tree_copy import TreeCopy
+from hammer2_cluster.store.replication.session import flushing, reading
+from hammer2_cluster.store.replication.session.sessions import Session
+from hammer2_cluster.store.replication.session.writing import Writer
+from hammer2_cluster.store.replication.state import numbering
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree import flush, promises
 from hammer2_proofs.engines.mutation.injection import rewritten, with_source

@@ -26,11 +26,11 @@ from hammer2_cluster.store.files.directory import FilesystemError, lock_again
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.local import LABEL
 from hammer2_cluster.store.replication.engine import Served
-from hammer2_cluster.store.replication.failures import Cause, Failures
-from hammer2_cluster.store.replication.resync import CHECKPOINT_EVERY, Resync
-from hammer2_cluster.store.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.session_context import RECOVERIES
-from hammer2_cluster.store.replication.sessions import LOST, Session, Unwritten
+from hammer2_cluster.store.replication.failure.failures import Cause, Failures
+from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
+from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.store.replication.session.session_context import RECOVERIES
+from hammer2_cluster.store.replication.session.sessions import LOST, Session, Unwritten
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.node import Suspended, suspended
 from hammer2_cluster.store.runners.simulated import Event, Simulation

@@ -20,9 +20,9 @@ from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication import reclaim
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.resync import Resync
+from hammer2_cluster.store.replication.resynchronization import reclaim
+from hammer2_cluster.store.replication.resynchronization.resync import Resync
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.images import unique_id

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 
 import z3
 
-from hammer2_cluster.store.replication.control import STEPS, Control
+from hammer2_cluster.store.replication.state.control import STEPS, Control
 from hammer2_proofs.engines.smt import unbounded, values
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import NotReproduced, Obligation, Read

@@ -445,7 +445,7 @@ def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
 
 def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeypatch):
     monkeypatch.setattr(
-        "hammer2_cluster.store.replication.tree_copy.CheckpointSchedule.is_due", False
+        "hammer2_cluster.store.replication.resynchronization.tree_copy.CheckpointSchedule.is_due", False
     )  # as on a full node
     store.away(2)
     store.put(0, "large", LARGE[:400_000])

@@ -13,7 +13,7 @@ from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.file_data import is_fragmented
 from hammer2_cluster.store.files.filesystem import MAX_SNAPSHOTS
-from hammer2_cluster.store.replication.compaction import compact
+from hammer2_cluster.store.replication.disks.compaction import compact
 from hammer2_cluster.store.service import Service
 from hammer2_cluster.store.tree.free_extents import FreeExtents
 from hammer2_cluster.store.tree.making import open_volume

@@ -16,11 +16,11 @@ from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.file import FileDevice
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.fsck import Kind
-from hammer2_cluster.store.replication import tree_diff
-from hammer2_cluster.store.replication.checkpoint import NAME
-from hammer2_cluster.store.replication.comparison import differences, files_on
-from hammer2_cluster.store.replication.failures import ROOT
-from hammer2_cluster.store.replication.resync import CHECKPOINT_EVERY
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.disks.comparison import differences, files_on
+from hammer2_cluster.store.replication.failure.failures import ROOT
+from hammer2_cluster.store.replication.resynchronization.checkpoint import NAME
+from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.inode_data import TABLE_AT

@@ -8,7 +8,7 @@ from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.device.file import FileDevice
 from hammer2_cluster.store.local import LABEL, Store
-from hammer2_cluster.store.replication.comparison import Difference, differences, files_on
+from hammer2_cluster.store.replication.disks.comparison import Difference, differences, files_on
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType

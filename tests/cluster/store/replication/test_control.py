@@ -2,8 +2,8 @@
 
 import pytest
 
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.control import STEPS, Control, Refused
+from hammer2_cluster.store.replication.state.actions import Action
+from hammer2_cluster.store.replication.state.control import STEPS, Control, Refused
 from hammer2_spec.store.protocol.state import Phase
 
 

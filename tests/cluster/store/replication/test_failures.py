@@ -17,11 +17,11 @@ from hammer2_cluster.store.files.directory import NotFoundError, UnavailableErro
 from hammer2_cluster.store.files.fsck import Kind as ProblemKind
 from hammer2_cluster.store.files.pfs import create_pfs
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication import tree_diff
-from hammer2_cluster.store.replication.failures import ROOT, Cause, common, point_above
-from hammer2_cluster.store.replication.reclaim import snapshots_on
-from hammer2_cluster.store.replication.resync import Interrupted, Progress
-from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.failure.failures import ROOT, Cause, common, point_above
+from hammer2_cluster.store.replication.resynchronization.reclaim import snapshots_on
+from hammer2_cluster.store.replication.resynchronization.resync import Interrupted, Progress
+from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.runners.node import Suspended, suspended
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import at_once

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from hammer2_cluster.core.retry import Cancelled
-from hammer2_cluster.store.replication.resync import Interrupted, Resync
+from hammer2_cluster.store.replication.resynchronization.resync import Interrupted, Resync
 from hammer2_cluster.store.tree.volume import Volume
 from tests.support.cluster_kit import Cluster
 

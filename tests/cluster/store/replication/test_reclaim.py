@@ -11,10 +11,15 @@ from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.device.queued import QueuedDevice
 from hammer2_cluster.store.files.pfs import make_root
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.reclaim import durable_roots, oldest_to_spare, remove_snapshot, snapshots_on
-from hammer2_cluster.store.replication.resync import CHECKPOINT_EVERY
-from hammer2_cluster.store.replication.resync_worker import ATTEMPTS
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.resynchronization.reclaim import (
+    durable_roots,
+    oldest_to_spare,
+    remove_snapshot,
+    snapshots_on,
+)
+from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY
+from hammer2_cluster.store.replication.resynchronization.resync_worker import ATTEMPTS
 from hammer2_cluster.store.runners.simulated import Event
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.making import open_volume

@@ -14,9 +14,9 @@ from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.directory import UnavailableError
 from hammer2_cluster.store.files.pfs import roots_of
-from hammer2_cluster.store.replication import tree_diff
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.replacements import OLD_MEDIUM, Successors, recorded, to_record
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded, to_record
 from hammer2_cluster.store.service import Service
 from hammer2_cluster.store.tree import lookup
 from hammer2_cluster.store.tree.chains import at_once

@@ -13,13 +13,18 @@ from hammer2_cluster.store.device.device import DisconnectedError
 from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.directory import UnavailableError
-from hammer2_cluster.store.replication import tree_diff
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.resync import Interrupted, Progress, is_out_of_sync, sessions_by_epoch
-from hammer2_cluster.store.replication.resync_worker import ATTEMPTS, SynchronizationThread
-from hammer2_cluster.store.replication.scrub import scrub
-from hammer2_cluster.store.replication.sessions import RECOVERIES
-from hammer2_cluster.store.replication.tree_diff import elements_at
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.disks.scrub import scrub
+from hammer2_cluster.store.replication.disks.tree_diff import elements_at
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.resynchronization.resync import (
+    Interrupted,
+    Progress,
+    is_out_of_sync,
+    sessions_by_epoch,
+)
+from hammer2_cluster.store.replication.resynchronization.resync_worker import ATTEMPTS, SynchronizationThread
+from hammer2_cluster.store.replication.session.sessions import RECOVERIES
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import at_once

@@ -13,10 +13,10 @@ from hammer2_cluster.core.retry import WAIT, Cancelled, fail_after
 from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_cluster.store.files.directory import NoSpaceError, NotFoundError, UnavailableError
 from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication import turn_taking
-from hammer2_cluster.store.replication.failures import ROOT, Cause, common
-from hammer2_cluster.store.replication.resync import is_out_of_sync
-from hammer2_cluster.store.replication.sessions import LOST, OPENING, RECOVERIES, Unwritten
+from hammer2_cluster.store.replication.failure.failures import ROOT, Cause, common
+from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
+from hammer2_cluster.store.replication.session import turn_taking
+from hammer2_cluster.store.replication.session.sessions import LOST, OPENING, RECOVERIES, Unwritten
 from hammer2_cluster.store.runners.node import Suspended, suspended
 from hammer2_cluster.store.runners.simulated import Event
 from hammer2_cluster.store.tree.chains import at_once

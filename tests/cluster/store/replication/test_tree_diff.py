@@ -7,8 +7,8 @@ import pytest
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.device.device import FullError, ReadError, WriteError
 from hammer2_cluster.store.device.faults import Fault, Kind
-from hammer2_cluster.store.replication import tree_diff
-from hammer2_cluster.store.replication.tree_diff import Path
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.disks.tree_diff import Path
 from hammer2_cluster.store.tree import lookup
 from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry
 from hammer2_cluster.store.tree.chain import StoredChain

@@ -8,7 +8,7 @@ from hammer2_cluster.store.device.device import ReadError
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.directory import UnavailableError
-from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.layout import PROMISE_OFFSET
 from hammer2_cluster.store.tree.promises import begin_epoch, read_promise, write_promise

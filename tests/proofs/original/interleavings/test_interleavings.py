@@ -76,7 +76,7 @@ def test_a_commit_of_unknown_outcome_may_appear_after_a_reader_has_missed_it():
 
 def test_only_a_lock_may_keep_a_reconnected_node_from_voting(monkeypatch):
     run("lock_directory 1 yes; fail 2; reconnect 2; resync 2 yes; fail 2; reconnect 2")
-    monkeypatch.setattr("hammer2_cluster.store.replication.failures.Failures.returned", lambda *_: None)
+    monkeypatch.setattr("hammer2_cluster.store.replication.failure.failures.Failures.returned", lambda *_: None)
     with pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"):
         run("fail 2; reconnect 2", recovers=False)
 
@@ -97,7 +97,7 @@ async def succeeds(*_):
             "fail 0; lock 1; unlock 1; reconnect 0",
             "a_resynchronized",
         ),
-        ("store.replication.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
+        ("store.replication.state.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
         ("store.tree.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),
     ],
 )
@@ -189,7 +189,7 @@ def test_the_prepared_states_are_as_their_names_say():
             "takes_over = outranks(slot, 0, error)",
         ),
         Bug(
-            "hammer2_cluster.store.replication.opening:Opener._has_unfinished_write",
+            "hammer2_cluster.store.replication.session.opening:Opener._has_unfinished_write",
             "bool(chain.flags & CHAIN_FLUSH_MASK)",
             "chain.flags & CHAIN_FLUSH_MASK == CHAIN_FLUSH_MASK",
         ),

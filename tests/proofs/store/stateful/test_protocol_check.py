@@ -2,8 +2,8 @@
 
 import pytest
 
-from hammer2_cluster.store.replication import replacements
-from hammer2_cluster.store.replication.barrier import Barrier
+from hammer2_cluster.store.replication.failure import replacements
+from hammer2_cluster.store.replication.session.barrier import Barrier
 from hammer2_cluster.store.tree import making, promises
 from hammer2_proofs.store.schedules.injected_bugs import edited
 from hammer2_proofs.store.stateful.checks.protocol import Committed, Flushed, PageRun, Promised

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.store.protocol.ablations import load
 from hammer2_proofs.store.survival.ablations import MECHANISMS, edited

@@ -3,7 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.store.replication import reclaim
+from hammer2_cluster.store.replication.resynchronization import reclaim
 from hammer2_cluster.store.tree import making
 from hammer2_cluster.store.tree.volume_header import Generations
 from hammer2_proofs.store.schedules.injected_bugs import edited

@@ -30,10 +30,10 @@ from hammer2_cluster.store.device.response_times import slow_nodes
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.files.voted import Vote, VotedReader
+from hammer2_cluster.store.replication.disks.scrub import Verified, scrub
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.reading import vote_on_root
-from hammer2_cluster.store.replication.scrub import Verified, scrub
-from hammer2_cluster.store.replication.sessions import Unwritten
+from hammer2_cluster.store.replication.session.reading import vote_on_root
+from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.lineage import last_write
 from hammer2_cluster.store.tree.members import members_of

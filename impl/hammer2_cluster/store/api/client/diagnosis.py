@@ -10,7 +10,7 @@ from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.device.device import DeviceError, is_lock_lost, is_write_fault
 from hammer2_cluster.store.files.directory import about, with_name
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failures import Cause, DisabledError
+from hammer2_cluster.store.replication.failure.failures import Cause, DisabledError
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.protocol.state import majority

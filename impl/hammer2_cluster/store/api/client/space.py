@@ -12,7 +12,7 @@ from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.errors import ClusterError, NoSpaceError
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.file_data import is_fragmented
-from hammer2_cluster.store.replication.compaction import compact
+from hammer2_cluster.store.replication.disks.compaction import compact
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError
 

@@ -14,8 +14,8 @@ from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.fsck import fsck
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication import checkpoint
-from hammer2_cluster.store.replication.comparison import differences, files_on
+from hammer2_cluster.store.replication.disks.comparison import differences, files_on
+from hammer2_cluster.store.replication.resynchronization import checkpoint
 from hammer2_cluster.store.tree.chains import at_once, dirhash
 from hammer2_cluster.store.tree.volume_header import BadVolumeError
 

@@ -26,10 +26,10 @@ from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
 from hammer2_cluster.store.device.frozen_queue import lost_views
 from hammer2_cluster.store.files.directory import about, printable, shown
 from hammer2_cluster.store.files.view import View
+from hammer2_cluster.store.replication.disks.scrub import Verified, is_damaged, recount
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failures import ROOT, Cause
-from hammer2_cluster.store.replication.resync import is_out_of_sync
-from hammer2_cluster.store.replication.scrub import Verified, is_damaged, recount
+from hammer2_cluster.store.replication.failure.failures import ROOT, Cause
+from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES

@@ -16,7 +16,7 @@ from hammer2_cluster.store.files.pfs import LABEL, Root
 from hammer2_cluster.store.files.replicas import Copies, identity, leading
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.local import NodeStatus, Store, labels_in
-from hammer2_cluster.store.replication.restores import Evidence
+from hammer2_cluster.store.replication.failure.restores import Evidence
 from hammer2_cluster.store.tree.chains import at_once, dirhash
 from hammer2_cluster.store.tree.images import unique_id
 from hammer2_cluster.store.tree.inode_data import InodeData

@@ -10,8 +10,8 @@ from collections.abc import Callable, Collection
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.state.actions import Action
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.lineage import last_write
 from hammer2_cluster.store.tree.promises import EPOCH_BITS

@@ -9,7 +9,7 @@ from collections.abc import Hashable
 from typing import Final
 
 from hammer2_cluster.store.files import file_data
-from hammer2_cluster.store.replication.tree_diff import UNDER_WAY
+from hammer2_cluster.store.replication.disks.tree_diff import UNDER_WAY
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Block, Version

@@ -25,7 +25,7 @@ from hammer2_cluster.store.api.errors import (
     UnknownOutcomeError,
 )
 from hammer2_cluster.store.api.storage.directory import Directory
-from hammer2_cluster.store.replication.failures import Cause
+from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_proofs.store.stateful.checks.groups import check_group, have_room_for_group
 from hammer2_proofs.store.stateful.model import READ, Change, require
 from hammer2_proofs.store.stateful.rules.clients import CLIENTS, Clients

@@ -16,7 +16,7 @@ import msgspec
 from hammer2_cluster.store.device.crash import Write
 from hammer2_cluster.store.device.faults import Fault
 from hammer2_cluster.store.network import messages
-from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_proofs.store.stateful.model import Change
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version
 from hammer2_proofs.store.stateful.simulator.scheduler import Scheduler

@@ -19,8 +19,8 @@ MAX_VIEWS: Final = "store.network.views.MAX_VIEWS"
 SMALL_VALUES: Final[Mapping[str, tuple[float, ...]]] = {
     "store.files.file_data.RUN_BLOCKS": (1, 2),
     "store.tree.volume.WRITE_BEHIND_BYTES": (0, 1 << 16),
-    "store.replication.resync.CHECKPOINT_EVERY": (1, 2, 3),
-    "store.replication.tree_diff.MAX_AT_ONCE": (2, 3),
+    "store.replication.resynchronization.resync.CHECKPOINT_EVERY": (1, 2, 3),
+    "store.replication.disks.tree_diff.MAX_AT_ONCE": (2, 3),
     QUEUE_BYTES: (1 << 12, 1 << 15, 1 << 17),
     "store.device.queued.CACHE_BYTES": (1 << 12, 1 << 17),
     "store.device.queued.BATCH_BYTES": (1 << 12, 1 << 15),

@@ -17,7 +17,7 @@ from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.errors import ClusterError
-from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_proofs.store.stateful.model import Change, Model, require
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version, newest_on
 from hammer2_proofs.store.stateful.simulator.contents import SIZE, aged_images, first_contents, first_images, records

@@ -6,12 +6,13 @@ from typing import Final
 
 from hammer2_cluster.store.files.catalog import RECORDS
 from hammer2_cluster.store.files.replicas import Copies, leading
-from hammer2_cluster.store.replication import checkpoint, tree_diff
-from hammer2_cluster.store.replication.failures import overlap
-from hammer2_cluster.store.replication.moved_blocks import MovedBlocks
-from hammer2_cluster.store.replication.node_steps import Interrupted, NodeSteps
-from hammer2_cluster.store.replication.sources import Sources
-from hammer2_cluster.store.replication.tree_diff import Found, Path
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.disks.tree_diff import Found, Path
+from hammer2_cluster.store.replication.failure.failures import overlap
+from hammer2_cluster.store.replication.resynchronization import checkpoint
+from hammer2_cluster.store.replication.resynchronization.moved_blocks import MovedBlocks
+from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.store.replication.resynchronization.sources import Sources
 from hammer2_spec.vocabulary import BrefType
 
 

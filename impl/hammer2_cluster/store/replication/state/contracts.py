@@ -4,7 +4,7 @@ They count votes without the protocol's own helpers, and stay true whatever othe
 """
 
 from hammer2_cluster.core import slow_contracts
-from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.volume import Volume
 
 

@@ -15,8 +15,8 @@ from hammer2_cluster.original.lookups import lookup_done
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.store.files.directory import create_inode, lock_again, remove_key
-from hammer2_cluster.store.replication import tree_diff
-from hammer2_cluster.store.replication.control import Control
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.store.tree.volume import Volume

@@ -15,15 +15,16 @@ from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.files.directory import FilesystemError, UnavailableError
-from hammer2_cluster.store.replication import flushing, reading, replacements
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.contracts import is_durable, is_promised
-from hammer2_cluster.store.replication.control import Control
-from hammer2_cluster.store.replication.failures import Failures
-from hammer2_cluster.store.replication.opening import Opener
-from hammer2_cluster.store.replication.session_context import SessionContext
-from hammer2_cluster.store.replication.turn_taking import turn
-from hammer2_cluster.store.replication.writing import WriteKind, Writer
+from hammer2_cluster.store.replication.failure import replacements
+from hammer2_cluster.store.replication.failure.failures import Failures
+from hammer2_cluster.store.replication.session import flushing, reading
+from hammer2_cluster.store.replication.session.opening import Opener
+from hammer2_cluster.store.replication.session.session_context import SessionContext
+from hammer2_cluster.store.replication.session.turn_taking import turn
+from hammer2_cluster.store.replication.session.writing import WriteKind, Writer
+from hammer2_cluster.store.replication.state.actions import Action
+from hammer2_cluster.store.replication.state.contracts import is_durable, is_promised
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.node import Fenced
 from hammer2_cluster.store.tree.write_digest import NOTHING, Journal

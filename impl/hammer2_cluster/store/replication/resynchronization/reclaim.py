@@ -11,10 +11,11 @@ from hammer2_cluster.store.device.queued import queue_of
 from hammer2_cluster.store.files.catalog import Catalog, Snapshot
 from hammer2_cluster.store.files.pfs import Root, remove_pfs, roots_of
 from hammer2_cluster.store.files.replicas import Replicas, leading, super_root_entry
-from hammer2_cluster.store.replication import checkpoint, tree_diff
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.node_steps import NodeSteps, Restart, RestartPass
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.resynchronization import checkpoint
+from hammer2_cluster.store.replication.resynchronization.node_steps import NodeSteps, Restart, RestartPass
+from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import StoredChains

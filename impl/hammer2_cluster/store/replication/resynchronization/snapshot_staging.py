@@ -7,10 +7,10 @@ from hammer2_cluster.store.device.device import ReadError
 from hammer2_cluster.store.files.catalog import Snapshot, read_catalog
 from hammer2_cluster.store.files.directory import DamagedError, shown
 from hammer2_cluster.store.files.replicas import Copies, leading, with_lenders
-from hammer2_cluster.store.replication.node_steps import Interrupted, NodeSteps
-from hammer2_cluster.store.replication.reclaim import Reclaimer
-from hammer2_cluster.store.replication.snapshot_copy import SnapshotCopy
-from hammer2_cluster.store.replication.sources import Sources
+from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.store.replication.resynchronization.reclaim import Reclaimer
+from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
+from hammer2_cluster.store.replication.resynchronization.sources import Sources
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
 

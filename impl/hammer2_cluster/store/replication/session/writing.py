@@ -7,10 +7,10 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.core.errors import QuorumLostError
-from hammer2_cluster.store.replication import flushing
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.session_context import SessionContext
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.session import flushing
+from hammer2_cluster.store.replication.session.session_context import SessionContext
+from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.tree.promises import EPOCH_BITS
 from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.store.protocol.state import Phase, majority

@@ -6,10 +6,10 @@ from typing import Final
 
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.store.device.device import WriteError
-from hammer2_cluster.store.replication import flushing
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.session_context import SessionContext
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.session import flushing
+from hammer2_cluster.store.replication.session.session_context import SessionContext
+from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.promises import write_promise

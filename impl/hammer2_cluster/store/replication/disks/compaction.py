@@ -11,7 +11,7 @@ from typing import Final
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.files.file_data import is_fragmented
 from hammer2_cluster.store.files.replicas import super_root_entry
-from hammer2_cluster.store.replication.tree_diff import content_of
+from hammer2_cluster.store.replication.disks.tree_diff import content_of
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.check_codes import check_code

@@ -13,7 +13,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.store.files.directory import DamagedError
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
-from hammer2_cluster.store.replication import tree_diff
+from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, pack
 from hammer2_cluster.store.tree.check_codes import check_code
 from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct

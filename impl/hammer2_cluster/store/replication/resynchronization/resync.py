@@ -14,18 +14,18 @@ from hammer2_cluster.original.objects import Pfs
 from hammer2_cluster.store.device.device import DeviceError, FullError
 from hammer2_cluster.store.files.catalog import read_catalog
 from hammer2_cluster.store.files.replicas import Copies, leading, with_lenders
-from hammer2_cluster.store.replication import checkpoint
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.contracts import is_confirmed
-from hammer2_cluster.store.replication.control import Control
-from hammer2_cluster.store.replication.failures import Cause, Failures, Point
-from hammer2_cluster.store.replication.node_steps import Interrupted, NodeSteps, Restart, RestartPass
-from hammer2_cluster.store.replication.reclaim import Reclaimer
-from hammer2_cluster.store.replication.snapshot_copy import SnapshotCopy
-from hammer2_cluster.store.replication.snapshot_staging import stage_snapshots
-from hammer2_cluster.store.replication.sources import Sources
-from hammer2_cluster.store.replication.tree_copy import CheckpointSchedule, Progress, TreeCopy
-from hammer2_cluster.store.replication.writer_queue import Copying
+from hammer2_cluster.store.replication.failure.failures import Cause, Failures, Point
+from hammer2_cluster.store.replication.resynchronization import checkpoint
+from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
+from hammer2_cluster.store.replication.resynchronization.reclaim import Reclaimer
+from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
+from hammer2_cluster.store.replication.resynchronization.snapshot_staging import stage_snapshots
+from hammer2_cluster.store.replication.resynchronization.sources import Sources
+from hammer2_cluster.store.replication.resynchronization.tree_copy import CheckpointSchedule, Progress, TreeCopy
+from hammer2_cluster.store.replication.state.actions import Action
+from hammer2_cluster.store.replication.state.contracts import is_confirmed
+from hammer2_cluster.store.replication.state.control import Control
+from hammer2_cluster.store.replication.state.writer_queue import Copying
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry

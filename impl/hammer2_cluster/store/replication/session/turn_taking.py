@@ -7,8 +7,8 @@ from typing import Final
 
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.retry import Cancelled
-from hammer2_cluster.store.replication.session_context import SessionContext
-from hammer2_cluster.store.replication.writer_queue import Copying, Turn
+from hammer2_cluster.store.replication.session.session_context import SessionContext
+from hammer2_cluster.store.replication.state.writer_queue import Copying, Turn
 from hammer2_spec.store.protocol.state import Phase
 
 OPENING: Final = 3

@@ -18,11 +18,11 @@ from hammer2_cluster.store.device.device import Device, FullError, WriteError
 from hammer2_cluster.store.device.queued import queue_of
 from hammer2_cluster.store.files.directory import UnavailableError, shown
 from hammer2_cluster.store.files.pfs import Root, find_root, make_root, root_chain, roots_of
-from hammer2_cluster.store.replication import replacements
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.control import Control
-from hammer2_cluster.store.replication.replacements import OLD_MEDIUM, Successors
-from hammer2_cluster.store.replication.restores import Evidence
+from hammer2_cluster.store.replication.failure import replacements
+from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors
+from hammer2_cluster.store.replication.failure.restores import Evidence
+from hammer2_cluster.store.replication.state.actions import Action
+from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.node import Suspended, suspended
 from hammer2_cluster.store.runners.nodes import Nodes
 from hammer2_cluster.store.tree.chain import StoredChain

@@ -3,9 +3,9 @@
 from collections.abc import Collection
 
 from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.replication.actions import Action
-from hammer2_cluster.store.replication.failures import Cause
-from hammer2_cluster.store.replication.session_context import SessionContext
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.session.session_context import SessionContext
+from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.tree import flush, lineage
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import dirhash

@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final
 
-from hammer2_cluster.store.replication import numbering
-from hammer2_cluster.store.replication.numbering import Moment
-from hammer2_cluster.store.replication.writer_queue import Turn, WriterQueue
+from hammer2_cluster.store.replication.state import numbering
+from hammer2_cluster.store.replication.state.numbering import Moment
+from hammer2_cluster.store.replication.state.writer_queue import Turn, WriterQueue
 from hammer2_spec.store.protocol.model import INVARIANTS, STORE_ACTIONS
 from hammer2_spec.store.protocol.state import (
     UNLIMITED,

@@ -7,8 +7,8 @@ from typing import Final, TypeVar
 from hammer2_cluster.store.device.device import DisconnectedError, ReadError
 from hammer2_cluster.store.files.directory import with_name
 from hammer2_cluster.store.files.replicas import Block, BlockSearch, Copies, Replicas, super_root_entry
-from hammer2_cluster.store.replication.node_steps import Interrupted, NodeSteps, Restart, RestartPass
-from hammer2_cluster.store.replication.tree_diff import Path
+from hammer2_cluster.store.replication.disks.tree_diff import Path
+from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.protocol.state import majority

@@ -10,7 +10,7 @@ from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from hammer2_cluster.store.device.device import Device, ReadError
-from hammer2_cluster.store.replication.tree_diff import content_of, element_of, entries_below
+from hammer2_cluster.store.replication.disks.tree_diff import content_of, element_of, entries_below
 from hammer2_cluster.store.tree.block_table import BlockTable
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct

@@ -10,8 +10,8 @@ from typing import Final
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.store.files.replicas import Replicas, super_root_entry
-from hammer2_cluster.store.replication import tree_diff
-from hammer2_cluster.store.replication.tree_diff import Path
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.disks.tree_diff import Path
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.inode_data import DIRECTORY, TABLE_AT, InodeData

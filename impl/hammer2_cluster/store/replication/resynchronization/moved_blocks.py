@@ -6,7 +6,7 @@ from typing import Final
 
 from hammer2_cluster.store.device.device import DisconnectedError, ReadError
 from hammer2_cluster.store.files.replicas import Block, Copies, Replicas, identity, super_root_entry
-from hammer2_cluster.store.replication.node_steps import NodeSteps
+from hammer2_cluster.store.replication.resynchronization.node_steps import NodeSteps
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_spec.vocabulary import BrefType
 

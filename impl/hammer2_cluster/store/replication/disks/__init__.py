@@ -1,0 +1,1 @@
+"""Work on the trees of single disks, which takes no step of the protocol."""

@@ -1,0 +1,1 @@
+"""Step 4: failed nodes, and the disks that replace them."""

@@ -1,0 +1,1 @@
+"""Step 5: copy the last version to a node that lacks it."""

@@ -1,0 +1,1 @@
+"""The protocol's state and actions, which every step goes through."""
