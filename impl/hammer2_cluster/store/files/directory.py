@@ -19,9 +19,9 @@ from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.topology import create, delete
 from hammer2_cluster.store.tree.chains import dirhash, own
-from hammer2_cluster.store.tree.inode_data import NAME_MAX, TABLE_AT, InodeData
+from hammer2_cluster.store.tree.inode_data import NAME_MAX, NO_ORIGIN, TABLE_AT, FileId, InodeData
 from hammer2_cluster.store.tree.insertion import NO_SPACE
-from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, INODE_BYTES, BrefType, Error, Lookup
+from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, INODE_BYTES, BrefType, ChainFlag, Error, Lookup
 
 
 def check_name(name: bytes) -> None:
@@ -84,6 +84,16 @@ def check(error: int | None, cluster: Cluster) -> None:
 def inode_of(cluster: Cluster) -> InodeData:
     """Return the fields of an inode. Raises UnavailableError."""
     return InodeData.read(deref(rdata(trusted(cluster)).data))
+
+
+def next_version_of(cluster: Cluster) -> InodeData:
+    """Return the fields of a file's inode, for a change that keeps some of its blocks. Raises UnavailableError."""
+    inode = inode_of(cluster)
+    focus = deref(cluster.focus)
+    is_new = focus.flags & ChainFlag.MODIFIED  # it has no tid yet, and no other version has its blocks
+    if inode.origin == NO_ORIGIN and not is_new:
+        inode.origin = FileId(focus.bref.key, focus.bref.mirror_tid)
+    return inode
 
 
 async def lock_again(on: Runner, cluster: Cluster, flags: int) -> Cluster:

@@ -23,6 +23,7 @@ from hammer2_cluster.store.files.directory import (
     inode_of,
     lock_again,
     must_have_answered,
+    next_version_of,
     remove_key,
     trusted,
 )
@@ -188,7 +189,7 @@ async def _append_at(chains: ChainLayer, inode: Chain, offset: int, run: Sequenc
 
 async def overwrite(on: Runner, cluster: Cluster, offset: int, piece: bytes) -> None:
     """Overwrite part of a file, extending it if needed. Raises NoSpaceError or UnavailableError."""
-    inode = inode_of(cluster)
+    inode = next_version_of(cluster)
     old = deref(rdata(cluster).data)[TABLE_AT : TABLE_AT + min(inode.size, EMBEDDED_BYTES)]
     direct = bool(inode.op_flags & OpFlag.DIRECTDATA)
     inode.size = max(inode.size, offset + len(piece))

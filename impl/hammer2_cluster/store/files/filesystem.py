@@ -33,6 +33,7 @@ from hammer2_cluster.store.files.directory import (
     inode_of,
     lock_again,
     must_have_answered,
+    next_version_of,
     remove_key,
     shown,
     stand_at,
@@ -185,7 +186,7 @@ class Filesystem:
         cparent = await self._lock_root()
         try:
             cluster = await self._open(cparent, old)
-            inode = inode_of(cluster)
+            inode = next_version_of(cluster)
             inode.name = new
             await edit_inode(self._on, cluster, inode)
             check(await delete(self._on, cparent, cluster, 0), cluster)

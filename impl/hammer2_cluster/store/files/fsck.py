@@ -4,7 +4,7 @@ It verifies every check code and every table's order and bounds, and recounts al
 no references is a leak; one with references but no count could be allocated twice.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from enum import Enum
 from typing import Final, NamedTuple
 
@@ -30,6 +30,7 @@ from hammer2_spec.vocabulary import INODE_BYTES, OFF_MASK, SET_COUNT, BrefType
 
 KEY_SPACE_BITS: Final = 64
 _NAME_LEN_AT: Final = 0x080
+Visit = Callable[[Entry, bytes], None]
 
 
 class Kind(Enum):
@@ -136,7 +137,7 @@ def _problems_in(use: _Use, data: bytes) -> list[Problem]:
     return []
 
 
-async def _walk(device: Device, walk: _Walk) -> AsyncIterator[Progress]:
+async def _walk(device: Device, walk: _Walk, visit: Visit) -> AsyncIterator[Progress]:
     """Check every reachable block once."""
     waiting = [_Use(entry, "") for entry in BlockTable(walk.header.sroot, 0, SET_COUNT)]
     blocks = size = 0
@@ -153,6 +154,7 @@ async def _walk(device: Device, walk: _Walk) -> AsyncIterator[Progress]:
             else:
                 problems += _problems_in(use, data)
                 if not problems:
+                    visit(use.entry, data)
                     path = use.path_below(data)
                     waiting.extend(_Use(entry, path) for entry in entries_in(use.entry.type, data))
         yield Progress(blocks, size, problems)
@@ -212,10 +214,11 @@ def _compare(walk: _Walk, counts: bytearray) -> list[Problem]:
     return problems
 
 
-async def fsck(device: Device, confirmed: int = NOTHING_CONFIRMED) -> AsyncIterator[Progress]:
+async def fsck(device: Device, confirmed: int = NOTHING_CONFIRMED, visit: Visit = lambda _entry, _data: None) -> AsyncIterator[Progress]:
     """Check the volume on a device without writing to it, and yield the problems as they are found.
 
     confirmed: the highest tid that any node of the cluster has confirmed.
+    visit: called with each good block.
     """
     try:
         found = await generations(device)
@@ -226,7 +229,7 @@ async def fsck(device: Device, confirmed: int = NOTHING_CONFIRMED) -> AsyncItera
     walk = _Walk(header)
     progress = Progress(0, 0, [Problem(Kind.LOST, header_offset(found.bad[0]), found.doubt)] if found.doubt else [])
     yield progress
-    async for progress in _walk(device, walk):
+    async for progress in _walk(device, walk, visit):
         yield progress
     try:
         problems = _compare(walk, await _counts(device, header))

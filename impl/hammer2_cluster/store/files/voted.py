@@ -11,10 +11,12 @@ from typing import Final, NamedTuple, TypeVar
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.store.files.directory import DamagedError
-from hammer2_cluster.store.files.replicas import Block, Copies, Replicas, identity, leading
+from hammer2_cluster.store.files.replicas import Block, Copies, Replicas, identity, leading, without_outvoted
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.inode_data import FileId
 from hammer2_cluster.store.tree.volume import Volume
+from hammer2_spec.vocabulary import BrefType
 
 Result = TypeVar("Result")
 
@@ -87,16 +89,16 @@ class VotedReplicas(Replicas):
 
     def __init__(self, replicas: Replicas, vote: Vote, slow_nodes: Callable[[], Collection[int]]) -> None:
         """Read as ``replicas`` does. ``slow_nodes`` is asked for each block, since a node may slow down at any time."""
-        super().__init__(replicas.read, replicas.search)
+        super().__init__(replicas.read, replicas.lenders)
         self._vote: Final = vote
         self._slow_nodes: Final = slow_nodes
         self._last: tuple[Copies, bytes | None] = {}, None
         """A file's inode is needed for its name, its size and its content, one after the other."""
 
-    async def content(self, copies: Copies) -> bytes | None:
+    async def content(self, copies: Copies, file: FileId | None = None) -> bytes | None:
         """Return a good copy of a block, or None."""
         if copies is not self._last[0]:
-            self._last = copies, await super().content(copies)
+            self._last = copies, await super().content(copies, file)
         return self._last[1]
 
     async def _choose(self, copies: Copies) -> bytes | None:
@@ -108,6 +110,8 @@ class VotedReplicas(Replicas):
         for node in holders:
             if node in slow and not _has_good_accepted_copy(vote, blocks):
                 blocks[node] = await self.read(node, copies[node])
+        if leading(copies).type == BrefType.DATA:
+            blocks = without_outvoted(blocks)
         source = source_of(vote, holders, slow, blocks)
         return None if source is None else blocks[source].data
 

@@ -5,7 +5,7 @@ Fields whose offsets are known from the original's cluster layer have the same o
 
 import struct
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, OpFlag
 
@@ -28,7 +28,9 @@ _FIELDS: Final = struct.Struct(
     "B"  # 0x051 op_flags
     "14x"
     "Q"  # 0x060 size
-    "24x"
+    "Q"  # 0x068 the key of the origin
+    "Q"  # 0x070 its tid
+    "8x"
     "H"  # 0x080 name_len
     "4x"
     "B"  # 0x086 pfs_nmasters
@@ -40,6 +42,16 @@ _FIELDS: Final = struct.Struct(
     "256s"  # 0x100 filename
 )
 assert _FIELDS.size == TABLE_AT == INODE_BYTES - EMBEDDED_BYTES  # noqa: S101 - the format must match the constants
+
+
+class FileId(NamedTuple):
+    """The key and the mirror_tid of a file's first inode. All versions of the file share it, and no other file does."""
+
+    key: int
+    tid: int
+
+
+NO_ORIGIN: Final = FileId(0, 0)
 
 
 @dataclass(slots=True)
@@ -60,12 +72,15 @@ class InodeData:
     """The filesystem, unique to this PFS on this node."""
     name: bytes = b""
     """The file name, or the label of a PFS root."""
+    origin: FileId = NO_ORIGIN
+    """The file's id, from its first rename or partial write on."""
 
     @classmethod
     def read(cls, data: bytes | bytearray) -> "InodeData":
         """Parse an inode's block."""
-        _, subtype, kind, flags, size, name_len, nmasters, pfs_type, clid, fsid, name = _FIELDS.unpack_from(data)
-        return cls(subtype, kind, flags, size, nmasters, pfs_type, clid, fsid, name[:name_len])
+        fields = _FIELDS.unpack_from(data)
+        _, subtype, kind, flags, size, key, tid, name_len, nmasters, pfs_type, clid, fsid, name = fields
+        return cls(subtype, kind, flags, size, nmasters, pfs_type, clid, fsid, name[:name_len], FileId(key, tid))
 
     def write(self, data: bytearray) -> None:
         """Store the fields in an inode's block, leaving the union unchanged."""
@@ -77,6 +92,7 @@ class InodeData:
             self.type,
             self.op_flags,
             self.size,
+            *self.origin,
             len(self.name),
             self.pfs_nmasters,
             self.pfs_type,

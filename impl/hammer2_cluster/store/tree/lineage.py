@@ -6,7 +6,7 @@ the promise names the last version that the node knows to be committed. Every la
 """
 
 import struct
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -15,7 +15,9 @@ from fastcrc import crc32
 from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.store.device.device import MIN_BLOCK_BYTES, DeviceError
 from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET
+from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import ANY_TID
 
 _RUN: Final = struct.Struct("<QQ")
 """The tids of the first and the last write of a node's latest unbroken run of writes."""
@@ -57,6 +59,32 @@ def last_write(lineage: bytes) -> int:
     return int(max(last for _, last in _RUN.iter_unpack(lineage)))
 
 
+class Version(NamedTuple):
+    """A version of the live PFS."""
+
+    tid: int
+    lineage: bytes
+
+
+def shared_tid(one: Version, other: Version, committed: Iterable[int]) -> int:
+    """Return a tid up to which two versions are known to have the same history, or ANY_TID if they are equal.
+
+    committed: tids from receipts. Every later version descends from those.
+    """
+    if (one.tid | other.tid) & SOFT_WRITE:
+        return 0
+    if last_write(one.lineage) == last_write(other.lineage) != 0:
+        return ANY_TID
+    older, newer = sorted((one, other))
+    ancestors = [newer.tid, *(tid for run in _RUN.iter_unpack(newer.lineage) for tid in run)]
+    shared = [tid for tid in committed if tid <= older.tid]
+    for tid in (older.tid, last_write(older.lineage)):
+        # A session builds each of its versions on the one before.
+        if any(tid <= ancestor and tid >> EPOCH_BITS == ancestor >> EPOCH_BITS for ancestor in ancestors):
+            shared.append(tid)
+    return max(shared, default=0)
+
+
 def contradicts(lineage: bytes, receipt: Receipt) -> bool:
     """Return whether a version at or after the receipt's belongs to another history."""
     if not any(lineage):
@@ -88,6 +116,12 @@ async def read_receipt(volume: Volume) -> Receipt | None:
         if block == _sealed(block[: _RECEIPT.size]) and receipt.tid <= volume.header.mirror_tid:
             return receipt
     return None
+
+
+async def committed_tid(volume: Volume) -> int:
+    """Return the tid on the volume's receipt, or 0 if it has none."""
+    receipt = await read_receipt(volume)
+    return receipt.tid if receipt else 0
 
 
 def _sealed(fields: bytes) -> bytes:

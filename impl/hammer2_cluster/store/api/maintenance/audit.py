@@ -14,7 +14,7 @@ from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.fsck import fsck
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.disks.comparison import differences, files_on
+from hammer2_cluster.store.replication.disks.comparison import DataDigests, differences, files_on
 from hammer2_cluster.store.replication.resynchronization import checkpoint
 from hammer2_cluster.store.tree.chains import at_once, dirhash
 from hammer2_cluster.store.tree.volume_header import BadVolumeError
@@ -82,11 +82,12 @@ def _audit_once(turn: Turn, in_sync: Collection[int]) -> Audit:
         for node, device in enumerate(devices):
             if device is None:
                 continue
+            digests = DataDigests()
             try:
-                if problem := at_once(_first_problem(device, confirmed_tid)):
+                if problem := at_once(_first_problem(device, confirmed_tid, digests)):
                     problems[node] = problem
                 else:
-                    files[node] = at_once(files_on(device, confirmed_tid))
+                    files[node] = at_once(files_on(device, confirmed_tid, digests))
             except (BadVolumeError, DeviceError) as error:
                 problems[node] = str(error)
     unchecked = lost_views(devices)
@@ -99,8 +100,8 @@ def _audit_once(turn: Turn, in_sync: Collection[int]) -> Audit:
     return Audit(ids, problems, unchecked)
 
 
-async def _first_problem(device: Device, confirmed_tid: int) -> str:
-    async for progress in fsck(device, confirmed_tid):
+async def _first_problem(device: Device, confirmed_tid: int, digests: DataDigests) -> str:
+    async for progress in fsck(device, confirmed_tid, digests.add):
         check_deadline()
         if progress.problems:
             return str(progress.problems[0])

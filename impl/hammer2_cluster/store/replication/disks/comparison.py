@@ -1,12 +1,12 @@
 """Compare the disks of synchronized nodes file by file, without writing.
 
 Copies of a PFS at one mirror_tid must have the same elements; only their block tables may differ (L35-38). Data blocks
-are compared by their check codes, which fsck verifies.
+are compared by a hash of their content, since different blocks can have the same check code.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property, partial
-from hashlib import blake2b
+from hashlib import blake2b, sha256
 from typing import Final, NamedTuple
 
 from hammer2_cluster.store.device.device import Device, ReadError
@@ -71,10 +71,20 @@ class Files(Mapping[int, File]):
         return len(self._all)
 
 
+class DataDigests(dict[int, bytes]):
+    """The hash of each data block of one volume, by its ``data_off``."""
+
+    def add(self, entry: Entry, content: bytes) -> None:
+        """Note a good block."""
+        if entry.type == BrefType.DATA:
+            self[entry.data_off] = sha256(content).digest()
+
+
 class _Walk:
     """Reads each block of a volume once, however many snapshots share it."""
 
-    def __init__(self, volume: Volume) -> None:
+    def __init__(self, volume: Volume, digests: DataDigests) -> None:
+        self._digests: Final = digests
         self.read: Final = partial(content_of, volume)
         self._tables: Final[dict[Entry, Files]] = {}
         self._files: Final[dict[Entry, File | None]] = {}
@@ -106,7 +116,9 @@ class _Walk:
         """Return the digest of an element and everything below it. Raises ReadError."""
         hasher = blake2b(repr(element_of(entry)).encode(), digest_size=_DIGEST_BYTES)
         if entry.type == BrefType.DATA:
-            hasher.update(repr((entry.methods, entry.check)).encode())
+            if entry.data_off not in self._digests:
+                self._digests.add(entry, await self.read(entry))
+            hasher.update(self._digests[entry.data_off])
             return hasher.digest()
         content = content or await self.read(entry)
         hasher.update(content if is_direct(content) else content[:TABLE_AT])
@@ -115,13 +127,14 @@ class _Walk:
         return hasher.digest()
 
 
-async def files_on(device: Device, confirmed_tid: int) -> dict[Copy, Mapping[int, File]]:
+async def files_on(device: Device, confirmed_tid: int, digests: DataDigests | None = None) -> dict[Copy, Mapping[int, File]]:
     """Return the readable files of every PFS on a node, by key. Raises BadVolumeError, ReadError.
 
     confirmed_tid: the highest tid that any node has confirmed.
+    digests: those of the blocks that were just read, and need not be read again.
     """
     volume = Volume(device, (await generations(device)).current(confirmed_tid))
-    walk = _Walk(volume)
+    walk = _Walk(volume, digests or DataDigests())
     found: dict[Copy, Mapping[int, File]] = {}
     for super_root in BlockTable(bytes(volume.header.sroot), 0, SET_COUNT):
         for root in await entries_below(walk.read, super_root.type, await walk.read(super_root)):

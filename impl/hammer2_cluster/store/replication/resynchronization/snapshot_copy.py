@@ -11,12 +11,13 @@ from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
+from hammer2_cluster.store.files.blocks import file_id
 from hammer2_cluster.store.files.directory import DamagedError
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, pack
 from hammer2_cluster.store.tree.check_codes import check_code
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.store.tree.inode_data import TABLE_AT, FileId, InodeData, is_direct
 from hammer2_cluster.store.tree.layout import INDIRECT_RADIX, UNIT_BYTES
 from hammer2_cluster.store.tree.volume import Volume, entries_in
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, INODE_BYTES, SET_COUNT, BrefFlag, BrefType
@@ -34,9 +35,9 @@ class SnapshotCopy:
         self._volume: Final = volume
         self._at_target: Final = at_target
         self._shared: Final[dict[Hashable, Entry]] = {}
-        """Intact elements on the target, by the key of their file and their identity."""
+        """Intact elements on the target, by their identity and, for data, the id of their file."""
         self._data: Final[dict[Hashable, Entry]] = {}
-        """The data blocks among them by their identity alone, which a rename leaves as it is."""
+        """The data blocks among them by their identity alone. Renames by releases up to 0.5.0 changed a file's id."""
         self._in_snapshot: Final[set[int]] = set()
         """The offsets of the data blocks that the snapshot being staged has been given."""
         self._intact: Final[dict[int, bool]] = {}
@@ -50,17 +51,19 @@ class SnapshotCopy:
         self.copied = 0
         """Blocks written."""
 
-    async def share(self, entry: Entry, file: int = 0) -> bool:
+    async def share(self, entry: Entry, file: FileId | None = None) -> bool:
         """Offer the intact parts of a subtree on the target for sharing, and return whether all of it is intact."""
         if entry.data_off not in self._intact:
             data, is_intact = await self._replicas.read(self._volume.hmp, entry)
-            file = entry.key if entry.type == BrefType.INODE else file
+            name = _name_of(entry, file)
+            if is_intact and entry.type == BrefType.INODE:
+                file = file_id(entry.key, entry.mirror_tid, data)
             children = entries_in(entry.type, data) if is_intact else []
             for child in children:
                 is_intact &= await self.share(child, file)
             self._intact[entry.data_off] = is_intact
             if is_intact:
-                self._shared.setdefault((file, identity(entry)), entry)
+                self._shared.setdefault(name, entry)
                 if entry.type == BrefType.DATA:
                     self._data.setdefault(identity(entry), entry)
         return self._intact[entry.data_off]
@@ -85,20 +88,21 @@ class SnapshotCopy:
         children, gaps = await self._replicas.children(copies)
         if gaps:
             return None
-        entries = [await self._element(child, leading(copies).key) for child in children.values()]
+        file = file_id(leading(copies).key, leading(copies).mirror_tid, content)
+        entries = [await self._element(child, file) for child in children.values()]
         return (content[:TABLE_AT] + await self._table(entries, SET_COUNT)).ljust(INODE_BYTES, b"\0")
 
-    async def _element(self, copies: Copies, parent: int) -> Entry:
+    async def _element(self, copies: Copies, file: FileId | None) -> Entry:
         """Return the target's entry for an element: a block that it can share, a new copy, or a placeholder."""
         entry = leading(copies)
         is_inode = entry.type == BrefType.INODE
-        name = entry.key if is_inode else parent, identity(entry)
+        name = _name_of(entry, file)
         known = self._shared.get(name)
         if known is None or known.data_off in self._in_snapshot:  # an equal file may have taken this one's block
             if is_inode:
                 content = await self._inode(copies)
             else:
-                content = await self._replicas.content(copies)
+                content = await self._replicas.content(copies, file)
             if content is None:
                 self.is_incomplete = True
                 entry, content = await tree_diff.placeholder(self._replicas, copies)
@@ -187,6 +191,11 @@ class SnapshotCopy:
         for offset in unused:
             volume.freemap.give_back_unwritten(offset)
         volume.staged.clear()
+
+
+def _name_of(entry: Entry, file: FileId | None) -> Hashable:
+    """Return a name that only the copies of an element have."""
+    return None if entry.type == BrefType.INODE else file, identity(entry)
 
 
 def _span(entries: list[Entry]) -> int:
