@@ -184,6 +184,7 @@ SPLIT = {
     "store.network.node": ["core.timing"],
     "store.network.remote": ["core.timing"],
     "store.network.turns": ["core.timing"],
+    "store.replication.engine": ["store.replication.assembly", "store.replication.mounting"],
     "store.replication.state.control": ["store.replication.state.numbering", "store.replication.state.writer_queue"],
     "store.replication.session.sessions": [
         "store.replication.session.session_context",

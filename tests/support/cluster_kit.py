@@ -1,25 +1,21 @@
 """A small simulated cluster with sessions, failures, and a record of acknowledged writes."""
 
-from collections.abc import Coroutine, Hashable, Sequence
-from typing import Any, cast
+from collections.abc import Coroutine, Sequence
+from typing import Any
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import RetryPolicy
-from hammer2_cluster.original import life_cycle
-from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.pfs import assemble, find_root
 from hammer2_cluster.store.local import LABEL
+from hammer2_cluster.store.replication.assembly import Assembly, Mounted
 from hammer2_cluster.store.replication.disks.tree_diff import elements_at
-from hammer2_cluster.store.replication.failure.failures import Failures, Point
+from hammer2_cluster.store.replication.failure.failures import Point
 from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.session.session_context import RECOVERIES
-from hammer2_cluster.store.replication.session.sessions import Session
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.node import QUEUE_LIMIT
@@ -29,7 +25,6 @@ from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.making import format_volume
 from hammer2_cluster.store.tree.references import unaccounted
-from hammer2_cluster.store.tree.write_digest import Journal
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import BrefType
 from tests.support.sim_kit import devices_with, open_on, read_all
@@ -65,25 +60,16 @@ class Cluster:
         self.chains = open_on(self.devices, nodes)
         straight = Sequential(self.chains, REPAIRED_2)
         root, _ = straight.run(assemble(straight, self.chains, LABEL))
-        tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in root.array[:count]]
-        self.control = Control(tids, masters, clients, writes=writes, judged=True)
-        self.journals = [Journal(cast("ChainLayer", self.chains)) for _ in range(clients)]
-        self.failures = Failures(
-            self.control, self.sim.shared, self.chains, root, self._inode(), self._spoil, self.devices
-        )
-        for n, tid in enumerate(tids):
-            if tid is None:  # out of sync: it is mounted by the resync
-                self.sim.disconnect(n)
-        self.ons, self.roots, self.sessions, self.filesystems = [], [], [], []
-        self.sim.shared.state = lambda: self.control.now
-        for c, journal in enumerate(self.journals):
-            on = self.sim.client(c, cast("ChainLayer", journal))
-            own_root = straight.run(life_cycle.copy(straight, root))
-            on.keep(own_root)
-            self.roots.append(own_root)
-            self.ons.append(on)
-            self.sessions.append(Session(on, c, own_root, journal, self.control, self.failures, GRACE))
-            self.filesystems.append(Filesystem(on, self.chains, LABEL, own_root, []))
+        mounted = Mounted(self.chains, root, self._inode())
+        self.control = Control(mounted.tids, masters, clients, writes=writes, judged=True)
+        self._assembly = Assembly(self.sim, mounted, self.devices, self.control, GRACE)
+        self.journals = self._assembly.journals
+        self.failures = self._assembly.failures
+        parts = [self._assembly.client(c) for c in range(clients)]
+        self.ons = [client.on for client in parts]
+        self.roots = [client.root for client in parts]
+        self.sessions = [client.session for client in parts]
+        self.filesystems = [client.filesystem for client in parts]
         self.tasks = [self.sim.client(f"task {n}", self.chains) for n in range(tasks)]
         self.replaced: list[int] = []
         """The nodes whose media were replaced."""
@@ -94,10 +80,6 @@ class Cluster:
         found = (straight.run(find_root(straight, self.chains, volume, LABEL)) for volume in volumes if volume)
         return next(root.inode for root in found if root is not None)
 
-    def _spoil(self, client: Hashable, n: int) -> None:
-        assert isinstance(client, int)
-        self.journals[client].spoil(n)
-
     def put(self, c: int, name: bytes, data: bytes) -> Coroutine[Any, Any, None]:
         return self.sessions[c].write(lambda: self.filesystems[c].put(name, [data], len(data)))
 
@@ -106,10 +88,7 @@ class Cluster:
 
     def resync(self, n: int, on: FrontEnd | None = None) -> Resync:
         """Return a node's resync, as a separate client."""
-        pmp = self.filesystems[0].pmp
-        on = self.tasks[n] if on is None else on
-        timeout, every = RECOVERIES * GRACE, self._checkpoint_every
-        return Resync(on, n, pmp, self.chains, self.control, self.failures, timeout, every)
+        return self._assembly.resync(self.tasks[n] if on is None else on, n, self._checkpoint_every)
 
     def watch(self, n: int) -> SynchronizationThread:
         """Start the synchronization thread of a node."""

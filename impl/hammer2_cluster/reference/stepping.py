@@ -16,7 +16,8 @@ from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.store.files.replicas import Copies
-from hammer2_cluster.store.replication.engine import Client, Engine
+from hammer2_cluster.store.replication.assembly import Client
+from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync
 from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
@@ -75,7 +76,7 @@ class SteppedEngine(Engine[Inline]):
         self.resyncs: Final[list[RequestedResync]] = []
         super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
         for node, disk in enumerate(disks):
-            disk.on_power_loss = partial(self.failures.away.add, node)
+            disk.on_power_loss = partial(self.failures.went_away, node)
         allocate = self.chains.kmalloc
         vars(self.chains)["kmalloc"] = lambda: ShownCluster(allocate().id)
         self.chains.uuids = lambda _node, _field: next(snapshot_ids).to_bytes(UUID_BYTES, "little")
@@ -132,7 +133,7 @@ class SteppedEngine(Engine[Inline]):
         """Return the digest of a client's write at each node that has performed all of its steps."""
         on = self.clients[client].on
         nodes = [node for node in self.roots() if self.control.state.nodes[node].eligible and not on.owed[node]]
-        digests = {node: self._journals[client].digest(node) for node in nodes}
+        digests = {node: self._assembly.journals[client].digest(node) for node in nodes}
         return {node: digest for node, digest in digests.items() if digest not in (NOTHING, SPOILED)}
 
     async def line_up(self, client: int, *, shared: bool) -> None:
@@ -176,7 +177,7 @@ class SteppedEngine(Engine[Inline]):
 
     def forget_read_errors(self, node: int) -> None:
         """Clear the suspicion of damage. A read fails here only because its node crashes, which harms no block."""
-        self.failures.unreadable.pop(node, None)
+        self.failures.forget_read_errors(node)
 
     def _disconnect_a_failed_node(self) -> bool:
         """Disconnect one node that has lost power, and return whether there was one still in service."""

@@ -12,7 +12,8 @@ from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice
 from hammer2_cluster.store.device.queued import QueuedDevice
 from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.replication.engine import GRACE_TICKS, Client, Engine, Result, Served
+from hammer2_cluster.store.replication.assembly import Client, Served
+from hammer2_cluster.store.replication.engine import GRACE_TICKS, Engine, Result
 from hammer2_cluster.store.replication.resynchronization.resync import sessions_by_epoch
 from hammer2_cluster.store.replication.soft import SoftMember
 from hammer2_cluster.store.runners.node import Node

@@ -2,16 +2,18 @@
 
 Where to read
 -------------
-The steps are those of docs/explanation/protocol.md. ``engine`` connects the parts.
+The steps are those of docs/explanation/protocol.md. ``engine`` runs them: ``mounting`` opens the nodes, and
+``assembly`` connects the parts, for the checkers and the tests too. Each folder holds related steps.
 
-1. Elect and recover: ``opening``.
-2. Write and acknowledge: ``writing``, then ``flushing`` and ``barrier``.
-3. Read: ``reading``. A ``sessions.Session`` runs these first three for one client.
-4. Fail: ``failures``.
-5. Resynchronize: ``resync_worker`` decides when, and ``resync`` runs the passes. A pass reads from ``sources``, and
-   copies with ``tree_copy`` and ``snapshot_staging``. ``reclaim`` frees space on a full node, and ``compaction``
-   joins free space that is scattered.
-6. Replace: ``replacements``.
+- ``session``: elect and recover (``opening``), write and acknowledge (``writing``, then ``flushing`` and ``barrier``),
+  and read (``reading``). A ``sessions.Session`` runs these for one client.
+- ``failure``: take a node out of service and mount it again (``failures``), replace its disk (``replacements``), and
+  notice a restored image (``restores``).
+- ``resynchronization``: ``resync_worker`` decides when, and ``resync`` runs the passes. A pass reads from ``sources``,
+  and copies with ``tree_copy`` and ``snapshot_staging``. ``reclaim`` frees space on a full node.
+- ``disks``: work that changes no version. ``comparison`` and ``tree_diff`` compare trees, ``scrub`` repairs blocks, and
+  ``compaction`` joins free space that is scattered.
+- ``state``: the control state, and the order in which clients take turns.
 
 Every step of the protocol is an action of ``control.Control``, which runs the specification's own function.
 

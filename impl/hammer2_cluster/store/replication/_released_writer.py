@@ -3,15 +3,14 @@
 Only ``Store.mount`` uses this, for released programs. The API and the commands commit through ``Engine``.
 """
 
-from typing import Final, cast
+from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.store.device.device import ReadError, WriteError
 from hammer2_cluster.store.files.directory import UnavailableError, with_name
+from hammer2_cluster.store.replication.assembly import Assembly, Mounted
 from hammer2_cluster.store.replication.engine import GRACE_TICKS
-from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.session.opening import Opener
 from hammer2_cluster.store.replication.session.sessions import Session, Unwritten
 from hammer2_cluster.store.replication.state.control import Control
@@ -22,7 +21,6 @@ from hammer2_cluster.store.tree.chains import StoredChains, at_once, own
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.promises import EPOCH_BITS, read_promise
-from hammer2_cluster.store.tree.write_digest import Journal
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, MAXCLUSTER, PfsType
 
 
@@ -62,7 +60,6 @@ class BufferedWriter:
         self._runner = Inline(count)
         chains = StoredChains([None] * count)
         root = Cluster(-1, Pfs(0, [PfsType.MASTER] * MAXCLUSTER, count), refs=1, nchains=count)
-        tids: list[int | None] = [None] * count
         promised = [0] * count
         are_first = all(chain.volume.hmp < count for chain in masters)  # the protocol numbers the masters from 0
         for rank, chain in enumerate(masters):
@@ -75,13 +72,12 @@ class BufferedWriter:
             else:
                 chains.volumes[node] = volume
                 root.array[node].chain = chain
-                tids[node] = chain.bref.mirror_tid
-        control = Control(tids, count, 1, promised=promised)
-        journal = Journal(cast("ChainLayer", chains))
+        mounted = Mounted(chains, root, InodeData())
+        control = Control(mounted.tids, count, 1, promised=promised)
+        assembly = Assembly(self._runner, mounted, [], control, GRACE_TICKS)
         self._chains = chains
-        self._failures = Failures(control, self._runner.shared, chains, root, InodeData(), lambda _c, _n: None, [])
-        on = self._runner.client(0, cast("ChainLayer", journal))
-        self._session = _BufferedSession(on, 0, root, journal, control, self._failures, GRACE_TICKS)
+        self._failures = assembly.failures
+        self._session = assembly.session(assembly.front_end(0), 0, root, _BufferedSession)
 
     def commit(self) -> int:
         """Make the buffered changes durable on a majority, and return their tid. Raises UnavailableError."""

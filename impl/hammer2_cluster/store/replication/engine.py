@@ -1,10 +1,10 @@
 """A running cluster: its nodes, the sessions of its clients, and a resync worker per node, on any runner."""
 
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Hashable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Hashable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
-from typing import Any, Final, Generic, NamedTuple, TypeVar, cast
+from typing import Any, Final, Generic, TypeVar
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import never
@@ -12,89 +12,34 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.as_of import narrowed
-from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.objects import Chain, Cluster, Pfs
-from hammer2_cluster.original.sequential import Sequential
-from hammer2_cluster.store.device.device import Device, DeviceError, WriteError
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice
 from hammer2_cluster.store.device.queued import queue_of, wait_for_queues
 from hammer2_cluster.store.files.directory import (
-    FilesystemError,
-    NotFoundError,
     TimedOutError,
     UnavailableError,
-    shown,
 )
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.pfs import LABEL, Root, find_root, root_chain
-from hammer2_cluster.store.replication.failure.failures import Cause, Failures
-from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.store.replication.failure.restores import Evidence, History, examine
+from hammer2_cluster.store.files.pfs import LABEL
+from hammer2_cluster.store.replication.assembly import Assembly, Client, Served
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.mounting import DIVERGED, Mounter
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.session.session_context import RECOVERIES
-from hammer2_cluster.store.replication.session.sessions import LOST, Session
+from hammer2_cluster.store.replication.session.sessions import LOST
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.node import Node
 from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
-from hammer2_cluster.store.tree.chains import StoredChains
-from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.lineage import Receipt, read_receipt
-from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.members import NOT_THERE, in_one_line
-from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE, read_promise
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, confirmed_tid, generations
-from hammer2_cluster.store.tree.write_digest import Journal
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.store.protocol.state import Phase, majority
-from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
 
 Scheduler = TypeVar("Scheduler", bound=Threads | Inline)
 GRACE_TICKS: Final = 200
 """How long a node may take to answer before it is evicted."""
-DIVERGED: Final = "it is a soft master with writes of its own"
-
-
-class _Opened(NamedTuple):
-    """The result of opening one node."""
-
-    volume: Volume
-    promised: int
-    root: Root | None
-    receipt: Receipt | None
-
-
-class Served(Filesystem):
-    """A client's filesystem, whose changes only its session commits."""
-
-    undropped: Collection[int] = ()
-    """The keys of the snapshots whose copies the last deletion has left to a later write."""
-
-    async def _after_deletion(self, keys: Collection[int]) -> None:
-        self.undropped = keys
-
-    async def flush(self) -> None:
-        """Raise FilesystemError: the session flushes."""
-        raise FilesystemError("a service flushes each write by itself")
-
-    @asynccontextmanager
-    async def _own_write(self) -> AsyncIterator[None]:
-        yield
-
-
-class Client(NamedTuple):
-    """One client of an engine."""
-
-    on: FrontEnd
-    session: Session
-    filesystem: Served
-    root: Cluster
 
 
 class Engine(Generic[Scheduler]):
@@ -137,10 +82,8 @@ class Engine(Generic[Scheduler]):
             QuorumLostError: no node can be opened.
         """
         self.runner: Final = runner
-        self._semantics: Final = semantics
-        self._must_settle: Final = must_settle
+        self._label: Final = label
         self._manages_queues: Final = manages_queues
-        self._evidence = Evidence()
         self.grace: Final = grace
         self.devices: Final = [
             None if device is None else self._port(device, node)
@@ -152,19 +95,9 @@ class Engine(Generic[Scheduler]):
         for device, device_faults in zip(self.devices, faults, strict=False):
             if device is not None:
                 device.faults.extend(device_faults)
-        self.trouble: Final = [NOT_THERE if device is None else "" for device in devices]
-        """Why each node could not be opened, or the empty string."""
-        for number, cause in enumerate(trouble):
-            self.trouble[number] = cause or self.trouble[number]
-        self.chains: Final = StoredChains([None] * len(devices))
-        self.soft_types: Final[dict[int, int]] = {}
-        """The type of each soft member. The protocol treats them as slaves."""
-        self.diverged: Final[set[int]] = set()
-        """Soft masters with writes of their own."""
-        self._successors: Final = Successors()
-        self._label: Final = label
         try:
-            self._begin(clients)
+            mounter = Mounter(runner, self.devices, trouble, label=label, grace=grace, must_settle=must_settle)
+            self._assemble(mounter, clients, semantics)
         except BaseException:
             self.close()
             raise
@@ -174,33 +107,39 @@ class Engine(Generic[Scheduler]):
     def _port(self, device: Device, node: Node) -> FaultyDevice:
         return FaultyDevice(device, node)
 
-    def _begin(self, clients: int) -> None:
-        opener = self.runner.client("opener", self.chains)
-        root, inode, promised = self.runner.run("opener", self._mount(opener))
-        pmp = cast("Pfs", root.pmp)
-        tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in root.array[: len(self.devices)]]
-        self.control = Control(tids, pmp.pfs_nmasters, clients, promised=promised, mutex=threading.Lock())
-        self.control.changed = self.runner.wake
-        shared = self.runner.shared
-        shared.state = lambda: self.control.now
-        shared.pulse = self._pulse
-        self._journals = [Journal(cast("ChainLayer", self.chains)) for _ in range(clients)]
-        self.failures = Failures(
-            self.control, shared, self.chains, root, inode, self._spoil, self.devices, self._successors
+    def _assemble(self, mounter: Mounter, clients: int, semantics: Semantics) -> None:
+        mounted = mounter.mount()
+        self.chains = mounted.chains
+        self.trouble = mounter.trouble
+        """Why each node could not be opened, or the empty string."""
+        self.soft_types = mounter.soft_types
+        """The type of each soft member. The protocol treats them as slaves."""
+        self.control = Control(
+            mounted.tids, mounted.masters, clients, promised=mounted.promised, mutex=threading.Lock()
         )
-        self.failures.evidence = self._evidence
-        self.failures.excluded = self.diverged
+        self.control.changed = self.runner.wake
+        self.runner.shared.pulse = self._pulse
+        self._assembly = Assembly(
+            self.runner, mounted, self.devices, self.control, self.grace, resumes_queues=self._manages_queues
+        )
+        self.failures = self._assembly.failures
         for node, cause in enumerate(self.trouble):
             if cause:
-                self.failures.away.add(node)
-            if tids[node] is None and self.failures.is_mounted(node):  # its resync worker will mount it
-                self.runner.disconnect(node)
-        self.clients = [self._client(client, root) for client in range(clients)]
+                self.failures.went_away(node)
+        for node in mounter.diverged:
+            self.failures.exclude(node)
+        self.clients: list[Client] = [
+            self._assembly.client(number, self._label, semantics) for number in range(clients)
+        ]
         self._connect_queues()
-        self.watchers = [self._watch(node, pmp) for node in range(len(self.devices))]
+        self.watchers = [self._watch(node) for node in range(len(self.devices))]
+
+    @property
+    def diverged(self) -> Collection[int]:
+        """The soft masters with writes of their own."""
+        return self.failures.excluded
 
     def _connect_queues(self) -> None:
-        self.failures.resumes_queues = self._manages_queues
         if self._manages_queues:
             for node, queue in self.queues.items():
                 queue.is_spare = partial(self._is_spare, node)
@@ -240,128 +179,10 @@ class Engine(Generic[Scheduler]):
             )
         return may_go_on_without(tuple(members), self.control.setup.masters, node)
 
-    async def _mount(self, on: FrontEnd) -> tuple[Cluster, InodeData, list[int]]:
-        """Open the nodes, and return the PFS's root cluster, the newest root inode, and each node's promise."""
-        present = [node for node, device in enumerate(self.devices) if device is not None]
-        found = await self._at_nodes(on, present, lambda node: generations(self._device(node)))
-        confirmed = confirmed_tid(found.values())
-        sequential = Sequential(self.chains, REPAIRED_2)
-
-        async def open_node(node: int) -> _Opened:
-            volume = await open_volume(
-                self._device(node),
-                node,
-                waiting=self.runner.nodes[node],
-                confirmed_tid=confirmed,
-                must_settle=self._must_settle,
-            )
-            if not volume.is_settled:
-                volume.fail(WriteError(volume.unreadable or "it is read-only"))
-            self.chains.volumes[node] = volume
-            root = await find_root(sequential, self.chains, volume, self._label)
-            promised = max(await read_promise(self._device(node)), volume.highest_tid >> EPOCH_BITS)
-            return _Opened(volume, promised, root, await read_receipt(volume) if self._label == LABEL else None)
-
-        opened = await self._at_nodes(on, found, open_node)
-        if not opened:
-            raise QuorumLostError(in_one_line(self.trouble))
-        roots = {node: result.root for node, result in opened.items() if result.root is not None}
-        if not roots and any(self.trouble) and self._label == LABEL:
-            raise QuorumLostError(in_one_line([cause or Cause.REPLACED.value for cause in self.trouble]))
-        if not roots:
-            raise NotFoundError(f"no node has a PFS {shown(self._label)}")
-        inode = max(roots.values(), key=lambda root: root.mirror_tid).inode
-        pmp = self._pfs(roots, inode.pfs_nmasters)
-        root = self.chains.kmalloc()
-        root.pmp = pmp
-        root.refs = 1
-        root.nchains = len(self.devices)
-
-        async def take(node: int) -> tuple[Chain, dict[int, bytes]]:
-            chain = await root_chain(self.chains, opened[node].volume, roots[node], pmp)
-            return chain, await recorded(chain)
-
-        for node, (chain, disk_ids) in (await self._at_nodes(on, roots, take)).items():
-            root.array[node].chain = chain  # a node that answered too late is remounted instead
-            self._successors.learn(roots[node].mirror_tid, disk_ids)
-        self._exclude_diverged_and_replaced(root, roots, opened)
-        self._evidence = examine(
-            {
-                node: History(
-                    chain.bref.mirror_tid,
-                    node < pmp.pfs_nmasters,
-                    opened[node].volume.header.lineage,
-                    opened[node].receipt,
-                )
-                for node, chain in root.members()
-            }
-        )
-        return root, inode, [opened[node].promised if node in opened else 0 for node in range(len(self.devices))]
-
-    def _exclude_diverged_and_replaced(
-        self, cluster: Cluster, roots: dict[int, Root], opened: dict[int, _Opened]
-    ) -> None:
-        """Disconnect the soft masters that have writes of their own, and the disks that have a successor."""
-        for node, root in roots.items():
-            if node in self.soft_types and root.mirror_tid & SOFT_WRITE:
-                self.diverged.add(node)
-            if node in self.diverged or self._successors.has_replaced(opened[node].volume):
-                self.trouble[node] = DIVERGED if node in self.diverged else OLD_MEDIUM
-                self.runner.disconnect(node)
-                self.chains.volumes[node] = cluster.array[node].chain = None
-
-    def _pfs(self, roots: dict[int, Root], nmasters: int) -> Pfs:
-        """Return the PFS that the newest root describes. Raises UnavailableError unless the masters come first."""
-        types = [PfsType.MASTER if node < nmasters else PfsType.SLAVE for node in range(len(self.devices))]
-        for node, root in roots.items():
-            if node >= nmasters and root.inode.pfs_type in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
-                self.soft_types[node] = root.inode.pfs_type
-            elif root.inode.pfs_type != types[node]:
-                raise QuorumLostError(f"node {node} has the wrong type for its number: masters must come first")
-        return Pfs(0, types + [PfsType.NONE] * (MAXCLUSTER - len(types)), nmasters)
-
-    def _device(self, node: int) -> FaultyDevice:
-        return cast("FaultyDevice", self.devices[node])
-
-    async def _at_nodes(
-        self, on: FrontEnd, nodes: Collection[int], step: Callable[[int], Awaitable[Result]]
-    ) -> dict[int, Result]:
-        """Run a step at each node, and return the results. Disconnect the nodes that fail or do not answer."""
-        handle = self.chains.kmalloc()
-        handle.pmp = Pfs(0, [PfsType.MASTER] * MAXCLUSTER, len(self.devices))
-        results: dict[int, Result] = {}
-
-        async def attempt(node: int) -> tuple[Result | None, str]:
-            try:
-                return await step(node), ""
-            except (BadVolumeError, DeviceError, FilesystemError) as error:
-                return None, str(error)
-
-        silent = set(nodes)
-        with on.at_most(self.grace):
-            async for node, (answer, cause) in on.ask(handle, attempt, slots=sorted(nodes), even_empty=True):
-                silent.remove(node)
-                self.trouble[node] = cause
-                if not cause:
-                    results[node] = cast("Any", answer)
-        for node in silent:
-            self.trouble[node] = "does not answer"
-        for node in set(nodes) - results.keys():
-            self.runner.disconnect(node)
-        return results
-
-    def _client(self, number: int, root: Cluster) -> Client:
-        journal = self._journals[number]
-        on = self.runner.client(number, cast("ChainLayer", journal), self._semantics)
-        own_root = Sequential(self.chains, REPAIRED_2).run(life_cycle.copy(Sequential(self.chains, REPAIRED_2), root))
-        on.keep(own_root)
-        session = Session(on, number, own_root, journal, self.control, self.failures, self.grace)
-        return Client(on, session, Served(on, self.chains, self._label, own_root, []), own_root)
-
-    def _watch(self, node: int, pmp: Pfs) -> SynchronizationThread:
+    def _watch(self, node: int) -> SynchronizationThread:
         name = f"synchronization of node {node}"
         on = self.runner.client(name, self.chains)
-        resync = self._new_resync(on, node, pmp, self.chains, self.control, self.failures, RECOVERIES * self.grace)
+        resync = self._assembly.resync(on, node, kind=self._new_resync)
         watcher = SynchronizationThread(resync, rest=2 * self.grace if isinstance(self.runner, Threads) else None)
         self.runner.serve(name, watcher.run())
         return watcher
@@ -372,10 +193,6 @@ class Engine(Generic[Scheduler]):
     def _pulse(self, node: int) -> Hashable:
         device = self.devices[node]
         return None if device is None else device.count.reads + device.count.writes + device.count.syncs
-
-    def _spoil(self, client: Hashable, node: int) -> None:
-        if isinstance(client, int):
-            self._journals[client].spoil(node)
 
     # ---- operations
 
@@ -404,7 +221,7 @@ class Engine(Generic[Scheduler]):
 
     def leave_protocol(self, n: int) -> None:
         """Stop all replication to and from a soft master, which is about to write on its own."""
-        self.diverged.add(n)
+        self.failures.exclude(n)
         self.trouble[n] = DIVERGED
         self.failures.disconnected(n)
 

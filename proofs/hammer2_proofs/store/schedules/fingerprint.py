@@ -27,7 +27,7 @@ from xxhash import xxh3_128_digest
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.engine import Served
+from hammer2_cluster.store.replication.assembly import Served
 from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.resynchronization.node_steps import NodeSteps
 from hammer2_cluster.store.replication.resynchronization.resync import Resync

@@ -9,28 +9,18 @@ import pickle
 from collections.abc import Sequence
 from functools import cache
 from io import BytesIO
-from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import NeverWaits, Waiting
-from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.files.pfs import assemble, find_root
 from hammer2_cluster.store.local import LABEL
+from hammer2_cluster.store.replication.assembly import Mounted
 from hammer2_cluster.store.tree.chains import StoredChains, at_once
-from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_proofs.store.schedules.media import Medium, images
 from hammer2_spec.original.semantics import REPAIRED_2
-
-
-class Mounted(NamedTuple):
-    """The volumes of all nodes, and the root of their PFS."""
-
-    chains: StoredChains
-    root: Cluster
-    inode: InodeData
 
 
 def mount(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:

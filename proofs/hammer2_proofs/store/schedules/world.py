@@ -15,21 +15,16 @@ from functools import partial
 from typing import Any, Final, NamedTuple, cast
 
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
-from hammer2_cluster.original import life_cycle
-from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.lookups import lookup_done
 from hammer2_cluster.original.objects import Cluster
-from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.files.directory import FilesystemError, lock_again
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.store.replication.engine import Served
-from hammer2_cluster.store.replication.failure.failures import Cause, Failures
+from hammer2_cluster.store.replication.assembly import Assembly
+from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.session.session_context import RECOVERIES
 from hammer2_cluster.store.replication.session.sessions import LOST, Session, Unwritten
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.node import Suspended, suspended
@@ -254,27 +249,25 @@ class World:
         nodes = self.sim.nodes
         self.media = [Medium(image) for image in images(masters, scenario.slaves)]
         self.devices = [FaultyDevice(cast("Device", disk), node) for disk, node in zip(self.media, nodes, strict=True)]
-        self.chains, self.root, inode = mounted(self.devices, nodes, scenario.slaves)
+        opened = mounted(self.devices, nodes, scenario.slaves)
+        self.chains = opened.chains
+        self.root = opened.root
         without = scenario.without
         is_operation_repair = without in Semantics._fields and without not in MECHANISMS
         self.semantics = all_but(without) if is_operation_repair else REPAIRED_2
-        sequential = Sequential(self.chains, REPAIRED_2)
-        tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in self.root.array[: len(nodes)]]
         count = len(scenario.programs)
         losses = scenario.faults if "new-medium" in scenario.kinds else 0
         retries = scenario.faults if scenario.again else 0
         max_writes = sum(map(len, scenario.programs)) + retries
         writes = max_writes if scenario.told_apart is None else scenario.told_apart
-        self.control = Recorded(tids, masters, count, writes=writes, replacements=losses)
+        self.control = Recorded(opened.tids, masters, count, writes=writes, replacements=losses)
         if without in MECHANISMS:
             self.control.weaken(without)
         elif without and self.semantics is REPAIRED_2:
             raise ValueError(f"there is no repair {without!r}")
-        self.failures = Failures(
-            self.control, self.sim.shared, self.chains, self.root, inode, self._spoil, self.devices
-        )
-        self.sim.shared.state = lambda: self.control.state
-        self.clients = [self._client(client_id, sequential) for client_id in range(count)]
+        self.assembly = Assembly(self.sim, opened, self.devices, self.control, GRACE)
+        self.failures = self.assembly.failures
+        self.clients = [self._client(client_id) for client_id in range(count)]
         self.left_faults = scenario.faults
         self.slow: set[int] = set()
         self.struck: set[int] = set()
@@ -294,32 +287,21 @@ class World:
 
     # ---- setup
 
-    def _client(self, client_id: int, sequential: Sequential) -> Client:
-        journal = Journal(cast("ChainLayer", self.chains))
+    def _client(self, client_id: int) -> Client:
+        journal = self.assembly.journals[client_id]
         numbers = iter(range(1000 * (client_id + 1), 1000 * (client_id + 2)))
         # Cluster ids must not depend on what other clients do.
         journal.kmalloc = lambda: Cluster(next(numbers))  # type: ignore[attr-defined]  # overrides the layer below
-        on = self.sim.client(client_id, cast("ChainLayer", journal), self.semantics)
-        root = sequential.run(life_cycle.copy(sequential, self.root))
-        on.keep(root)
-        session = Session(on, client_id, root, journal, self.control, self.failures, GRACE)
-        return Client(on, session, Served(on, self.chains, LABEL, root, []), journal, root)
+        on, session, filesystem, root = self.assembly.client(client_id, semantics=self.semantics)
+        return Client(on, session, filesystem, journal, root)
 
     def _watch(self, node_id: int) -> Watcher:
         name = f"sync{node_id}"
-        on = self.sim.client(name, self.chains)
-        pmp = self.clients[0].filesystem.pmp
         every = 1 if self.scenario.checkpoints else CHECKPOINT_EVERY
-        resync = Resync(
-            on, node_id, pmp, self.chains, self.control, self.failures, RECOVERIES * GRACE, checkpoint_every=every
-        )
+        resync = self.assembly.resync(self.sim.client(name, self.chains), node_id, every)
         watcher = Watcher(resync, lambda: node_id in self.struck or not self.scenario.struck_only)
         self.sim.serve(name, watcher.run())
         return watcher
-
-    def _spoil(self, client: Hashable, node_id: int) -> None:
-        if isinstance(client, int):
-            self.clients[client].journal.spoil(node_id)
 
     # ---- client programs
 

@@ -3,6 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
+from hammer2_cluster.store.replication.failure import failures
 from hammer2_cluster.store.replication.resynchronization import reclaim
 from hammer2_cluster.store.tree import making
 from hammer2_cluster.store.tree.volume_header import Generations
@@ -58,7 +59,7 @@ def test_store_that_counts_slaves_is_refuted(monkeypatch):
     [
         (reclaim.Reclaimer, "_is_spare", "may_do_without(holders, ", "may_do_without(holders + 1, "),
         (reclaim, "_is_copy", "return (", "return root.key == other.key or ("),
-        (reclaim.Reclaimer, "_count_copies", "waiting[:1] == [steps.target]", "True"),
+        (failures.Failures, "may_make_room", "self.making_room[:1] == [n]", "True"),
     ],
     ids=["one holder too many", "a reused label", "two nodes at once"],
 )

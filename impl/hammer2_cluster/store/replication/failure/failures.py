@@ -5,7 +5,7 @@ A missed write disables the whole node: its dirty state is discarded, its disk s
 with its root queued.
 """
 
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 from enum import Enum
 from typing import Final
@@ -88,9 +88,11 @@ class Failures:
     A node is disabled only after the control state has taken the matching action. Its volume then refuses all flushes,
     and the node returns only through ``mount_again``. So a partial write in its memory never becomes a version. Further
     failures only widen a node's queued point, so one resync covers them all.
+
+    Others may read the attributes. Only the methods change them.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - only the assembly calls it
         self,
         control: Control,
         shared: Nodes,
@@ -100,6 +102,9 @@ class Failures:
         spoil: Callable[[Hashable, int], None],
         devices: Sequence[Device | None],
         successors: Successors | None = None,
+        *,
+        evidence: Evidence | None = None,
+        resumes_queues: bool = True,
     ) -> None:
         """Connect to the nodes' failure callbacks.
 
@@ -112,6 +117,8 @@ class Failures:
             spoil: marks a client's write as incomplete at a node.
             devices: each node's device, if it has one.
             successors: the known replacements of media.
+            evidence: what the disks proved when they were opened.
+            resumes_queues: False leaves a failed queue to the engine's owner, which may have to lock the node first.
         """
         self._control: Final = control
         self._shared: Final = shared
@@ -131,14 +138,13 @@ class Failures:
         """For each node with read errors: the point below which tids cannot be trusted."""
         self.away: Final[set[int]] = set()
         """Nodes that are not retried until ``returned`` is called (L1383-1385, L1431-1433)."""
-        self.excluded: Collection[int] = set()
+        self.excluded: Final[set[int]] = set()
         """Nodes that are never mounted again."""
         self.making_room: Final[list[int]] = []
         """Nodes that wait to do without a snapshot, one at a time."""
-        self.evidence = Evidence()
+        self.evidence = Evidence() if evidence is None else evidence
         """Lower bounds on the version to serve."""
-        self.resumes_queues = True
-        """False leaves a failed queue to the owner of the engine, which may have to lock the node first."""
+        self.resumes_queues: Final = resumes_queues
         self.chances = 0
         """Counts the requests to retry nodes whose resync has given up."""
         shared.report = self.chain_failed
@@ -164,6 +170,10 @@ class Failures:
         self.unreadable[n] = common(self.unreadable.get(n, point), point)  # set first, because stamped() reads it
         self._enqueue(n, Cause.READ, point)
         self._control.changed()
+
+    def forget_read_errors(self, n: int) -> None:
+        """Clear the suspicion of damage on a node whose reads failed for another reason."""
+        self.unreadable.pop(n, None)
 
     def write_failed(self, c: int, n: int) -> None:
         """Disable a node that has not performed all of a client's write (L1395-1401)."""
@@ -192,7 +202,7 @@ class Failures:
         when: a further condition, checked atomically with the action.
         """
         if cause is Cause.DISCONNECT:
-            self.away.add(n)
+            self.went_away(n)
         if not self._control.attempt(Action.DISCONNECT, n, when=when):
             return False
         self._disable(n, cause)
@@ -215,6 +225,14 @@ class Failures:
         """Return whether a node takes part. An evicted node does not, even if it is reachable."""
         return self._shared.nodes[n].connected
 
+    def went_away(self, n: int) -> None:
+        """Report that a node is unreachable, so that it is not mounted again before ``returned``."""
+        self.away.add(n)
+
+    def exclude(self, n: int) -> None:
+        """Never mount a node again."""
+        self.excluded.add(n)
+
     def returned(self, n: int) -> None:
         """Report that an unreachable node is back."""
         if n not in self.excluded:
@@ -225,6 +243,20 @@ class Failures:
         """Let the resync workers retry the nodes that they have given up."""
         self.chances += 1
         self._control.changed()
+
+    def line_up_for_room(self, n: int) -> None:
+        """Add a full node to those that wait to do without a snapshot."""
+        self.making_room.append(n)
+
+    def may_make_room(self, n: int) -> bool:
+        """Return whether it is a node's turn to count the copies of snapshots, and to drop its own."""
+        return self.making_room[:1] == [n]
+
+    def stop_making_room(self, n: int) -> None:
+        """End a node's turn or its wait, if it has one."""
+        if n in self.making_room:
+            self.making_room.remove(n)
+            self._control.changed()
 
     async def mount_again(self, n: int) -> None:
         """Remount a node from its disk. It is in sync only once a session or a resync says so.

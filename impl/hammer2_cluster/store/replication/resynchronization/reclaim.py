@@ -162,19 +162,15 @@ class Reclaimer:
     async def _count_copies(self, keys: Collection[int]) -> list[list[Root]]:
         """Return the snapshots of each node on which the target may rely. None is dropped until ``stop_counting``."""
         steps = self._steps
-        waiting = steps.failures.making_room
-        waiting.append(steps.target)
-        await steps.on.wait(lambda: waiting[:1] == [steps.target], "other nodes to make room")
+        steps.failures.line_up_for_room(steps.target)
+        await steps.on.wait(partial(steps.failures.may_make_room, steps.target), "other nodes to make room")
         masters = steps.control.setup.masters
         nodes = range(len(steps.chains.volumes))
         return [await self._snapshots_of(node, keys) for node in nodes if counts_as_holder(node, steps.target, masters)]
 
     def stop_counting(self) -> None:
         """Let the next full node count copies."""
-        steps = self._steps
-        if steps.target in steps.failures.making_room:
-            steps.failures.making_room.remove(steps.target)
-            steps.control.changed()
+        self._steps.failures.stop_making_room(self._steps.target)
 
     async def _snapshots_of(self, node: int, keys: Collection[int]) -> list[Root]:
         """Return another node's durable snapshots, or none if they cannot be read."""

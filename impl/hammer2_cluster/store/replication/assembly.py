@@ -1,0 +1,161 @@
+"""Connect the control state, the failures, the sessions and the resyncs of mounted nodes.
+
+The engine, the schedule explorer and the tests all use this wiring, each with its own runner and control state.
+"""
+
+from collections.abc import AsyncIterator, Callable, Collection, Hashable, Sequence
+from contextlib import asynccontextmanager
+from typing import Final, NamedTuple, cast
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original import life_cycle
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.files.directory import (
+    FilesystemError,
+)
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.files.pfs import LABEL
+from hammer2_cluster.store.replication.failure.failures import Failures
+from hammer2_cluster.store.replication.failure.replacements import Successors
+from hammer2_cluster.store.replication.failure.restores import Evidence
+from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
+from hammer2_cluster.store.replication.session.session_context import RECOVERIES
+from hammer2_cluster.store.replication.session.sessions import Session
+from hammer2_cluster.store.replication.state.control import Control
+from hammer2_cluster.store.runners.front_end import FrontEnd
+from hammer2_cluster.store.runners.simulated import Simulation
+from hammer2_cluster.store.runners.threaded import Threads
+from hammer2_cluster.store.tree.chains import StoredChains
+from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.store.tree.write_digest import Journal
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics
+
+
+class Mounted(NamedTuple):
+    """The volumes of the nodes, the root of their PFS, and what their disks have told."""
+
+    chains: StoredChains
+    root: Cluster
+    inode: InodeData
+    """The newest root inode."""
+    promised: Sequence[int] = ()
+    """The epoch that each node has promised."""
+    evidence: Evidence = Evidence()
+    successors: Successors | None = None
+
+    @property
+    def tids(self) -> list[int | None]:
+        """The tid of each node's root, or None if the node has none."""
+        items = self.root.array[: len(self.chains.volumes)]
+        return [None if item.chain is None else item.chain.bref.mirror_tid for item in items]
+
+    @property
+    def masters(self) -> int:
+        """The number of masters of the PFS."""
+        return deref(self.root.pmp).pfs_nmasters
+
+
+class Served(Filesystem):
+    """A client's filesystem, whose changes only its session commits."""
+
+    undropped: Collection[int] = ()
+    """The keys of the snapshots whose copies the last deletion has left to a later write."""
+
+    async def _after_deletion(self, keys: Collection[int]) -> None:
+        self.undropped = keys
+
+    async def flush(self) -> None:
+        """Raise FilesystemError: the session flushes."""
+        raise FilesystemError("a service flushes each write by itself")
+
+    @asynccontextmanager
+    async def _own_write(self) -> AsyncIterator[None]:
+        yield
+
+
+class Client(NamedTuple):
+    """One client of an engine."""
+
+    on: FrontEnd
+    session: Session
+    filesystem: Served
+    root: Cluster
+
+
+class Assembly:
+    """The parts that all clients of a cluster share, and the maker of each client's own parts."""
+
+    def __init__(
+        self,
+        runner: Threads | Simulation,
+        mounted: Mounted,
+        devices: Sequence[Device | None],
+        control: Control,
+        grace: int,
+        *,
+        resumes_queues: bool = True,
+    ) -> None:
+        """Connect the shared parts. No client exists yet.
+
+        Args:
+            runner: runs the nodes and the clients.
+            mounted: the nodes.
+            devices: each node's device, if it has one.
+            control: a new control state for these nodes.
+            grace: ticks that a node may take to answer.
+            resumes_queues: see ``Failures``.
+        """
+        self._runner: Final = runner
+        self._mounted: Final = mounted
+        self._control: Final = control
+        self._grace: Final = grace
+        self.journals: Final = [Journal(cast("ChainLayer", mounted.chains)) for _ in control.state.clients]
+        """The chain layer of each client."""
+        runner.shared.state = lambda: control.now
+        self.failures: Final = Failures(
+            control,
+            runner.shared,
+            mounted.chains,
+            mounted.root,
+            mounted.inode,
+            self._spoil,
+            devices,
+            mounted.successors,
+            evidence=mounted.evidence,
+            resumes_queues=resumes_queues,
+        )
+        for node, tid in enumerate(mounted.tids):
+            if tid is None and self.failures.is_mounted(node):  # its resync worker will mount it
+                runner.disconnect(node)
+
+    def _spoil(self, client: Hashable, node: int) -> None:
+        if isinstance(client, int):
+            self.journals[client].spoil(node)
+
+    def client(self, number: int, label: bytes = LABEL, semantics: Semantics = REPAIRED_2) -> Client:
+        """Create a client with its own copy of the root."""
+        chains = self._mounted.chains
+        on = self.front_end(number, semantics)
+        sequential = Sequential(chains, REPAIRED_2)
+        root = sequential.run(life_cycle.copy(sequential, self._mounted.root))
+        on.keep(root)
+        return Client(on, self.session(on, number, root), Served(on, chains, label, root, []), root)
+
+    def front_end(self, number: int, semantics: Semantics = REPAIRED_2) -> FrontEnd:
+        """Register a client with the runner, on top of its journal."""
+        return self._runner.client(number, cast("ChainLayer", self.journals[number]), semantics)
+
+    def session(self, on: FrontEnd, number: int, root: Cluster, kind: type[Session] = Session) -> Session:
+        """Create the session of a client."""
+        return kind(on, number, root, self.journals[number], self._control, self.failures, self._grace)
+
+    def resync(
+        self, on: FrontEnd, node: int, checkpoint_every: int = CHECKPOINT_EVERY, kind: Callable[..., Resync] = Resync
+    ) -> Resync:
+        """Create the resync of a node, which needs a client of its own."""
+        pmp = deref(self._mounted.root.pmp)
+        patience = RECOVERIES * self._grace
+        return kind(on, node, pmp, self._mounted.chains, self._control, self.failures, patience, checkpoint_every)
