@@ -68,7 +68,7 @@ class Service(Engine[Threads]):
 
         Args:
             c: the client's number.
-            change: changes the client's filesystem. It may be called again after a lost quorum.
+            change: changes the client's filesystem. It may be called again after a lost quorum, or after a compaction.
             patience: the retry policy; by default the write fails once no quorum can be reached.
 
         Returns:

@@ -3,7 +3,8 @@
 Where to read
 -------------
 The steps are those of docs/explanation/protocol.md. ``engine`` runs them: ``mounting`` opens the nodes, and
-``assembly`` connects the parts, for the checkers and the tests too. Each folder holds related steps.
+``assembly`` connects the parts, for the checkers and the tests too. ``compacting`` takes fragmented nodes out of
+service for a write that lacks space. Each folder holds related steps.
 
 - ``session``: elect and recover (``opening``), write and acknowledge (``writing``, then ``flushing`` and ``barrier``),
   and read (``reading``). A ``sessions.Session`` runs these for one client.

@@ -22,7 +22,7 @@ from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.failure.replacements import Successors
 from hammer2_cluster.store.replication.failure.restores import Evidence
 from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
-from hammer2_cluster.store.replication.session.session_context import RECOVERIES
+from hammer2_cluster.store.replication.session.session_context import RECOVERIES, SessionContext
 from hammer2_cluster.store.replication.session.sessions import Session
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.front_end import FrontEnd
@@ -151,6 +151,10 @@ class Assembly:
     def session(self, on: FrontEnd, number: int, root: Cluster, kind: type[Session] = Session) -> Session:
         """Create the session of a client."""
         return kind(on, number, root, self.journals[number], self._control, self.failures, self._grace)
+
+    def context(self, client: Client, number: int) -> SessionContext:
+        """Return a client's parts, for work that takes its turn outside its session."""
+        return SessionContext(client.on, number, client.root, self._control, self.failures, self._grace)
 
     def resync(
         self, on: FrontEnd, node: int, checkpoint_every: int = CHECKPOINT_EVERY, kind: Callable[..., Resync] = Resync

@@ -22,10 +22,12 @@ from hammer2_cluster.store.files.directory import (
 )
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.replication.assembly import Assembly, Client, Served
+from hammer2_cluster.store.replication.compacting import compact_fragmented, with_room
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.mounting import DIVERGED, Mounter
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.replication.session.sessions import LOST
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.inline import Inline
@@ -231,16 +233,26 @@ class Engine(Generic[Scheduler]):
         return sum(node.connected and not node.blank for node in masters) >= majority(self.control.setup)
 
     def write(self, c: int, change: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
-        """Commit a change on a majority of the masters. See ``run`` and ``Session.write``."""
+        """Commit a change on a majority of the masters. See ``run`` and ``Session.write``.
+
+        A change that lacks space on fragmented nodes is made once more after their compaction.
+        """
         session = self.clients[c].session
         attempt = session.writing(change)
 
         async def write() -> Result:
-            result = await attempt()
+            result = await with_room(self._context(c), attempt)
             await session.leave_receipts()
             return result
 
         return self.run(c, write, patience, LOST)
+
+    def compact(self, c: int, patience: RetryPolicy | None = None) -> bool:
+        """Compact the fragmented nodes, and return whether there were any. See ``run``."""
+        return self.run(c, partial(compact_fragmented, self._context(c)), patience)
+
+    def _context(self, c: int) -> SessionContext:
+        return self._assembly.context(self.clients[c], c)
 
     def read(self, c: int, look: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
         """Read a version that can no longer be lost. See ``run`` and ``Session.read``."""

@@ -55,16 +55,26 @@ class TooLate(Exception):
 
 @types.coroutine
 def within(
-    clock: Callable[[], int], ticks: int, operation: Coroutine[Suspended, None, Result]
+    clock: Callable[[], int],
+    ticks: int,
+    operation: Coroutine[Suspended, None, Result],
+    progress: Callable[[], int] = lambda: 0,
 ) -> Generator[Suspended, None, Result]:
-    """Run an operation for at most so many ticks. Raises TooLate after abandoning it."""
+    """Run an operation for at most so many ticks. Raises TooLate after abandoning it.
+
+    progress: the time begins anew whenever this number changes.
+    """
     end = clock() + ticks
+    last_progress = progress()
     while True:
         try:
             wait = operation.send(None)
         except StopIteration as stop:
             result: Result = stop.value
             return result
+        if progress() != last_progress:
+            end = clock() + ticks
+            last_progress = progress()
         while not wait.ready() and (wait.wakes is None or clock() < wait.wakes):
             if clock() >= end:
                 operation.close()

@@ -356,7 +356,14 @@ def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
          [canon(known) for known in client.on._known.values() if known.refs or known.late()])
         for name, client in sim._clients.items()
     ]  # fmt: skip
-    known = (failures.queue, failures.unreadable, failures.away, failures.successors, failures.making_room)
+    known = (
+        failures.queue,
+        failures.unreadable,
+        failures.away,
+        failures.successors,
+        failures.making_room,
+        failures.compacting,
+    )
     failed = [roots, *map(canon, known)]  # the causes are only for messages
     sessions = [(canon(client.journal), canon(client.session)) for client in world.clients]
     watchers = [

@@ -7,7 +7,12 @@ from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.store.api.client.connection import Change, Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Outcome, Ticket
-from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots, with_all_space
+from hammer2_cluster.store.api.client.space import (
+    compact_nodes,
+    drop_deleted_snapshots,
+    has_fragmented_node,
+    with_all_space,
+)
 from hammer2_cluster.store.api.content import File
 from hammer2_cluster.store.api.errors import (
     ClusterError,
@@ -42,12 +47,20 @@ def commit_planned(connection: Connection, plan: Callable[[View], Change]) -> No
 
 def _plan_and_commit(connection: Connection, plan: Callable[[View], Change]) -> None:
     view = connection.view()
-    planned = plan(view)
+    planned: Change | None
+    try:
+        planned = plan(view)
+    except NoSpaceError:
+        if not has_fragmented_node(connection):
+            raise
+        planned = None  # refused within the write, it makes the engine compact the nodes
 
     async def change(filesystem: Filesystem) -> None:
         tid = connection.base()
-        current = planned if tid == view.tid else plan(View(connection.volumes(tid), tid, check_deadline))
-        await current(filesystem)
+        if planned is not None and tid == view.tid:
+            await planned(filesystem)
+        else:
+            await plan(View(connection.volumes(tid), tid, check_deadline))(filesystem)
 
     connection.write(change)
 

@@ -50,6 +50,7 @@ class Cause(Enum):
     STALL = "it did not answer"
     BEHIND = "it lacks the last version"
     REPLACED = "its medium is new"
+    COMPACTION = "its free space was being compacted"
 
 
 class DisabledError(WriteError):
@@ -142,6 +143,10 @@ class Failures:
         """Nodes that are never mounted again."""
         self.making_room: Final[list[int]] = []
         """Nodes that wait to do without a snapshot, one at a time."""
+        self.compacting: Final[set[int]] = set()
+        """Nodes that are out of service until their workers have compacted them."""
+        self.compaction_steps: Final = [0] * len(shared.nodes)
+        """Counts the progress of each node's compactions, which tells a long one from one that hangs."""
         self.evidence = Evidence() if evidence is None else evidence
         """Lower bounds on the version to serve."""
         self.resumes_queues: Final = resumes_queues
@@ -258,33 +263,74 @@ class Failures:
             self.making_room.remove(n)
             self._control.changed()
 
+    def take_out_for_compaction(self, n: int) -> None:
+        """Disable a node that is in service, and let its worker compact it before it mounts it again."""
+        self.compacting.add(n)  # first, because the worker starts as soon as the node is disabled
+        if self.disconnected(n, Cause.COMPACTION):
+            self.another_chance()
+        else:  # its worker may be mounting it already
+            self.end_compaction(n)
+
+    def is_compacting(self, n: int) -> bool:
+        """Return whether a node's compaction is wanted and can go on."""
+        return n in self.compacting and n not in self.away
+
+    def count_compaction_step(self, n: int) -> None:
+        """Note the progress of a node's compaction."""
+        self.compaction_steps[n] += 1
+
+    def end_compaction(self, n: int) -> None:
+        """Report that a node's compaction is over, or is no longer wanted."""
+        self.compacting.discard(n)
+        self._control.changed()
+
+    async def open_again(self, n: int) -> Volume:
+        """Open the disk of a node that is out of service, and undo a flush that completed after its eviction.
+
+        Only the node's resync worker may call this. Raises BadVolumeError, DeviceError, UnavailableError.
+        """
+        device = await self._idle_device(n)
+        return await self._open(n, device, is_certain=self._is_certain(n))
+
+    async def _idle_device(self, n: int) -> Device:
+        """Return a node's device once its last step has ended."""
+        device = self.devices[n]
+        node = self._shared.nodes[n]
+        if device is None or n in self.excluded:
+            raise UnavailableError(f"node {n} is not there")
+        while node.is_busy:
+            one_tick = node.clock() + 1
+            await suspended(Suspended(lambda: not node.is_busy, "what it began before it was given up", one_tick))
+        self._prepare_queue(n, device)
+        return device
+
+    def _is_certain(self, n: int) -> bool:
+        """Return whether the control state has the tid on a node's disk. A blank disk may have been replaced again."""
+        return self._control.knows(n) and not self._control.state.nodes[n].blank
+
+    async def _open(self, n: int, device: Device, *, is_certain: bool) -> Volume:
+        tids = [state.durable_tid for state in self._control.now.nodes()]
+        return await open_volume(
+            device,
+            n,
+            waiting=self._shared.nodes[n],
+            confirmed_tid=tids[n] if is_certain else max(tids),
+            latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
+        )
+
     async def mount_again(self, n: int) -> None:
         """Remount a node from its disk. It is in sync only once a session or a resync says so.
 
         A flush that completed after the node's eviction is undone. A new disk gets an empty root in memory, which
         becomes durable with the copy (P10). Raises BadVolumeError, DeviceError, UnavailableError.
         """
-        device = self.devices[n]
-        node = self._shared.nodes[n]
         was_away = n in self.away
-        if device is None or n in self.excluded:
-            raise UnavailableError(f"node {n} is not there")
-        while node.is_busy:
-            one_tick = node.clock() + 1
-            await suspended(Suspended(lambda: not node.is_busy, "what it began before it was given up", one_tick))
+        device = await self._idle_device(n)
         control = self._control
-        self._prepare_queue(n, device)
         is_known = control.knows(n)
-        states = control.now.nodes()
-        tids = [state.durable_tid for state in states]
-        is_certain = is_known and not states[n].blank  # a blank disk may have been replaced again
-        volume = await open_volume(
-            device,
-            n,
-            waiting=node,
-            confirmed_tid=tids[n] if is_certain else max(tids),
-            latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
-        )
+        is_certain = self._is_certain(n)
+        known_tid = control.now.node(n).durable_tid
+        volume = await self._open(n, device, is_certain=is_certain)
         sequential = Sequential(self._chains, REPAIRED_2)
         root = await find_root(sequential, self._chains, volume, self._label)
         is_new = root is None
@@ -296,7 +342,7 @@ class Failures:
             raise UnavailableError(f"node {n}: {OLD_MEDIUM}")
         if (n in self.away and not was_away) or self.devices[n] is not device:
             raise UnavailableError(f"node {n} went away while it was mounted")
-        has_forgotten = is_certain and root.mirror_tid < tids[n]  # it lost a durable version: treat it as new
+        has_forgotten = is_certain and root.mirror_tid < known_tid  # it lost a durable version: treat it as new
         self._leave_old_media_out()
         if not is_known:
             control.learn(n, chain.bref.mirror_tid, await read_promise(device))

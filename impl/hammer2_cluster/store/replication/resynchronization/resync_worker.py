@@ -1,16 +1,19 @@
 """The resync worker of one node (L1425-1438), which starts when the node has failed or lags.
 
-It waits for the node to be reachable, remounts it, and resynchronizes it. Each worker is a client of its own, so
-several nodes can be resynchronized at once.
+It waits for the node to be reachable, compacts it if a client has asked for that, remounts it, and resynchronizes it.
+Each worker is a client of its own, so several nodes can be resynchronized at once.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.directory import UnavailableError
+from hammer2_cluster.store.replication.disks.compaction import compact
 from hammer2_cluster.store.replication.failure.failures import Cause, overlap
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
@@ -22,6 +25,10 @@ from hammer2_spec.store.protocol.state import Phase, syncing
 
 ATTEMPTS: Final = 3
 """Failures in a row after which a worker retries only on new activity, or after a pause."""
+
+
+class _Unwanted(Exception):
+    """Ends a compaction for which no client waits any longer."""
 
 
 class SynchronizationThread:
@@ -155,5 +162,31 @@ class SynchronizationThread:
             if not self._failures.disconnected(n, Cause.READ, self._enough_without):
                 return
         if not self._failures.is_mounted(n):
-            await within(self._on.clock, self._resync.patience, self._failures.mount_again(n))
+            await self._remount()
         await self._resync.run()
+
+    async def _remount(self) -> None:
+        n = self._target
+        is_compacting = self._failures.is_compacting(n)
+        try:
+            if is_compacting:
+                await self._compact()
+            await within(self._on.clock, self._resync.patience, self._failures.mount_again(n))
+        finally:
+            if is_compacting:
+                self._failures.end_compaction(n)
+
+    async def _compact(self) -> None:
+        """Compact the node for as long as that is wanted. After an error it keeps its tree."""
+        n = self._target
+        failures = self._failures
+
+        def poll() -> None:
+            check_deadline()
+            if not failures.is_compacting(n):
+                raise _Unwanted
+            failures.count_compaction_step(n)
+
+        with suppress(_Unwanted, BadVolumeError, DeviceError):
+            work = compact(partial(failures.open_again, n), poll)
+            await within(self._on.clock, self._resync.patience, work, lambda: failures.compaction_steps[n])

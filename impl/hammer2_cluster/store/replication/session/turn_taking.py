@@ -49,7 +49,7 @@ async def _wait_until_first(context: SessionContext) -> None:
             await context.on.wait(has_advanced, "the writes of others")
         if context.on.is_past_deadline() and queue.first != context.number:
             raise QuorumLostError("timed out behind other clients")
-        if not has_advanced():
+        if not (has_advanced() or context.failures.compacting):  # no session could use those nodes
             queue.preempt(first, preemptions)
 
 
