@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final
 
-from hammer2_cluster.core.errors import FilesystemError
+from hammer2_cluster.core.errors import FilesystemError, QuorumLostError
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.store.device.delays import DelayedDevice
 from hammer2_cluster.store.device.device import Device
@@ -79,7 +79,13 @@ class Service(Engine[Threads]):
             Unwritten: the write was not acknowledged, and may still take effect.
             Cancelled: the operation was cancelled, or the service was closed.
         """
-        result = super().write(c, change, patience)
+        try:
+            result = super().write(c, change, patience)
+        except QuorumLostError:
+            if not (self.failures.unreadable and self.has_quorum()):
+                raise
+            self.recover(c, patience=patience)
+            result = super().write(c, change, patience)
         filesystem = self.clients[c].filesystem
         if keys := filesystem.undropped:
             filesystem.undropped = ()

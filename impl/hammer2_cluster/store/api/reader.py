@@ -17,6 +17,7 @@ from hammer2_cluster.store.api.storage.addresses import NODE_FILE, remote_node
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_cluster.store.device.device import Device, DeviceError
 from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.files.kept import RescueView
 from hammer2_cluster.store.files.view import Listing, View
 from hammer2_cluster.store.network.pinned import PinnedNode
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
@@ -175,7 +176,7 @@ class Rescue(Reader):
             if isinstance(self._device, PinnedNode):
                 self._device.pin()
             self._volume: Final = peek(self._device, NOTHING_CONFIRMED)
-            self._version: Final = self._undisturbed(lambda: View({0: self._volume}, poll=check_deadline))
+            self._version: Final = self._undisturbed(lambda: RescueView({0: self._volume}, poll=check_deadline))
         except BaseException as error:
             self.close()
             if isinstance(error, BadVolumeError | DamagedError) and not is_interruption(error):

@@ -214,7 +214,9 @@ def _compare(walk: _Walk, counts: bytearray) -> list[Problem]:
     return problems
 
 
-async def fsck(device: Device, confirmed: int = NOTHING_CONFIRMED, visit: Visit = lambda _entry, _data: None) -> AsyncIterator[Progress]:
+async def fsck(
+    device: Device, confirmed: int = NOTHING_CONFIRMED, visit: Visit = lambda _entry, _data: None
+) -> AsyncIterator[Progress]:
     """Check the volume on a device without writing to it, and yield the problems as they are found.
 
     confirmed: the highest tid that any node of the cluster has confirmed.

@@ -189,6 +189,15 @@ class Replicas:
             raise _damaged(await self.name(file), "its inode")
         return content
 
+    async def is_whole(self, file: Copies) -> bool:
+        """Return whether every block of a file can be read."""
+        blocks, gaps = await self.children(file)
+        owner = await self.id_of(file)
+        for block in blocks.values():
+            if await self.content(block, owner) is None:
+                return False
+        return owner is not None and not gaps
+
     async def pieces(self, file: Copies, first: int = 0, last: int = KEY_MAX) -> AsyncIterator[bytes]:
         """Yield a file's content block by block. Raises DamagedError.
 

@@ -152,13 +152,6 @@ class View:
             whole[label, b""] = not gaps
             for file in files.values():
                 if (copies := tuple(file.items())) not in seen:
-                    seen[copies] = self._is_whole(file)
+                    seen[copies] = at_once(self.replicas.is_whole(file))
                 whole[label, at_once(self.replicas.name(file))] = seen[copies]
         return whole
-
-    def _is_whole(self, file: Copies) -> bool:
-        try:
-            copy_file(self.replicas, file, len)
-        except DamagedError:
-            return False
-        return True

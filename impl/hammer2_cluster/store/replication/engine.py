@@ -25,6 +25,7 @@ from hammer2_cluster.store.replication.assembly import Assembly, Client, Served
 from hammer2_cluster.store.replication.compacting import compact_fragmented, with_room
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.mounting import DIVERGED, Mounter
+from hammer2_cluster.store.replication.recovering import recover
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
 from hammer2_cluster.store.replication.session.session_context import SessionContext
@@ -258,26 +259,9 @@ class Engine(Generic[Scheduler]):
         """Read a version that can no longer be lost. See ``run`` and ``Session.read``."""
         return self.run(c, lambda: self.clients[c].session.read(look), patience)
 
-    def read_without_newest(self, c: int, look: Callable[[], Awaitable[Result]], patience: RetryPolicy) -> Result:
-        """Like ``read``, but without waiting for the master with the newest version. For use once no session can open.
-
-        That wait protects a version which only a minority holds, and which a session could still choose. Without a
-        session it cannot win, and it was never acknowledged, or a receipt would contradict the majority's version:
-        that check stays in force.
-        """
-        self.failures.evidence = self.failures.evidence._replace(newest=0)
-        return self.read(c, look, patience)
-
-    def open_without(self, c: int, nodes: Collection[int], patience: RetryPolicy) -> None:
-        """Open a session as if some nodes were absent. They stay out of this engine. Raises UnavailableError.
-
-        Any majority has every acknowledged write. The receipts of these nodes still expose a restored image in it.
-        """
-        for node in nodes:
-            self.failures.away.add(node)
-            self.failures.disconnected(node)
-        self.failures.evidence = self.failures.evidence._replace(newest=0)
-        self.run(c, self.clients[c].session.open, patience)
+    def recover(self, c: int, damaged: Collection[int] = (), patience: RetryPolicy | None = None) -> None:
+        """Bring the masters up to date, and repair those with read errors and the ``damaged`` ones. See ``run``."""
+        self.run(c, partial(recover, self._context(c), self.clients[c].session, self.watchers, damaged), patience)
 
     @contextmanager
     def as_of(self, c: int, prefer: int | None = None) -> Iterator[Served]:

@@ -77,12 +77,13 @@ def shared_tid(one: Version, other: Version, committed: Iterable[int]) -> int:
         return ANY_TID
     older, newer = sorted((one, other))
     ancestors = [newer.tid, *(tid for run in _RUN.iter_unpack(newer.lineage) for tid in run)]
-    shared = [tid for tid in committed if tid <= older.tid]
-    for tid in (older.tid, last_write(older.lineage)):
-        # A session builds each of its versions on the one before.
-        if any(tid <= ancestor and tid >> EPOCH_BITS == ancestor >> EPOCH_BITS for ancestor in ancestors):
-            shared.append(tid)
-    return max(shared, default=0)
+
+    def is_ancestor(tid: int) -> bool:
+        """A session builds each of its versions on the one before."""
+        return any(tid <= ancestor and tid >> EPOCH_BITS == ancestor >> EPOCH_BITS for ancestor in ancestors)
+
+    by_receipt = [tid for tid in committed if tid <= older.tid]
+    return max((*by_receipt, *filter(is_ancestor, (older.tid, last_write(older.lineage)))), default=0)
 
 
 def contradicts(lineage: bytes, receipt: Receipt) -> bool:

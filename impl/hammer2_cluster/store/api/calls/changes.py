@@ -30,7 +30,7 @@ from hammer2_cluster.store.files.file_data import (
     space_to_write,
 )
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.replicas import Copies, leading
+from hammer2_cluster.store.files.replicas import UNNAMED, Copies, leading
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 from hammer2_spec.store.protocol.state import majority
@@ -222,6 +222,8 @@ def commit_removal(name: bytes, connection: Connection) -> None:
                     raise NoSpaceError(f"no room to remove a file that the snapshot {shown(label)} keeps; delete that")
         return change
 
+    if name.startswith(UNNAMED):  # a lagging node may have files of a lost directory block, which it keeps in a copy
+        connection.recover()
     if _is_short_of_tables(connection):
         drop_deleted_snapshots(connection)
         compact_nodes(connection)
@@ -232,7 +234,7 @@ def _is_short_of_tables(connection: Connection) -> bool:
     """Return whether a master that a quorum needs has used half of its reserve for block tables."""
     try:
         engine = connection.engine
-    except QuorumLostError:  # the commit has remedies for that, and explains it
+    except QuorumLostError:  # the commit recovers from that, or explains it
         return False
     setup = engine.control.setup
     volumes = [*filter(None, engine.chains.volumes[: setup.masters])]

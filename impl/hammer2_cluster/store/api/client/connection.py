@@ -1,8 +1,7 @@
 """Read and write a store's versions. After a failed operation the engine is discarded and rebuilt, as after a crash."""
 
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from enum import Enum, auto
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 from weakref import ReferenceType, ref
@@ -43,6 +42,8 @@ from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 
 Result = TypeVar("Result")
 Change = Callable[[Filesystem], Awaitable[None]]
+Preparation = Callable[[Collection[int]], None]
+"""Gets the nodes on which an attempt has met damage."""
 
 
 def peek(device: Device, confirmed_tid: int, node: int = 0) -> Volume:
@@ -55,22 +56,13 @@ def peek(device: Device, confirmed_tid: int, node: int = 0) -> Volume:
     return volume
 
 
-class _Remedy(Enum):
-    """The remedies that an operation tries, once each, when it has lost the quorum."""
+class _ExplainedError(QuorumLostError):
+    """A lost quorum, with the observations of an engine that has been dropped since."""
 
-    WAIT_FOR_ALL = auto()
-    """An evicted node may be needed now, and one that cannot write can still be read."""
-    SCRUB = auto()
-    OUTVOTE = auto()
-    """Every session adopts the newest version, even if only damaged masters have it and it cannot be copied."""
-    CATCH_UP = auto()
-    """Copy the last version to the lagging masters, which can then take the place of a damaged one."""
-    REPEAT = auto()
-    """The recovery after a failed commit may have brought other nodes up to date."""
-
-
-class _NotWrittenError(QuorumLostError):
-    """A commit has failed, and is known to have no effect."""
+    def __init__(self, refusal: ClusterError, damaged: set[int]) -> None:
+        super().__init__(str(refusal))
+        self.refusal: Final = refusal
+        self.damaged: Final = damaged
 
 
 class _LastVote(NamedTuple):
@@ -109,6 +101,8 @@ class Connection:
         self._holders: set[int] = set()
         """The nodes that had the version of the operation's last view."""
         self._last_vote: _LastVote | None = None
+        self._sessionless: ReferenceType[Engine[Inline]] | None = None
+        """An engine on which no session could open. Its reads do not try again."""
         try:
             self.nodes.open()
             if not self.nodes.has_remote_nodes:
@@ -196,13 +190,29 @@ class Connection:
 
     def _agree_on_version(self, look: Callable[[], Awaitable[None]]) -> int:
         engine = self.engine
+        if self._sessionless is not None and self._sessionless() is engine:
+            with suppress(QuorumLostError):
+                return self._agree_without_session()
         try:
             engine.read(0, look, self.patience)
-        except QuorumLostError:  # no session can open, but a majority may still be readable
+        except QuorumLostError as error:  # no session can open, but a majority may still be readable
+            refusal = self.diagnosis.refusal(str(error))
+            damaged = self.diagnosis.damaged_nodes()
             self.diagnosis.take_notes()
             self.nodes.unmount()
-            self.engine.read_without_newest(0, look, self.patience)
+            try:
+                return self._agree_without_session()
+            except QuorumLostError:
+                raise _ExplainedError(refusal, damaged) from None
         return self._note_version()
+
+    def _agree_without_session(self) -> int:
+        engine = self.engine
+        vote = engine.run(0, engine.clients[0].session.vote_without_session, self.patience)
+        self._holders = {*vote.accepted}
+        self._last_vote = _LastVote(ref(engine), self._holders, vote)
+        self._sessionless = ref(engine)
+        return vote.tid
 
     def _note_version(self) -> int:
         """Return the tid of the version that a quorum holds, and remember its holders."""
@@ -241,23 +251,16 @@ class Connection:
 
     def write(self, change: Change) -> None:
         """Commit a change. It may be run several times, and takes effect once. Raises ClusterError."""
+        write = partial(self._write, change)
         try:
-            self._with_quorum(lambda: self._write(change))
+            self._with_quorum(write, before_repeating=self._recover)
         except NoSpaceError:
             # A master that the write went on without may have the space, and a finished copy pins no old version.
             engine = self.nodes.engine
             if engine is None or all(map(engine.is_in_sync, range(len(engine.devices)))):
                 raise
-            self.in_mode(Mode.PATIENT, lambda: self._write_with_all_nodes(change))
+            self._repeat_with_all_nodes(write, set(), self._recover)
         self.media.note(notes.CAUSES, self.diagnosis.left_out())
-
-    def _write_with_all_nodes(self, change: Change) -> None:
-        self.diagnosis.take_notes()
-        self.nodes.readmit_all()
-        self.nodes.unmount()
-        self.open_session()
-        self.engine.runner.catch_up()
-        self._with_quorum(lambda: self._write(change))
 
     def _write(self, change: Change) -> None:
         engine = self.engine
@@ -278,7 +281,7 @@ class Connection:
                 if made_as is not None and self._has_taken_effect(made_as, cause):
                     return
                 if isinstance(error, Unwritten):
-                    raise _NotWrittenError(cause) from None
+                    raise QuorumLostError(cause) from None  # the commit is known to have no effect
                 raise
         except KeyboardInterrupt as interrupt:
             if type(interrupt) is KeyboardInterrupt and not interrupt.args:  # otherwise it is a handler's own
@@ -333,64 +336,54 @@ class Connection:
                 return last_write(volume.header.lineage)
         raise QuorumLostError("a node failed during the recovery")
 
-    # ---- remedies for a lost quorum
+    # ---- recovering
 
-    def _with_quorum(self, operation: Callable[[], Result]) -> Result:
-        """Run an operation that has no effect if it fails, and again after each remedy that may bring a quorum back."""
-        untried = {*_Remedy}
+    def _with_quorum(self, operation: Callable[[], Result], before_repeating: Preparation = lambda _: None) -> Result:
+        """Run an operation that has no effect if it fails. If it finds no quorum, repeat it once with all nodes."""
         mode = self.nodes.mode
         try:
-            while True:
-                try:
-                    return operation()
-                except QuorumLostError as error:
-                    check_deadline()  # a timeout is not a lost quorum
-                    refusal = self.diagnosis.refusal(str(error))
-                    was_recovered = isinstance(error, _NotWrittenError)
-                self.diagnosis.take_notes()
-                may_be_damage = self.nodes.engine is None or self.diagnosis.damaged_volumes()
-                damaged_leaders = self.diagnosis.damaged_leaders()
-                health = self.diagnosis.health()
-                has_substitute = health.nodes_with(Problem.DAMAGED) and health.nodes_with(Problem.BEHIND)
-                if _Remedy.REPEAT in untried and was_recovered:
-                    untried.remove(_Remedy.REPEAT)
-                elif _Remedy.WAIT_FOR_ALL in untried and self.nodes.readmit_all():
-                    untried.remove(_Remedy.WAIT_FOR_ALL)
-                    self.nodes.set_mode(Mode.PATIENT)
-                elif _Remedy.SCRUB in untried and may_be_damage and self.scrub():
-                    untried.remove(_Remedy.SCRUB)
-                elif _Remedy.OUTVOTE in untried and damaged_leaders and self._outvote(damaged_leaders):
-                    untried.remove(_Remedy.OUTVOTE)
-                elif _Remedy.CATCH_UP in untried and has_substitute and self._catch_up():
-                    untried.remove(_Remedy.CATCH_UP)
-                else:
-                    raise refusal
+            return operation()
+        except QuorumLostError as error:
+            check_deadline()  # a timeout is not a lost quorum
+            damaged = self._explained(error).damaged
         finally:
             self.nodes.set_mode(mode)
+        return self._repeat_with_all_nodes(operation, damaged, before_repeating)
 
-    def _outvote(self, nodes: set[int]) -> bool:
-        """Let the other masters commit their version in a new epoch, and return whether they did."""
-        self.nodes.unmount()
-        try:
-            self.engine.open_without(0, nodes, self.patience)
-        except QuorumLostError:
-            check_deadline()
-            return False
-        finally:
+    def _repeat_with_all_nodes(
+        self, operation: Callable[[], Result], damaged: set[int], prepare: Preparation
+    ) -> Result:
+        """Run an operation with every node that answers in its full time. Raises the error that explains a failure."""
+
+        def repeat() -> Result:
+            self.nodes.readmit_all()
             self.nodes.unmount()
-        return True
+            if damaged:
+                self.scrub()  # a node whose root is damaged cannot even mount
+            prepare(damaged)
+            return operation()
 
-    def _catch_up(self) -> bool:
-        """Open a session, and let its resyncs finish. Return False if none can be opened."""
-        self.nodes.unmount()
-        self.nodes.set_mode(Mode.PATIENT)  # until the end of ``_with_quorum``
+        self.diagnosis.take_notes()
         try:
-            self._record_replacements()
-        except QuorumLostError:
+            return self.in_mode(Mode.PATIENT, repeat)
+        except QuorumLostError as error:
             check_deadline()
-            return False
-        self.engine.runner.catch_up()
-        return True
+            refusal = self._explained(error).refusal
+        raise refusal
+
+    def _explained(self, error: QuorumLostError) -> _ExplainedError:
+        if isinstance(error, _ExplainedError):
+            return error
+        has_mounted = self.nodes.engine is not None
+        damaged = self.diagnosis.damaged_nodes() if has_mounted else {*range(len(self.devices))}
+        return _ExplainedError(self.diagnosis.refusal(str(error)), damaged)
+
+    def recover(self) -> None:
+        """Bring all masters that answer up to date. Raises UnavailableError."""
+        self._repeat_with_all_nodes(lambda: None, set(), self._recover)
+
+    def _recover(self, damaged: Collection[int]) -> None:
+        self.engine.recover(0, damaged, self.patience)
 
     def scrub(
         self, count: Callable[[int], None] = lambda _: None, verified: Mapping[int, Verified] | None = None

@@ -3,6 +3,7 @@
 import logging
 from typing import Final
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.api.client.nodes import NodeSet
 from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError
 from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Health, Observation, Problem, judge
@@ -102,17 +103,10 @@ class Diagnosis:
         volumes = self._nodes.engine.chains.volumes if self._nodes.engine else ()
         return [volume for volume in volumes if volume is not None and volume.has_bad_check_code]
 
-    def damaged_leaders(self) -> set[int]:
-        """Return the masters with read errors that are ahead of all others, if those others are a majority."""
-        if (engine := self._nodes.engine) is None:
-            return set()
-        setup = engine.control.setup
-        damaged = {*engine.failures.unreadable, *(volume.hmp for volume in self.damaged_volumes())}
-        masters = dict(enumerate(engine.control.now.nodes()[: setup.masters]))
-        sound_tids = [state.durable_tid for node, state in masters.items() if state.connected and node not in damaged]
-        if len(sound_tids) < majority(setup):
-            return set()
-        return {node for node in damaged & masters.keys() if masters[node].durable_tid > max(sound_tids)}
+    def damaged_nodes(self) -> set[int]:
+        """Return the nodes on which the engine has met a block that it could not read."""
+        unreadable = self._nodes.engine.failures.unreadable if self._nodes.engine else ()
+        return {*unreadable, *(volume.hmp for volume in self.damaged_volumes())}
 
     def full_laggards(self) -> list[int]:
         """Return the masters that had no space for a copy of the last version beside their own."""
@@ -123,11 +117,29 @@ class Diagnosis:
 
     def refusal(self, otherwise: str = "") -> DamagedError | NoQuorumError:
         """Return the error that explains a lost quorum."""
-        if (damaged := self.damaged_volumes()) and not self.health().lacks_space:
+        full = self.full_laggards()
+        damaged = self.damaged_volumes()
+        if damaged and self._could_write_if_repaired({volume.hmp for volume in damaged}, full):
             damage = (with_name(volume.name, volume.unreadable or "a check code is wrong") for volume in damaged)
-            return DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; run resync")
-        remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in self.full_laggards())
+            return DamagedError(
+                f"too few masters can read the directory: {'; '.join(damage)}; "
+                "reconnect the other nodes, or else save the files with 'store rescue'"
+            )
+        remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in full)
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
+
+    def _could_write_if_repaired(self, damaged: set[int], full: list[int]) -> bool:
+        """Return whether damage alone stands in the way of a quorum."""
+        setup = deref(self._nodes.engine).control.setup
+        health = self.health()
+        absent = health.nodes_with(Problem.LOCKED_OUT, Problem.ABSENT).keys() - damaged  # such a node may not mount
+        unusable = {
+            *absent,
+            *full,
+            *health.nodes_with(Problem.FULL),
+            *(health.nodes_with(Problem.UNWRITABLE).keys() - damaged),
+        }
+        return len({*range(setup.masters)} - unusable) >= majority(setup)
 
     def forget_write_errors(self) -> None:
         """Forget the write errors, because a repair tries every node again."""

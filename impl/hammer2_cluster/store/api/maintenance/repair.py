@@ -28,7 +28,7 @@ from hammer2_cluster.store.files.directory import about, printable, shown
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.disks.scrub import Verified, is_damaged, recount
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.failures import ROOT, Cause
+from hammer2_cluster.store.replication.failure.failures import ROOT
 from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import at_once
@@ -151,8 +151,7 @@ class Repair:
         """Copy again what a node cannot read. No checkpoint records this, so another client's write ends it early."""
         engine = self._connection.engine
         may_leave = self._is_healing and engine.can_do_without(node)
-        engine.failures.cannot_be_read(node, ROOT)
-        engine.failures.disconnected(node, Cause.READ)
+        engine.failures.take_out_for_repair(node, ROOT)
         if not may_leave:
             for _ in engine.runner.rounds():
                 self._worked(engine)

@@ -1,6 +1,6 @@
 """The health of a store, determined without locking or writing it."""
 
-from collections.abc import Container, Hashable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
@@ -10,10 +10,10 @@ from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
 from hammer2_cluster.store.device.device import DeviceError
+from hammer2_cluster.store.files.changes import changes_since
 from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.file_data import room_on
 from hammer2_cluster.store.files.pfs import LABEL, Root
-from hammer2_cluster.store.files.replicas import Copies, identity, leading
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.local import NodeStatus, Store, labels_in
 from hammer2_cluster.store.replication.failure.restores import Evidence
@@ -26,7 +26,7 @@ from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
-from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, PfsType
+from hammer2_spec.vocabulary import EMBEDDED_BYTES, PfsType
 
 _ATTEMPTS: Final = 20
 """Looks at a store whose headers keep changing."""
@@ -94,23 +94,8 @@ def missing_snapshots(view: View) -> dict[int, str]:
 
 
 def _bytes_to_catch_up(view: View, node: int) -> int:
-    """Return the size of the elements that a lagging node lacks. Block tables come on top of that."""
-    files = at_once(view.replicas.children(view.live)).found
-    movable = at_once(view.replicas.movable_blocks(node, view.live[node], files))
-    return _bytes_to_copy(view, view.live, node, movable)
-
-
-def _bytes_to_copy(view: View, inode: Copies, node: int, movable: Container[Hashable]) -> int:
-    """Return the size of the elements that a node lacks below an inode, except those it has under another name."""
-    replicas = view.replicas
-    own = at_once(replicas.children({node: inode[node]})).found if node in inode else {}
-    total = 0
-    for key, copies in at_once(replicas.children(inode)).found.items():
-        if node not in copies and identity(leading(copies)) not in movable:
-            total += leading(copies).length
-            if leading(copies).type == BrefType.INODE:
-                total += _bytes_to_copy(view, copies | own.get(key, {}), node, movable)
-    return total
+    """Return the size of the elements that were written after a node's version. Block tables come on top of that."""
+    return at_once(changes_since(view.replicas, view.live, view.live[node].mirror_tid, reads_data=False)).sizes.total()
 
 
 def _stranded_masters(store: Store, view: View) -> set[int]:

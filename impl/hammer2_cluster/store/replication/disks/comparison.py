@@ -127,7 +127,9 @@ class _Walk:
         return hasher.digest()
 
 
-async def files_on(device: Device, confirmed_tid: int, digests: DataDigests | None = None) -> dict[Copy, Mapping[int, File]]:
+async def files_on(
+    device: Device, confirmed_tid: int, digests: DataDigests | None = None
+) -> dict[Copy, Mapping[int, File]]:
     """Return the readable files of every PFS on a node, by key. Raises BadVolumeError, ReadError.
 
     confirmed_tid: the highest tid that any node has confirmed.

@@ -88,7 +88,9 @@ async def scrub(
         tables = defaultdict(list)
         damaged = []
         for index, volume in enumerate(volumes):
-            for entry, inode, is_good in dict.fromkeys(await _walk(volume, poll, verified[index] if verified else None)):
+            for entry, inode, is_good in dict.fromkeys(
+                await _walk(volume, poll, verified[index] if verified else None)
+            ):
                 if not is_good:
                     damaged.append((index, entry, inode))
                 elif entry.type != BrefType.DATA:

@@ -1,6 +1,6 @@
 """The reads at a resync's source and the changes at its target. Elements are matched by key and mirror_tid."""
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
@@ -9,14 +9,16 @@ from hammer2_cluster.original.matching import Element, element
 from hammer2_cluster.original.modifying import Edited, copy_edited
 from hammer2_cluster.original.objects import Blockref, ClusterItem, Pfs
 from hammer2_cluster.store.device.device import FullError, ReadError, WriteError
+from hammer2_cluster.store.files.blocks import UNDER_WAY, Gap, file_id
 from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.store.tree import lookup
 from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, bref_of
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.check_codes import check_code
 from hammer2_cluster.store.tree.deletion import delete
-from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+from hammer2_cluster.store.tree.inode_data import DIRECTORY, InodeData, is_direct
 from hammer2_cluster.store.tree.insertion import create
+from hammer2_cluster.store.tree.layout import MIN_RADIX, UNIT_BYTES
 from hammer2_cluster.store.tree.modification import modify
 from hammer2_cluster.store.tree.volume import Volume, entries_in, parent_of
 from hammer2_spec.original.semantics import REPAIRED_2
@@ -30,8 +32,6 @@ Read = Callable[[Entry], Awaitable[bytes]]
 """Reads a block."""
 MAX_AT_ONCE: Final = 1000
 """The most elements listed in one step, during which the node does nothing else."""
-UNDER_WAY: Final = 2**64 - 1
-"""The mirror_tid of a partly copied element. No source has it."""
 
 
 class Found(NamedTuple):
@@ -45,8 +45,7 @@ class Found(NamedTuple):
     def is_as(self, entry: Entry) -> bool:
         """Return whether the source's element and everything below it equal this one.
 
-        Data is also compared by check code: two files written together share a tid, and one may have taken the other's
-        name.
+        For data, both must be below versions of one file. ``replace`` sees to that.
         """
         is_same_data = entry.type != BrefType.DATA or self.check == entry.check != NO_CHECK
         return (self.what, self.tid) == (element_of(entry), entry.mirror_tid) and is_same_data
@@ -116,8 +115,7 @@ async def elements_at(root: StoredChain, path: Path, first: int = 0) -> dict[int
     async with inode_at(root, path) as item:
         chain, _ = await lookup.lookup(item, 0, first, KEY_MAX, Lookup.NODATA)
         while chain is not None and chain is not item.chain and len(found) < MAX_AT_ONCE:
-            tid = chain.bref.mirror_tid if chain.stamp is None else chain.stamp
-            found[chain.bref.key] = Found(element(chain), tid, chain.check)
+            found[chain.bref.key] = Found(element(chain), _tid_of(chain), chain.check)
             chain, _ = await lookup.next_entry(item, chain, 0, KEY_MAX, Lookup.NODATA)
         if chain is not None:  # the first of the next batch, or an inode with embedded data, which finds itself
             root.volume.unlock(chain)
@@ -147,6 +145,34 @@ async def empty(root: StoredChain) -> None:
             raise ReadError("its root cannot be read")
         while await _remove_first(item, 0, KEY_MAX, Lookup.NODATA | Lookup.MATCHIND):
             pass
+
+
+async def prune(root: StoredChain, gaps: Collection[Gap]) -> None:
+    """Remove the unreadable tables of a directory, and all that lies in some gaps. Raises ReadError, WriteError."""
+    async with root.volume.locked(root):
+        if root.error:
+            raise ReadError("its root cannot be read")
+        await _prune_below(root, gaps)
+    if root.volume.failed:
+        raise WriteError(str(root.volume.failed))
+
+
+async def _prune_below(table: StoredChain, gaps: Collection[Gap]) -> None:
+    volume = table.volume
+    key = 0
+    while key <= KEY_MAX and not table.error and (child := lookup.first_entry(table, key, KEY_MAX)) is not None:
+        key = child.last + 1
+        is_table = child.bref.type == BrefType.INDIRECT
+        await volume.lock(child, Resolve.ALWAYS if is_table else Resolve.NEVER)
+        try:
+            if (is_table and child.error) or any(
+                gap.first <= child.bref.key and child.last <= gap.last for gap in gaps
+            ):
+                await delete(table, child, Delete.PERMANENT)
+            elif is_table:
+                await _prune_below(child, gaps)
+        finally:
+            volume.unlock(child)
 
 
 async def remove_at(item: ClusterItem, key: int) -> bool:
@@ -189,13 +215,13 @@ async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, b
             copy_edited(REPAIRED_2, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
             chain.bref.methods = entry.methods
             chain.check = entry.check
-            chain.stamp = UNDER_WAY
+            chain.stamp = entry.mirror_tid | UNDER_WAY
         finally:
             root.volume.unlock(chain)
 
 
 async def link(root: StoredChain, path: Path, entry: Entry) -> None:
-    """Put a data block that the target's disk already holds below the inode at a path. Raises DeviceError."""
+    """Put a block that the target's disk already holds below the inode at a path. Raises DeviceError."""
     volume = root.volume
     async with inode_at(root, path) as item:
         await remove_at(item, entry.key)
@@ -247,10 +273,32 @@ async def put_placeholder(root: StoredChain, path: Path, entry: Entry, content: 
             root.volume.unlock(chain)
 
 
+async def put_lost_table(root: StoredChain, gap: Gap) -> None:
+    """Fill a pruned gap of a directory with a table that fails its check code. Raises DeviceError."""
+    volume = root.volume
+    content = bytes(UNIT_BYTES)
+    methods = root.bref.methods
+    keybits = (gap.last - gap.first).bit_length()
+    check = check_code(methods, content[:-1] + b"\1")
+    entry = Entry(
+        BrefType.INDIRECT, methods, 0, keybits, 0, 0, gap.first, gap.tid, 0, volume.allocate(MIN_RADIX), check
+    )
+    await write_block(volume, entry, content)
+    await link(root, (), entry)
+
+
 def _loses_its_blocks(chain: StoredChain, entry: Entry, content: bytes) -> bool:
-    """Return whether an inode changes from a block table to embedded data, which leaves no place for its children."""
-    becomes_direct = entry.type == BrefType.INODE and is_direct(content)
-    return becomes_direct and chain.data is not None and not is_direct(chain.data)
+    """Return whether an inode's blocks must go: it gets embedded data, or becomes another file."""
+    if entry.type != BrefType.INODE or chain.data is None or is_direct(chain.data):
+        return False
+    if is_direct(content):
+        return True
+    is_same_file = file_id(entry.key, _tid_of(chain), chain.data) == file_id(entry.key, entry.mirror_tid, content)
+    return not is_same_file and InodeData.read(content).type != DIRECTORY
+
+
+def _tid_of(chain: StoredChain) -> int:
+    return chain.bref.mirror_tid if chain.stamp is None else chain.stamp
 
 
 async def new_element(item: ClusterItem, pmp: Pfs | None, bref: Blockref, size: int) -> StoredChain:
@@ -264,15 +312,15 @@ async def new_element(item: ClusterItem, pmp: Pfs | None, bref: Blockref, size: 
     return chain
 
 
-async def stamp(root: StoredChain, path: Path, tid: int) -> None:
+async def stamp(root: StoredChain, path: Path, tid: int | None) -> None:
     """Set the mirror_tid that an element gets at the next flush. Raises ReadError.
 
-    tid: the source's if the whole subtree was copied, else UNDER_WAY.
+    tid: the source's if the whole subtree was copied, or None to mark the element as under way.
     """
     *above, key = path
     async with inode_at(root, tuple(above)) as item:
         chain = await below(item, key)
         if chain is None:
             raise ReadError(f"{root.volume.name}: nothing at {key:#x}")
-        chain.stamp = tid
+        chain.stamp = _tid_of(chain) | UNDER_WAY if tid is None else tid
         root.volume.unlock(chain)

@@ -147,7 +147,7 @@ class Failures:
         """Nodes that are out of service until their workers have compacted them."""
         self.compaction_steps: Final = [0] * len(shared.nodes)
         """Counts the progress of each node's compactions, which tells a long one from one that hangs."""
-        self.evidence = Evidence() if evidence is None else evidence
+        self.evidence: Final = Evidence() if evidence is None else evidence
         """Lower bounds on the version to serve."""
         self.resumes_queues: Final = resumes_queues
         self.chances = 0
@@ -175,6 +175,20 @@ class Failures:
         self.unreadable[n] = common(self.unreadable.get(n, point), point)  # set first, because stamped() reads it
         self._enqueue(n, Cause.READ, point)
         self._control.changed()
+
+    def take_out_for_repair(self, n: int, point: Point) -> None:
+        """Disable a node, so that its worker checks every block below a point, and copies the damaged ones again."""
+        self.cannot_be_read(n, point)
+        self.disconnected(n, Cause.READ)
+
+    def cannot_catch_up(self, n: int) -> None:
+        """Note that a lagging node has no space for the last version beside its own."""
+        self._enqueue(n, Cause.FULL, ROOT)
+
+    @property
+    def has_asked_all(self) -> bool:
+        """Whether every node had its chance. An owner of the queues leaves out slow nodes, unless it writes through."""
+        return self.resumes_queues or all(queue.writes_through for queue in filter(None, map(queue_of, self.devices)))
 
     def forget_read_errors(self, n: int) -> None:
         """Clear the suspicion of damage on a node whose reads failed for another reason."""

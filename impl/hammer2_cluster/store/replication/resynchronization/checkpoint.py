@@ -37,7 +37,7 @@ async def save(root: StoredChain, path: Path, tid: int) -> None:
     """
     volume = root.volume
     for depth in range(len(path)):
-        await tree_diff.stamp(root, path[: depth + 1], tree_diff.UNDER_WAY)
+        await tree_diff.stamp(root, path[: depth + 1], None)
     async with to_be_flushed(root):
         await flush.flush(root, tid, only_below=True)
         if volume.failed is not None:

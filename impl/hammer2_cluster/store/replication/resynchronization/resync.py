@@ -282,10 +282,11 @@ class Resync:
         sources.is_committed = is_served or has_receipt
         has_space = self.reclaimer.has_space
         if self._has_met_damage or self.target in self.failures.unreadable:
+            await sources.add_unwritable()
             live = with_lenders(live, (await sources.pin_all()).get(leading(live).key, {}))
         if not has_space and sources.has_snapshots and sources.is_committed:
             await self.reclaimer.drop_deleted(await read_catalog(sources.replicas(), live, await sources.pin_all()))
-        await TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space).copy_below((), live)
+        await TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space).copy(live)
         if not (sources.has_snapshots or sources.are_all):
             return None
         snapshots = await stage_snapshots(self._steps, sources, self.reclaimer, live)

@@ -50,6 +50,7 @@ class SynchronizationThread:
         """Why the last attempt failed."""
         self.has_given_up = False
         """Whether it waits for new activity before it retries."""
+        self._activity_at_failure: tuple[object, ...] = ()
         self.is_at_work = False
         self._resync: Final = resync
         self._on: Final = resync.on
@@ -60,7 +61,9 @@ class SynchronizationThread:
     @property
     def is_idle(self) -> bool:
         """Whether it will do nothing until there is new activity."""
-        return self.has_given_up or not (self.is_at_work or self._may_go_on())
+        if self.has_given_up:
+            return not self._has_news()
+        return not (self.is_at_work or self._may_go_on())
 
     def ask_for_checkpoint(self, is_wanted: bool) -> None:
         """Let the copy save its progress soon, so that another client can continue it."""
@@ -91,7 +94,7 @@ class SynchronizationThread:
     async def _watch(self) -> None:
         failures_in_a_row = 0
         while True:
-            self.is_at_work = False
+            self._stop_work()
             await self._on.wait(self._may_go_on, f"a failure of node {self._target}")
             self.is_at_work = True
             removed = len(self._resync.removed_snapshots)
@@ -104,20 +107,24 @@ class SynchronizationThread:
                 self.trouble = str(error)
                 failures_in_a_row = 0 if has_freed_space else failures_in_a_row + 1
                 if failures_in_a_row >= ATTEMPTS:
-                    before = self._activity()
+                    self._activity_at_failure = self._activity()
                     self.has_given_up = True
-                    self.is_at_work = False
+                    self._stop_work()
                     with self._on.at_most(self._rest):
-                        await self._on.wait(partial(self._is_news, before), f"another chance for node {self._target}")
+                        await self._on.wait(self._has_news, f"another chance for node {self._target}")
                     self.has_given_up = False
+
+    def _stop_work(self) -> None:
+        self.is_at_work = False
+        self._control.changed()  # a client may wait for this
 
     def _activity(self) -> tuple[object, ...]:
         """Return a value that changes with each write, session, and request to retry."""
         control = self._control
         return control.taken[Action.ACKNOWLEDGE], control.taken[Action.READY], self._failures.chances
 
-    def _is_news(self, before: tuple[object, ...]) -> bool:
-        return self._activity() != before
+    def _has_news(self) -> bool:
+        return self._activity() != self._activity_at_failure
 
     def _may_go_on(self) -> bool:
         return self._target not in self._failures.away and self._has_work()

@@ -1,16 +1,23 @@
 """The nodes from which one pass of a resync reads."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
-from hammer2_cluster.store.device.device import DisconnectedError, ReadError
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.store.device.device import DeviceError, DisconnectedError, ReadError
 from hammer2_cluster.store.files.directory import with_name
-from hammer2_cluster.store.files.replicas import Block, BlockSearch, Copies, Replicas, super_root_entry
+from hammer2_cluster.store.files.lenders import Disk, Lenders
+from hammer2_cluster.store.files.replicas import Block, Copies, Replicas, super_root_entry
 from hammer2_cluster.store.replication.disks.tree_diff import Path
+from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
+from hammer2_cluster.store.runners.node import TooLate, within
 from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.lineage import committed_tid
 from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
 from hammer2_spec.store.protocol.state import majority
 
 Result = TypeVar("Result")
@@ -36,8 +43,10 @@ class Sources:
         self.primary: Final = primary
         self._failed: Final = failed
         self._volumes: Final[dict[int, Volume]] = {}
-        self._super_roots: Final[dict[int, Entry]] = {}
-        self._search: Final = BlockSearch(self._read_quietly, self._super_roots.copy)
+        self._unpinned: Final[dict[int, Volume]] = {}
+        """The nodes that take no writes, and so cannot stay mounted. They are read as of their disks."""
+        self._disks: Final[dict[int, Disk]] = {}
+        self._lenders: Final = Lenders(self._read_quietly, self._disks.copy, self._receipt_of)
         """Its first use comes after ``pin_all``, because until then an unreadable block ends the pass."""
         self.is_released = False
         self.lineage = b""
@@ -54,7 +63,7 @@ class Sources:
         """Keep a node's flushed trees readable until the pass ends. Runs at the node."""
         if not self.is_released:
             self._volumes[volume.hmp] = volume
-            self._super_roots[volume.hmp] = super_root_entry(volume)
+            self._disks[volume.hmp] = Disk(super_root_entry(volume), volume.header.lineage)
             volume.pin(self._steps)
             self._unpin_if_released(volume)
 
@@ -66,12 +75,31 @@ class Sources:
     async def pin_all(self) -> dict[int, Copies]:
         """Add every mounted node to the sources, the target included, and return their PFS roots."""
         for node in range(len(self._steps.chains.volumes)):
+            if node in self._unpinned:
+                continue
             if node in self._failed and node != self.primary:
                 self.outage = self._failed[node]
             elif node not in self._volumes and self._steps.failures.is_mounted(node):
                 await self._at_source(node, partial(self._pin_settled, node))
         self.are_all = True
-        return await self.replicas().roots(dict(self._super_roots))
+        return await self.replicas().roots({node: disk.super_root for node, disk in self._disks.items()})
+
+    async def add_unwritable(self) -> None:
+        """Add the nodes whose writes fail. Such a node may have the only good copy of a block."""
+        failures = self._steps.failures
+        for node, cause in [*failures.causes.items()]:
+            device = failures.devices[node]
+            is_other = node not in (self.primary, self._steps.target) and node not in failures.away
+            if device is not None and is_other and cause in (Cause.WRITE, Cause.FULL):
+                with suppress(BadVolumeError, DeviceError, TooLate):
+                    header = (await self._in_time(generations(device))).current(NOTHING_CONFIRMED)
+                    if header.generation:
+                        volume = self._unpinned[node] = Volume(device, header, node)
+                        self._disks[node] = Disk(super_root_entry(volume), header.lineage)
+
+    async def _in_time(self, call: Coroutine[Any, None, Result]) -> Result:
+        on = self._steps.on
+        return await within(on.clock, deref(on.longest_step), call)
 
     async def _pin_settled(self, node: int) -> None:
         volume = self._steps.failures.root(node).volume
@@ -86,12 +114,18 @@ class Sources:
 
     def replicas(self, path: Path = ()) -> Replicas:
         """Return a reader for the blocks of the element at a path."""
-        return Replicas(partial(self._read, path), self._search)
+        return Replicas(partial(self._read, path), self._lenders)
 
     def require_no_outage(self) -> None:
         """Raise Interrupted if a node that could not be read may have the block that is about to be given up."""
         if self.outage:
             raise Interrupted(self.outage)
+
+    def require_all(self) -> None:
+        """Raise Interrupted unless a block may be given up. A node that was left out could outvote this version."""
+        self.require_no_outage()
+        if not (self.is_committed or self._steps.failures.has_asked_all):
+            raise Interrupted("a block is damaged, and not all nodes were asked")
 
     def include_a_majority(self) -> bool:
         """Return whether the sources include a majority of filled masters. Only damage leaves them without a copy."""
@@ -113,7 +147,28 @@ class Sources:
 
     async def _read_quietly(self, node: int, entry: Entry) -> Block:
         """Read a block, and queue no repair."""
+        if node in self._unpinned:
+            return await self._read_unpinned(self._unpinned[node], entry)
         return await self._at_source(node, partial(self._read_pinned, node, entry))
+
+    async def _read_unpinned(self, volume: Volume, entry: Entry) -> Block:
+        """Read a block, and check that no flush has freed it for another. The check code could not tell."""
+        try:
+            data, error = await self._in_time(volume.read(entry))
+            header = (await self._in_time(generations(volume.device))).current(NOTHING_CONFIRMED)
+        except (BadVolumeError, DeviceError, TooLate) as failure:
+            self.outage = with_name(volume.name, failure)
+            return Block(b"", False)
+        if header != volume.header:
+            raise RestartPass(Restart.SECONDARY_FAILED)
+        return Block(bytes(data), not error)
+
+    async def _receipt_of(self, node: int) -> int:
+        if node not in self._unpinned:
+            return await self._at_source(node, partial(committed_tid, self._volumes[node]))
+        with suppress(TooLate):
+            return await self._in_time(committed_tid(self._unpinned[node]))
+        return 0
 
     async def _read_pinned(self, node: int, entry: Entry) -> Block:
         """Read a block of a pinned tree. Runs at the node."""

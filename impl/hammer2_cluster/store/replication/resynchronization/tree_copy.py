@@ -4,16 +4,18 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from hammer2_cluster.store.files.blocks import Gap
 from hammer2_cluster.store.files.catalog import RECORDS
-from hammer2_cluster.store.files.replicas import Copies, leading
+from hammer2_cluster.store.files.replicas import Copies, leading, without_outvoted
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.disks.tree_diff import Found, Path
 from hammer2_cluster.store.replication.failure.failures import overlap
 from hammer2_cluster.store.replication.resynchronization import checkpoint
-from hammer2_cluster.store.replication.resynchronization.moved_blocks import MovedBlocks
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.store.replication.resynchronization.old_version import OldVersion
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
-from hammer2_spec.vocabulary import BrefType
+from hammer2_cluster.store.tree.inode_data import FileId
+from hammer2_spec.vocabulary import KEY_MAX, BrefType
 
 
 @dataclass(slots=True)
@@ -50,6 +52,9 @@ class TreeCopy:
     An element gets its source's mirror_tid only after everything below it was copied. So a subtree with that tid can be
     skipped, which makes the copy incremental and lets an interrupted one resume. The exception is a subtree in which
     the target had a read error: there every block is checked.
+
+    A part that no node can supply becomes a placeholder, so that it blocks nothing else. The target first keeps its
+    old version if that has a file which would be lost.
     """
 
     def __init__(
@@ -61,31 +66,57 @@ class TreeCopy:
         self._progress: Final = progress
         self._schedule: Final = schedule
         self._has_space: Final = has_space
-        self._moved = MovedBlocks(steps, {})
+        self._old = OldVersion(steps, {})
 
-    async def copy_below(self, path: Path, inode: Copies) -> None:
-        """Make the target's elements below an inode equal to the sources'. Raises Interrupted."""
-        root = self._steps.root
-        wanted, gaps = await self._sources.replicas(path).children(inode)
-        if gaps:
-            if not path:
-                self._sources.require_no_outage()
-                raise Interrupted("a directory block is damaged on every node present; remove the entry that ls names")
-            await self._mark_lost(path[:-1], inode)
-            return
-        if not path and any(RECORDS[0] <= key <= RECORDS[1] for key in wanted):
+    async def copy(self, directory: Copies) -> None:
+        """Make the target's live tree equal to the sources'. Its root stays its own. Raises Interrupted."""
+        steps = self._steps
+        replicas = self._sources.replicas()
+        wanted, gaps = await replicas.assemble(directory, 0, KEY_MAX)
+        if any(RECORDS[0] <= key <= RECORDS[1] for key in wanted):
             self._sources.has_snapshots = True
-        if not path:
-            self._moved = MovedBlocks(self._steps, wanted)
+        self._old = OldVersion(steps, wanted)
+        if gaps and await replicas.content(directory) is None:
+            raise Interrupted("the root directory is damaged on every node that has its last change")
+        for gap in gaps:
+            await self._give_up_gap(gap)
+        present = None if gaps else await self._elements_at(())
+        if present is None:
+            await steps.at_target(partial(tree_diff.prune, steps.root, gaps))
+            present = await self._elements_at(())
+        if present is None:
+            raise Interrupted(f"node {steps.target} cannot read its directory")
+        await self._copy_elements((), None, wanted, present)
+        for gap in gaps:
+            await steps.at_target(partial(tree_diff.put_lost_table, steps.root, gap))
+
+    async def _give_up_gap(self, gap: Gap) -> None:
+        self._sources.require_all()
+        if not await self._old.has_lost(gap):
+            await self._old.keep()
+
+    async def _copy_below(self, path: Path, inode: Copies) -> bool:
+        """Make the target's elements below an inode equal to the sources'. Return False if a table is lost."""
+        replicas = self._sources.replicas(path)
+        wanted, gaps = await replicas.children(inode)
+        if gaps:
+            self._sources.require_no_outage()
+            return False
         present = await self._elements_at(path)
         if present is None:
-            await self._start_over(path, inode)
-            present = {}
+            await self._steps.at_target(partial(tree_diff.remove, self._steps.root, path[:-1], path[-1]))
+            await self._copy_one(path[:-1], None, inode, None)
+        await self._copy_elements(path, await replicas.id_of(inode) if wanted else None, wanted, present or {})
+        return True
+
+    async def _copy_elements(
+        self, path: Path, file: FileId | None, wanted: dict[int, Copies], present: dict[int, Found]
+    ) -> None:
         for key in present.keys() - wanted.keys():
-            await self._steps.at_target(partial(tree_diff.remove, root, path, key))
+            await self._steps.at_target(partial(tree_diff.remove, self._steps.root, path, key))
             self._progress.removed += 1
-        for copies in wanted.values():
-            await self._update(path, copies, present.get(leading(copies).key))
+        for key, copies in wanted.items():
+            await self._update(path, file, copies, present.get(key))
 
     async def _elements_at(self, path: Path) -> dict[int, Found] | None:
         """Return the target's elements directly below an inode by key, or None if some are unreadable."""
@@ -100,43 +131,48 @@ class TreeCopy:
                 return found
             first = max(batch) + 1  # an element that spans this key is found twice, which is harmless
 
-    async def _start_over(self, path: Path, inode: Copies) -> None:
-        """Empty an inode whose table the target cannot read. The root stays the node's own."""
-        if path:
-            await self._steps.at_target(partial(tree_diff.remove, self._steps.root, path[:-1], path[-1]))
-            await self._copy_one(path[:-1], inode, None)
-        else:
-            await self._steps.at_target(partial(tree_diff.empty, self._steps.root))
-
-    async def _update(self, path: Path, copies: Copies, found: Found | None) -> None:
+    async def _update(self, path: Path, file: FileId | None, copies: Copies, found: Found | None) -> None:
         """Bring one element and everything below it up to date."""
         root = self._steps.root
         entry = leading(copies)
+        own_path = (*path, entry.key)
         is_current = found is not None and found.is_as(entry)
-        if is_current and not self._is_doubtful((*path, entry.key)):
+        if is_current and not self._is_doubtful(own_path):
             self._progress.skipped += 1
             return
-        if not is_current and (moved := await self._moved.find(entry)):
-            await self._steps.at_target(partial(tree_diff.link, root, path, moved))
+        content = partial(self._sources.replicas(own_path).content, copies, file)
+        if not is_current and (own := await self._old.claim(file, entry, content)):
+            await self._steps.at_target(partial(tree_diff.link, root, path, own))
             return
-        is_intact = is_current and await self._steps.at_target(partial(tree_diff.is_readable, root, path, entry.key))
-        if not is_intact and not await self._copy_one(path, copies, found):
-            if not is_current:  # a damaged copy is worth more than a placeholder
-                await self._mark_lost(path, copies)
-            return
-        if entry.type == BrefType.INODE:
-            await self.copy_below((*path, entry.key), copies)
-        await self._steps.at_target(partial(tree_diff.stamp, root, (*path, entry.key), entry.mirror_tid))
+        is_copied = (is_current and await self._is_intact(path, copies)) or await self._copy_one(
+            path, file, copies, found
+        )
+        if is_copied and (entry.type != BrefType.INODE or await self._copy_below(own_path, copies)):
+            await self._steps.at_target(partial(tree_diff.stamp, root, own_path, entry.mirror_tid))
+        elif is_copied or not is_current:  # a damaged block is worth more than a placeholder
+            await self._mark_lost(path, copies)
+
+    async def _is_intact(self, path: Path, copies: Copies) -> bool:
+        """Return whether the target can read its copy of an element, and most nodes have the same data."""
+        steps = self._steps
+        entry = leading(copies)
+        if not await steps.at_target(partial(tree_diff.is_readable, steps.root, path, entry.key)):
+            return False
+        if entry.type != BrefType.DATA or steps.target not in copies:
+            return True
+        read = self._sources.replicas((*path, entry.key)).read
+        blocks = {node: await read(node, copy) for node, copy in copies.items()}
+        return without_outvoted(blocks)[steps.target].is_good
 
     def _is_doubtful(self, path: Path) -> bool:
         """Return whether the target had a read error at, above or below a path."""
         point = self._steps.failures.unreadable.get(self._steps.target)
         return point is not None and overlap(point, path)
 
-    async def _copy_one(self, path: Path, copies: Copies, found: Found | None) -> bool:
+    async def _copy_one(self, path: Path, file: FileId | None, copies: Copies, found: Found | None) -> bool:
         """Copy one element without those below it. Return False if no source has a good copy."""
         entry = leading(copies)
-        content = await self._sources.replicas((*path, entry.key)).content(copies)
+        content = await self._sources.replicas((*path, entry.key)).content(copies, file)
         if content is None:
             self._sources.require_no_outage()
             return False
@@ -163,6 +199,7 @@ class TreeCopy:
 
     async def _mark_lost(self, path: Path, copies: Copies) -> None:
         """Leave a placeholder for an element beyond repair, so that it does not block the rest."""
-        self._sources.require_no_outage()
+        self._sources.require_all()
+        await self._old.keep()
         entry, content = await tree_diff.placeholder(self._sources.replicas(path), copies)
         await self._steps.at_target(partial(tree_diff.put_placeholder, self._steps.root, path, entry, content))

@@ -8,6 +8,7 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.store.device.device import WriteError
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.session import flushing
+from hammer2_cluster.store.replication.session.planning import Plan, Planner
 from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.tree.chain import StoredChain
@@ -18,7 +19,7 @@ from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
 
 
 class Opener:
-    """The three phases of opening a session. Each raises QuorumLostError if too few masters take part.
+    """The phases of opening a session. Each raises QuorumLostError if too few masters take part.
 
     Any two majorities share a master, so the highest version that a majority reports with its promises contains every
     acknowledged write. That version may itself be on one master only. Restamping commits it in the new epoch, so that
@@ -62,12 +63,23 @@ class Opener:
         others = (client for client in range(len(control.state.clients)) if client != self._context.number)
         return any(control.attempt(Action.GIVE_UP, client) for client in others)
 
-    async def collect_promises(self) -> None:
+    async def plan(self) -> Plan:
+        """Choose the version to adopt. Nothing is written if that fails."""
+        try:
+            return await Planner(self._context).plan()
+        except QuorumLostError:
+            self._context.end()
+            raise
+
+    async def collect_promises(self, plan: Plan) -> None:
         """Get the epoch promised by a majority, and adopt the highest version reported. Also raises DivergedError."""
         context = self._context
         promise = partial(self._promise, context.client.epoch)
+        voters = [node for node in range(context.root.nchains) if node not in plan.outvoted]
         with context.on.at_most(context.recovery_ticks):  # a node may have a write to flush first
-            async for _ in context.on.ask(context.root, promise, until=self._has_enough_promises):
+            async for _ in context.on.ask(
+                context.root, promise, slots=voters, until=partial(self._has_enough_promises, plan)
+            ):
                 pass
         if not context.may(Action.WIN) and not context.on.is_past_deadline():  # the late nodes had time to answer
             for node in context.root.late():
@@ -101,10 +113,10 @@ class Opener:
             else:
                 context.control.attempt(Action.PROMISE, context.number, node, when=is_asked_for)
 
-    def _has_enough_promises(self, _answered: Collection[int]) -> bool:
-        """Wait beyond a majority for the newest master: the majority may include a restored image."""
+    def _has_enough_promises(self, plan: Plan, _answered: Collection[int]) -> bool:
+        """Wait beyond a majority for the master with the chosen version: the majority may include a restored image."""
         context = self._context
-        return context.may(Action.WIN) and context.client.prior_tid >= context.failures.evidence.newest
+        return context.may(Action.WIN) and context.client.prior_tid >= min(plan.tid, context.failures.evidence.newest)
 
     async def restamp(self) -> None:
         """Commit the adopted version as the first of the new epoch.

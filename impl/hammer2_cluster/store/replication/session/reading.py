@@ -9,11 +9,13 @@ from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.files.directory import wrong_with
 from hammer2_cluster.store.files.voted import Vote
+from hammer2_cluster.store.replication.session.planning import masters_of
 from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree.promises import EPOCH_BITS
+from hammer2_spec.store import recovery
 from hammer2_spec.store.protocol.reading import quorum_answers
 from hammer2_spec.store.protocol.state import Phase
 from hammer2_spec.vocabulary import Resolve
@@ -56,6 +58,33 @@ async def vote_on_root(on: FrontEnd, root: Cluster) -> Vote:
     if vote is None:
         raise QuorumLostError("a node failed during the vote")
     return vote
+
+
+async def vote_without_session(context: SessionContext) -> Vote:
+    """Return the version that ``recovery.is_readable`` allows, and its holders. Raises QuorumLostError.
+
+    A session would first wait for a master with a newer version. Without a session that version cannot win, and it was
+    never acknowledged, or a receipt would contradict the majority's.
+    """
+    control = context.control
+    if control.taken[Action.ELECT]:  # the nodes' memory may differ from their disks
+        raise QuorumLostError("a session has begun")
+    masters = tuple(master._replace(is_seen=master.votes) for master in masters_of(context))
+    committed = context.failures.evidence.committed
+    readable = [node for node in range(len(masters)) if recovery.is_readable(masters, committed, node)]
+    if not readable:
+        raise QuorumLostError("too few masters have the last version")
+    focus = max(readable, key=lambda node: masters[node].tid)
+    version = masters[focus]
+    holders = tuple(
+        node
+        for node, master in enumerate(masters)
+        if master.is_seen and (master.tid == version.tid or master.last_write == version.last_write != 0)
+    )
+    if not await context.is_synced(lambda state, node: node in holders and state.nodes[node].connected):
+        raise QuorumLostError("too few masters have synced the last version")
+    control.attempt(Action.READ)
+    return Vote(version.tid, focus, holders)
 
 
 def writes_begun(control: Control) -> int:

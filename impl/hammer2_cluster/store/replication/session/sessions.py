@@ -15,6 +15,7 @@ from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.files.directory import FilesystemError, UnavailableError
+from hammer2_cluster.store.files.voted import Vote
 from hammer2_cluster.store.replication.failure import replacements
 from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.session import flushing, reading
@@ -116,7 +117,7 @@ class Session:
         brought: gains an entry from the version's new tid to its tid before any restamping.
         """
         await self._opener.elect()
-        await self._opener.collect_promises()
+        await self._opener.collect_promises(await self._opener.plan())
         if brought is not None:
             client = self._context.client
             brought[client.tid] = brought.get(client.prior_tid, client.prior_tid)
@@ -160,6 +161,11 @@ class Session:
             if self._on.clock() - start > context.grace:  # its extended grace period was enough, so reset it
                 self._control.queue.completed(self._c)
             return found
+
+    async def vote_without_session(self) -> Vote:
+        """Return a version to read although no session can open, and its holders. Raises UnavailableError."""
+        async with turn(self._context):
+            return await reading.vote_without_session(self._context)
 
     # ---- writing
 

@@ -9,7 +9,7 @@ from collections.abc import Hashable
 from typing import Final
 
 from hammer2_cluster.store.files import file_data
-from hammer2_cluster.store.replication.disks.tree_diff import UNDER_WAY
+from hammer2_cluster.store.files.blocks import UNDER_WAY
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Block, Version
@@ -73,7 +73,7 @@ class Versions:
     def _check_checkpoint(self, node: int, checkpoint: Block) -> None:
         """A resync skips the files that a checkpoint calls complete."""
         for key, inode in checkpoint.inodes().items():
-            if inode.entry.mirror_tid == UNDER_WAY:
+            if inode.entry.mirror_tid & UNDER_WAY:
                 self._world.events.met(Rare.CHECKPOINT_IN_FILE)
             elif key & DIRHASH_VISIBLE:
                 self._check_file(node, inode)

@@ -1,0 +1,147 @@
+"""The version that a pass replaces on its target. Its blocks are used again, and its files are kept if they must be."""
+
+from collections.abc import Awaitable, Callable, Hashable, Mapping
+from functools import partial
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.objects import Blockref
+from hammer2_cluster.store.device.device import DisconnectedError, ReadError
+from hammer2_cluster.store.files import kept
+from hammer2_cluster.store.files.blocks import Block, Gap, below, identity, super_root_entry
+from hammer2_cluster.store.files.filesystem import MAX_SNAPSHOTS
+from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
+from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.store.tree.inode_data import FileId, InodeData
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefFlag, BrefType
+
+
+class _OwnedBlock(NamedTuple):
+    """A data block, and the file that has it."""
+
+    file: FileId | None
+    entry: Entry
+
+
+class OldVersion:
+    """The flushed version of the target, for one pass.
+
+    That version stays on the disk until the flush that ends the pass, which counts the new references before it
+    releases the old ones.
+    """
+
+    def __init__(self, steps: NodeSteps, files: Mapping[int, Copies]) -> None:
+        """Prepare to compare it with the sources' ``files``."""
+        self._steps: Final = steps
+        self._files: Final = files
+        self._replicas: Final = Replicas(self._read)
+        self._unclaimed: dict[Hashable, list[_OwnedBlock]] | None = None
+        """The data blocks of the changed files, by identity."""
+        self._is_settled = False
+        """Whether this pass has kept the version, or has found nothing in it to keep."""
+
+    async def claim(
+        self, file: FileId | None, wanted: Entry, content: Callable[[], Awaitable[bytes | None]]
+    ) -> Entry | None:
+        """Return the target's intact copy of a data block, so that it is neither copied nor stored twice.
+
+        A block of the same file is the wanted one. Any other must have the same bytes as ``content`` gives, which
+        finds the files that a release up to 0.5.0 has renamed. Raises Interrupted.
+        """
+        if wanted.type != BrefType.DATA or wanted.mirror_tid > self._steps.root.bref.mirror_tid:
+            return None
+        if self._unclaimed is None:
+            self._unclaimed = await self._blocks_of_changed_files()
+        candidates = self._unclaimed.get(identity(wanted), [])
+        own = [candidate for candidate in candidates if candidate.file == file]
+        for candidate in own or candidates:
+            block = await self._read(self._steps.target, candidate.entry)
+            if block.is_good and (own or block.data == await content()):
+                candidates.remove(candidate)  # the freemap counts one reference from each tree
+                return candidate.entry
+        return None
+
+    async def _blocks_of_changed_files(self) -> dict[Hashable, list[_OwnedBlock]]:
+        blocks: dict[Hashable, list[_OwnedBlock]] = {}
+        for inode in await self._changed_files():
+            file = await self._replicas.id_of(inode)
+            for copies in (await self._replicas.children(inode)).found.values():
+                blocks.setdefault(identity(leading(copies)), []).append(_OwnedBlock(file, leading(copies)))
+        return blocks
+
+    async def _changed_files(self) -> list[Copies]:
+        """Return the files that the new version replaces or lacks."""
+        if (root := await self._root()) is None:
+            return []
+        own_files = (await self._replicas.children(root)).found
+        return [
+            file
+            for key, file in own_files.items()
+            if key not in self._files or identity(leading(self._files[key])) != identity(leading(file))
+        ]
+
+    async def _roots(self) -> dict[int, Copies]:
+        return await self._replicas.roots({self._steps.target: super_root_entry(self._steps.root.volume)})
+
+    async def _root(self) -> Copies | None:
+        return (await self._roots()).get(self._steps.root.bref.key)
+
+    async def has_lost(self, gap: Gap) -> bool:
+        """Return whether a range of the directory is unreadable in this version too."""
+        if (root := await self._root()) is None:
+            return False
+        own_gaps = (await below(self._read, self._steps.target, leading(root), gap.first, gap.last)).gaps
+        return any(own.first <= gap.first and gap.last <= own.last and own.tid >= gap.tid for own in own_gaps)
+
+    async def keep(self) -> None:
+        """Keep this version as a snapshot, if the pass would destroy a readable file. Raises Interrupted.
+
+        Call it before a part of the new version is given up. Any changed file may be an earlier state of that part,
+        and the last that can be read. The snapshot becomes durable with the next checkpoint or with the new version.
+        """
+        if self._is_settled:
+            return
+        for file in await self._changed_files():
+            if leading(file).key & DIRHASH_VISIBLE and await self._replicas.is_whole(file):
+                await self._add_snapshot()
+                break
+        self._is_settled = True
+
+    async def _add_snapshot(self) -> None:
+        steps = self._steps
+        roots = await self._roots()
+        if len(roots) > MAX_SNAPSHOTS:
+            raise Interrupted("it must keep its files in a snapshot, because some are lost; delete another snapshot")
+        root = roots[steps.root.bref.key]
+        tid = leading(root).mirror_tid
+        content = kept.as_snapshot(await self._replicas.inode(root), tid)
+        bref = Blockref(BrefType.INODE, key=dirhash(InodeData.read(content).name))
+
+        async def add() -> None:
+            steps.require_active_pass()
+            volume = steps.root.volume
+            async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
+                if (chain := await tree_diff.below(item, bref.key)) is None:
+                    chain = await tree_diff.new_element(item, None, bref, INODE_BYTES)
+                    deref(chain.data)[:] = content
+                    chain.bref.mirror_tid = tid
+                    chain.bref.flags |= BrefFlag.PFSROOT
+                volume.unlock(chain)
+
+        await steps.at(steps.target, add)
+
+    async def _read(self, _node: int, entry: Entry) -> Block:
+        return await self._steps.at_target(partial(self._read_at_target, entry))
+
+    async def _read_at_target(self, entry: Entry) -> Block:
+        """Damage needs no note and no repair, because the pass replaces the old version."""
+        try:
+            data, error = await self._steps.root.volume.read(entry)
+        except DisconnectedError:
+            raise
+        except ReadError:
+            return Block(b"", False)
+        return Block(bytes(data), not error)
