@@ -5,7 +5,7 @@ known write, which is one that was acknowledged or read. But adopting a version 
 that was never acknowledged must not win. ``choose`` makes the choice before anything is written.
 
 ``masters`` has an entry for every master, absent ones included. ``committed`` is the highest tid on any receipt, and
-``n`` is the index of a master.
+``n`` is the index of a master. ``recovery_model`` has the theorem.
 """
 
 from typing import NamedTuple
@@ -29,6 +29,14 @@ def _is_majority(count: int, masters: tuple[Master, ...]) -> bool:
     return 2 * count > len(masters)
 
 
+def _is_behind(one: Master, other: Master) -> bool:
+    return one.is_seen and one.tid < other.tid
+
+
+def _has_same_content(one: Master, other: Master) -> bool:
+    return one.last_write > 0 and one.last_write == other.last_write
+
+
 def is_safe(masters: tuple[Master, ...], committed: int, n: int) -> bool:
     """Return whether a master's version is the highest of some majority of voters, and no receipt contradicts it."""
     tid = masters[n].tid
@@ -39,12 +47,16 @@ def is_safe(masters: tuple[Master, ...], committed: int, n: int) -> bool:
 def may_be_needed(masters: tuple[Master, ...], committed: int, n: int) -> bool:
     """Return whether a master's version may be the only one with some known write.
 
-    It is not if a majority is seen to be behind it, and one of those has the last version on any receipt.
+    It is not if a majority is seen to be behind it, or if the masters that may have its content are too few to have
+    committed it. That differs only for an even number of masters. Either way, one of those that are behind must have
+    the last version on any receipt.
     """
-    tid = masters[n].tid
-    behind = sum(1 for other in masters if other.is_seen and other.tid < tid)
-    has_committed = any(other.is_seen and committed <= other.tid < tid for other in masters)
-    return not (_is_majority(behind, masters) and has_committed)
+    master = masters[n]
+    behind = sum(1 for other in masters if _is_behind(other, master))
+    lacking = sum(1 for other in masters if _is_behind(other, master) and not _has_same_content(other, master))
+    is_outvoted = _is_majority(behind, masters) or not _is_majority(len(masters) - lacking, masters)
+    has_committed = any(_is_behind(other, master) and other.tid >= committed for other in masters)
+    return not (is_outvoted and has_committed)
 
 
 def is_candidate(masters: tuple[Master, ...], committed: int, n: int) -> bool:
@@ -77,5 +89,5 @@ def is_readable(masters: tuple[Master, ...], committed: int, n: int) -> bool:
     master = masters[n]
     same_tid = sum(1 for other in masters if other.is_seen and other.tid == master.tid)
     same_content = sum(1 for other in masters if other.is_seen and other.last_write == master.last_write)
-    is_committed = 0 < master.last_write <= committed and _is_majority(same_content, masters)
+    is_committed = master.last_write > 0 and master.last_write <= committed and _is_majority(same_content, masters)
     return master.is_seen and master.tid >= committed and (_is_majority(same_tid, masters) or is_committed)

@@ -1,9 +1,9 @@
 """The verification step ``survival``: proofs of the abstract protocol, its refinement, mounting and snapshots.
 
 The part ``page`` proves by induction that the abstract protocol keeps acknowledged writes, and ``link`` is the
-refinement proof. Three more parts cover the choice of a volume header at a mount, the dropping of snapshots on full
-nodes, and leaving out a node. An *ablation* removes one safeguard and requires the proof to fail, which shows that the
-proof is not vacuous. Each part returns a summary or raises ``Failed``.
+refinement proof. Four more parts cover the choice of a volume header at a mount, the dropping of snapshots on full
+nodes, leaving out a node, and the version to recover. An *ablation* removes one safeguard and requires the proof to
+fail, which shows that the proof is not vacuous. Each part returns a summary or raises ``Failed``.
 """
 
 import sys
@@ -17,7 +17,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_proofs.engines.mutation.runner import print_result
 from hammer2_proofs.engines.smt import obligations as smt
-from hammer2_proofs.store.survival import ablations, conformance, copies, eviction, headers, link
+from hammer2_proofs.store.survival import ablations, choice, conformance, copies, eviction, headers, link
 from hammer2_proofs.store.survival.induction import Goal, Induction
 from hammer2_proofs.store.survival.invariants import INVARIANTS
 from hammer2_proofs.store.survival.machine import Machine
@@ -148,13 +148,32 @@ def prove_participation(update: Update) -> str:
     for obligation in eviction.obligations(MAXCLUSTER):
         update(text=obligation.name)
         require(obligation)
-    for function, fault, old, new in ablations.PARTICIPATION:
+    _refute_variants("participation", ablations.PARTICIPATION, partial(eviction.obligations, SMALL_CLUSTER))
+    return f"leaving out a node keeps a majority of up to {MAXCLUSTER} (z3)"
+
+
+def prove_recovery(update: Update) -> str:
+    """Prove that the choice of a version gives up no known write, and that each part of the rule is needed."""
+    for masters in range(1, MAXCLUSTER + 1):
+        for obligation in choice.obligations(masters):
+            update(text=obligation.name)
+            require(obligation)
+    _refute_variants("recovery", ablations.RECOVERY, partial(choice.obligations, SMALL_CLUSTER))
+    return f"a recovery gives up no known write on up to {MAXCLUSTER} masters (z3)"
+
+
+def _refute_variants(
+    name: str,
+    edits: Iterable[tuple[ablations.Function, str, str, str]],
+    obligations: Callable[[], Iterable[smt.Obligation]],
+) -> None:
+    """Require that each edit of a rule refutes one of its obligations. Raises Failed."""
+    for function, fault, old, new in edits:
         with ablations.in_place(function, ablations.edited(function, old, new)):
-            results = (smt.discharge(obligation, "z3", TIMEOUT) for obligation in eviction.obligations(SMALL_CLUSTER))
+            results = (smt.discharge(obligation, "z3", TIMEOUT) for obligation in obligations())
             if not any(result.status is smt.Status.REFUTED for result in results):
                 raise Failed(f"the theorem is not refuted if {fault}")
-        print_result("participation", fault)
-    return f"leaving out a node keeps a majority of up to {MAXCLUSTER} (z3)"
+        print_result(name, fault)
 
 
 def _ablate_rules(update: Update) -> int:
@@ -199,6 +218,7 @@ PARTS: dict[str, Callable[[Update], str]] = {
     "mounting": prove_mounting,
     "snapshots": prove_snapshots,
     "participation": prove_participation,
+    "recovery": prove_recovery,
     "page": prove_page,
     "link": prove_link,
     "ablations": check_ablations,

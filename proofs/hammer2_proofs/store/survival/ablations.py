@@ -12,7 +12,7 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from hammer2_proofs.engines.smt.source import load, source_of
-from hammer2_spec.store import mounting, mounting_model, participation, snapshots
+from hammer2_spec.store import mounting, mounting_model, participation, recovery, recovery_model, snapshots
 from hammer2_spec.store import survival as abstract
 from hammer2_spec.store.survival import Tid
 
@@ -82,14 +82,50 @@ PARTICIPATION: Final = (
     (participation.may_go_on_without, "an older majority goes on", "leader.tid >= members[node].tid", "True"),
     (participation.may_go_on_without, "no node in sync is left out", "leader.tid >=", "leader.tid >"),
 )
-"""The rules for mounting, snapshots and participation, in the form of EDITS."""
+RECOVERY: Final = (
+    (recovery.is_safe, "a blank disk votes", "if other.votes and", "if (other.votes or other.tid == 0) and"),
+    (recovery.is_safe, "an absent master votes", "if other.votes and", "if not other.is_seen or other.votes and"),
+    (recovery.is_safe, "a master that cannot promise votes", "if other.votes and", "if other.is_seen and"),
+    (recovery.is_safe, "the choice ignores receipts", "tid >= committed", "True"),
+    (recovery.is_safe, "half of the masters elect", "_is_majority(not_ahead,", "_is_majority(not_ahead + 1,"),
+    (
+        recovery.may_be_needed,
+        "a blank disk lacks a version",
+        "(behind, m",
+        "(behind + sum(1 for k in masters if k.tid == 0 and not k.is_seen), m",
+    ),
+    (
+        recovery.may_be_needed,
+        "an absent master lacks a version",
+        "(behind, m",
+        "(behind + sum(1 for k in masters if not k.is_seen), m",
+    ),
+    (recovery.may_be_needed, "restored images outvote a receipt", "is_outvoted and has_committed", "is_outvoted"),
+    (
+        recovery.may_be_needed,
+        "half of the masters may have committed",
+        "len(masters) - lacking",
+        "len(masters) - lacking + 1",
+    ),
+    (recovery.is_candidate, "a damaged version always wins", "masters[n].is_whole", "True"),
+    (recovery.is_candidate, "a damaged version never wins", " or may_be_needed(masters, committed, n)", ""),
+    (recovery.is_candidate, "no majority needs to take the version", "masters[n].takers", "len(masters)"),
+    (recovery.choose, "the last candidate wins", "master.tid > chosen_tid and ", ""),
+    (recovery.is_readable, "a read ignores receipts", "master.tid >= committed", "True"),
+    (recovery.is_readable, "a read counts absent masters", "other.is_seen and other.tid ==", "other.tid =="),
+    (recovery.is_readable, "half of the masters serve a read", "(same_tid, m", "(same_tid + 1, m"),
+    (recovery.is_readable, "a read needs no receipt for equal content", "master.last_write <= committed", "True"),
+    (recovery.is_readable, "unknown contents are equal", "master.last_write > 0", "True"),
+    (recovery.is_readable, "one master's content serves a read", "_is_majority(same_content, masters)", "True"),
+)
+"""The rules for mounting, snapshots, participation and recovery, in the form of EDITS."""
 
 
 @contextmanager
 def in_place(function: Function, variant: Function) -> Iterator[None]:
-    """Let the models of mounting, snapshots and participation call a variant of one of their functions."""
+    """Let the models of mounting, snapshots, participation and recovery call a variant of one of their functions."""
     with ExitStack() as stack:
-        for module in (mounting, mounting_model, snapshots, participation):
+        for module in (mounting, mounting_model, snapshots, participation, recovery, recovery_model):
             if getattr(module, function.__name__, None) is function:
                 stack.enter_context(patch.object(module, function.__name__, variant))
         yield

@@ -156,7 +156,7 @@ def test_write_goes_on_without_a_node_that_fails_in_its_compaction(kind, monkeyp
 
 def test_other_clients_wait_beyond_their_grace_period(gate, monkeypatch):
     devices = fragmented(3)
-    with closing(Service(devices, clients=3, grace=PATIENT)) as service, ThreadPoolExecutor() as pool:
+    with ThreadPoolExecutor() as pool, closing(Service(devices, clients=3, grace=PATIENT)) as service:
         large = pool.submit(put, service, 0, b"photo", PHOTO)
         wait_until(lambda: len(service.failures.compacting) == 3)
         monkeypatch.setattr(turn_taking, "_grace_period", lambda *_: 1)
@@ -178,7 +178,7 @@ def test_other_clients_wait_beyond_their_grace_period(gate, monkeypatch):
 
 def test_cancellation_ends_the_compaction(gate):
     devices = fragmented(3)
-    with closing(Service(devices, grace=PATIENT)) as service, ThreadPoolExecutor() as pool:
+    with ThreadPoolExecutor() as pool, closing(Service(devices, grace=PATIENT)) as service:
         large = pool.submit(put, service, 0, b"photo", PHOTO)
         wait_until(lambda: all(service.failures.compaction_steps))
         service.threads.cancel(0)

@@ -76,3 +76,11 @@ def test_store_that_undoes_a_counted_flush_is_refuted():
 def test_rule_that_gives_up_a_majority_is_refuted():
     with without(ablations.PARTICIPATION):
         assert "refuted: participation: a majority remains" in refutation("participation")
+
+
+@pytest.mark.slow
+def test_choice_in_which_a_blank_disk_votes_is_refuted():
+    with without(ablations.RECOVERY):
+        output = refutation("recovery")
+    assert "refuted: recovery, 2 masters: a session can adopt the choice" in output
+    assert "votes=False, tid=0" in output

@@ -1,0 +1,50 @@
+"""The proof of ``hammer2_spec.store.recovery``: which version a session adopts, and which is read without one.
+
+The assumptions and claims are in ``recovery_model``. They are lifted from source together with the rule that they call.
+They are about single situations, so the proof needs no induction. CPython confirms each counterexample.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Any
+
+from hammer2_proofs.engines.smt.lift import Lifter
+from hammer2_proofs.engines.smt.obligations import NotReproduced, Obligation, Read
+from hammer2_proofs.engines.smt.values import conjunction, disjunction, equal, negation
+from hammer2_proofs.store.survival.machine import in_words
+from hammer2_proofs.store.survival.shapes import any_like
+from hammer2_spec.store import recovery_model as model
+from hammer2_spec.store.recovery import Master
+
+Condition = Callable[..., bool]
+
+
+def obligations(masters: int) -> Iterator[Obligation]:
+    """Yield the theorem for so many masters."""
+    example = model.Situation((Master(True, True),) * masters, 0, (model.Past(True, True),) * masters, 0, True, 0)
+    situation = any_like("s", example, 0)
+    node = any_like("n", 0, 0)
+    in_range = disjunction(*(equal(node, index) for index in range(masters)))
+    parts: Sequence[tuple[Sequence[Condition], Sequence[Condition]]] = (
+        (model.ASSUMPTIONS, model.THEOREM),
+        (model.ASSUMPTIONS_OF_READS, model.THEOREM_OF_READS),
+    )
+    for assumptions, claims in parts:
+        lifter = Lifter()
+        hypotheses = (in_range, *(lifter.lift(assumption, situation) for assumption in assumptions))
+        for claim in claims:
+            holds = lifter.lift(claim, situation, node)
+            raises = disjunction(*(demand.when for demand in lifter.demanded))
+            name = f"recovery, {masters} master{'s' * (masters > 1)}: {in_words(claim)}"
+            reproduce = partial(_reproduced, assumptions, claim, (situation, node))
+            yield Obligation(name, hypotheses, conjunction(holds, negation(raises)), reproduce)
+
+
+def _reproduced(assumptions: Sequence[Condition], claim: Condition, arguments: Sequence[Any], read: Read) -> str:
+    situation, node = map(read, arguments)
+    if not all(assumption(situation) for assumption in assumptions) or claim(situation, node):
+        raise NotReproduced(f"{claim.__name__}({situation}, {node})")
+    lines = [f"master {n}: {master}, {situation.pasts[n]}" for n, master in enumerate(situation.masters)]
+    known = f"known since {situation.known_since}" if situation.is_known else "not known"
+    lines.append(f"n = {node}, committed = {situation.committed}; the write was made as {situation.made_as}, {known}")
+    return "\n".join(f"  {line}" for line in lines)
