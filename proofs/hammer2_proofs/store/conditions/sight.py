@@ -4,7 +4,7 @@ import tempfile
 from collections.abc import Hashable, Iterable
 from contextlib import suppress
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 import hammer2_cluster
 from hammer2_cluster.store.api.errors import ClusterError, NotFoundError
@@ -36,6 +36,18 @@ def _in_snapshots(reader: Reader, names: Iterable[str]) -> set[bytes | None]:
     return contents
 
 
+class Rescued(NamedTuple):
+    """What ``rescue`` reads from one image."""
+
+    live: Answers
+    in_snapshots: set[bytes | None]
+
+    @property
+    def contents(self) -> set[bytes | None]:
+        """All of it, without the names."""
+        return {*self.live.values(), *self.in_snapshots}
+
+
 class Observer:
     """Looks at disks, and remembers the results: many calls leave the same images."""
 
@@ -43,7 +55,7 @@ class Observer:
         """Look for files with these names."""
         self.names: Final = sorted(names)
         self._sights: Final[dict[Hashable, Sight]] = {}
-        self._rescued: Final[dict[Hashable, set[bytes | None]]] = {}
+        self._rescued: Final[dict[Hashable, Rescued]] = {}
 
     def look_at(self, disks: Disks) -> "Sight":
         """Return what can be read from the disks as they are now."""
@@ -51,10 +63,10 @@ class Observer:
             self._sights[key] = Sight(self, disks.copy())
         return self._sights[key]
 
-    def rescue(self, image: Image) -> set[bytes | None]:
-        """Return the contents that ``rescue`` reads from an image, live or in a snapshot."""
+    def rescue(self, image: Image) -> Rescued:
+        """Return what ``rescue`` reads from an image."""
         if (key := fingerprint(image)) not in self._rescued:
-            self._rescued[key] = set()
+            self._rescued[key] = Rescued({}, set())
             with tempfile.NamedTemporaryFile(suffix=".img") as file:
                 for start, chunk in image.chunks.items():
                     file.seek(start)
@@ -62,7 +74,7 @@ class Observer:
                 file.truncate(image.size)
                 file.flush()
                 with suppress(ClusterError), hammer2_cluster.rescue(file.name) as alone:
-                    self._rescued[key] = {*_answers(alone, self.names).values()} | _in_snapshots(alone, self.names)
+                    self._rescued[key] = Rescued(_answers(alone, self.names), _in_snapshots(alone, self.names))
         return self._rescued[key]
 
 
@@ -88,6 +100,6 @@ class Sight:
         """Return whether the store or ``rescue`` reads this content under some name, live or in a snapshot."""
         if content in self.served.values():
             return True
-        if any(content in self._observer.rescue(image) for image in self._disks.at_hand()):
+        if any(content in self._observer.rescue(image).contents for image in self._disks.at_hand()):
             return True
         return content in self._served_in_snapshots

@@ -55,23 +55,26 @@ class Steps:
         self._ledger = ledger
         self._observer: Final = observer
         self._saved: Final[set[bytes | None]] = set()
+        self._kept: Final[set[bytes]] = set()
+        """The content that an advised removal does not excuse, even if only a later repair drops it."""
 
     def save_with_rescue(self) -> None:
         """Keep a copy of all that ``rescue`` reads, so that the store may give it up."""
         for image in self.disks.at_hand():
-            self._saved.update(self._observer.rescue(image))
+            self._saved.update(self._observer.rescue(image).contents)
 
     def take(self, call: Call) -> Outcome:
         """Make a call that the user has chosen. Raises BreachError."""
         before = self._observer.look_at(self.disks)
         outcome = self._perform(call)
-        self._judge(call, outcome, before, kept=set())
+        self._judge(call, outcome, before)
         return outcome
 
     def take_advised_removal(self, call: Call) -> Outcome:
         """Remove what the store calls damaged. That must take no file of which the newest content could be read."""
         before = self._observer.look_at(self.disks)
-        newest = {content for version in self._ledger.given(before.served).possible for content in version.values()}
+        for version in self._ledger.given(before.served).possible:
+            self._kept.update(content for name, content in version.items() if name not in before.served)
         outcome = self._perform(call)
         served = self._observer.look_at(self.disks).served
         gone = {name for name, content in served.items() if content is None and name not in before.served}
@@ -80,7 +83,7 @@ class Steps:
             return {name: content for name, content in files.items() if name not in gone}
 
         self._ledger = self._ledger.after(without_gone)
-        self._judge(call, outcome, before, kept=newest)
+        self._judge(call, outcome, before)
         return outcome
 
     def _perform(self, call: Call) -> Outcome:
@@ -99,7 +102,17 @@ class Steps:
             self._ledger = self._agreeing_with(result.answers)  # a version that was read must stay
         if result.sizes is not None:
             self._check_listing(result)
+        for report in result.reports:
+            if report.in_step:
+                self._check_image(report.node)
         return outcome
+
+    def _check_image(self, node: int) -> None:
+        """A read may prefer other nodes, and so miss what a repair has put on this one."""
+        answers = self._observer.rescue(self.disks.images[node]).live
+        if not self._ledger.given(answers).possible:
+            names = ", ".join(self._ledger.wrong_names(answers))
+            raise BreachError(Breach.WRONG_ANSWER, f"node {node} is called in step, and has wrong content for {names}")
 
     def _agreeing_with(self, answers: Answers) -> Ledger:
         if not (ledger := self._ledger.given(answers)).possible:
@@ -115,9 +128,9 @@ class Steps:
                 return
         raise BreachError(Breach.WRONG_ANSWER, f"no version has the listing {listed}")
 
-    def _judge(self, call: Call, outcome: Outcome, before: Sight, kept: set[bytes]) -> None:
+    def _judge(self, call: Call, outcome: Outcome, before: Sight) -> None:
         after = self._observer.look_at(self.disks)
-        owed = self._agreeing_with(after.served).owed(after.has, kept)
+        owed = self._agreeing_with(after.served).owed(after.has, self._kept)
         unsaved = ((name, data) for name, data in owed if name in self._observer.names and data not in self._saved)
         lost = {name for name, data in unsaved if not after.has(data) and before.has(data)}
         if lost:
