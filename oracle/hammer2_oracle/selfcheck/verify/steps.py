@@ -305,6 +305,13 @@ DEEP_STEPS: tuple[Step, ...] = (
             _module("store.stateful", "--runs", "50", "--bugs", "--seed", DAILY_SEED), _module("store.stateful.reach")
         ),
     )._replace(about="The simulated store survives faults; injected bugs are caught"),
+    Step(
+        "conditions",
+        _module("store.conditions"),
+        700,
+        Kind.EXPLORED,
+        "Recovery loses nothing, and the advice in errors helps",
+    ),
     _larger(
         "mutation",
         400,

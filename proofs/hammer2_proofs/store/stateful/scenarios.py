@@ -12,7 +12,7 @@ from hammer2_proofs.store.stateful.rules.outages import OUTAGES, PATIENT_SECONDS
 from hammer2_proofs.store.stateful.rules.reads import METHODS
 from hammer2_proofs.store.stateful.rules.streams import SOURCES
 from hammer2_proofs.store.stateful.rules.tampering import ZONES
-from hammer2_proofs.store.stateful.simulator.contents import TWIN_OF_AA
+from hammer2_proofs.store.stateful.simulator.contents import LIKENESSES, TWIN_OF_AA
 from hammer2_proofs.store.stateful.simulator.points import FLUSH, REQUESTS, Point
 
 Value = TypeVar("Value")
@@ -105,6 +105,7 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
         "wait": (30, 30, *_WAITS),
         "timeout": _TIMEOUTS,
     },
+    "put_alike": {"client": _CLIENTS, "likeness": (*LIKENESSES, "equal CRCs"), "size": (4096, 4096, _BLOCK + 4096)},
     "blocks": {"client": _CLIENTS, "writes": (0, 1, 4, 12), "freezes": _EITHER, "wait": (30, 30, 0.002)},
     "churn": {"client": _CLIENTS},
     "read": {"client": _CLIENTS},
@@ -631,6 +632,51 @@ def rot_in_a_moved_block(scene: Scene) -> None:
     scene.end_faults()
 
 
+def files_that_look_alike(scene: Scene) -> None:
+    """Two files of one commit are alike. A node misses the rename of one onto the other, or loses a block of one."""
+    name, other = scene.pick((("aa", "bb"), ("bb", "aa")))
+    scene.add("put_alike")
+    scene.add("idle", seconds=0.1)
+    if scene.pick(_EITHER):
+        scene.add("only_without")
+        scene.add("rename", "rename", "write", name=name, new=other, wait=30, timeout=None)
+        scene.add("only_without", node=None)
+    else:
+        scene.add("rot", "rot", "rot_table", name=name, nodes=scene.pick((1 << scene.node, ~(1 << scene.node), 31)))
+    scene.add("resync", "resync", "replace", "read", node=scene.other_node, wait=_FOREVER)
+    scene.end_faults()
+
+
+def rot_on_a_node_ahead(scene: Scene) -> None:
+    """The power fails when only one node has committed a change, and the changed file rots there."""
+    scene.put((700, 70_000), source="bytes")
+    scene.add("idle", seconds=0.1)
+    for node in (node for node in scene.nodes if node != scene.node):
+        scene.add("aim", node=node, activity="commit", point=str(FLUSH[0]), strike="hang", skips=0)
+    kind = scene.pick(("put", "put", "write"))
+    scene.add("start", kind=kind, size=scene.pick((700, 70_000)), wait=0.3, timeout=None, source="bytes")
+    scene.add("rot", "rot", "rot_table", nodes=1 << scene.node)
+    if scene.pick((False, False, True)):
+        scene.add("only_without", node=scene.other_node)
+    scene.add("idle", seconds=13)
+    scene.add("read", "read", "change", "resync")
+    scene.end_faults()
+
+
+def rot_beside_a_laggard(scene: Scene) -> None:
+    """A node misses a change. It returns when another node has gone, and the changed file has rotted on the rest."""
+    scene.put((700, 70_000, _INDIRECT_SIZE), source="bytes")
+    scene.add("idle", seconds=0.1)
+    scene.add("only_without")
+    rule = scene.pick(("rename", "write", "change"))
+    scene.add(rule, kind="put", new="cc", size=700, wait=30, timeout=None, source="bytes")
+    current_nodes = ~(1 << scene.node | 1 << scene.other_node)
+    scene.add("rot", "rot_table", "rot_table", name="cc" if rule == "rename" else scene.name, nodes=current_nodes)
+    scene.add("only_without", node=scene.other_node)
+    scene.add("look", "look", "read", "change", "resync", label="")
+    scene.end_faults()
+
+
 def waiting_for_a_quorum(scene: Scene) -> None:
     """The quorum is lost before or during calls that wait for it."""
     for _ in range(3):
@@ -662,6 +708,9 @@ ANYWHERE: Final = (
     renames_and_partial_writes,
     interrupted_renames,
     rot_in_a_moved_block,
+    files_that_look_alike,
+    rot_on_a_node_ahead,
+    rot_beside_a_laggard,
     waiting_for_a_quorum,
 )
 ON_A_NETWORK: Final = (race_for_one_file, partitioned_clients)

@@ -7,7 +7,7 @@ would. A *marker* is the unique start of a file's block, by which the fault hist
 
 import math
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from functools import partial
 
 from hammer2_cluster.core import timing
@@ -181,7 +181,7 @@ class System(Inspection, Traffic, Outages):
         self.read()
 
     def _repair_as_an_operator(self) -> None:
-        """Resync, replace a node that cannot be repaired, and remove the files that are lost."""
+        """Resync, replace a node that cannot be repaired, and remove the lost files and the recovered snapshots."""
         world = self.world
         history = self.history
         reports = self._repair(0)
@@ -197,7 +197,20 @@ class System(Inspection, Traffic, Outages):
         lost = {(label, "" if label else name) for (label, name), data in files if history.lost & {*markers_of(data)}}
         for label, name in sorted(lost):
             self.change("delete_snapshot" if label else "remove", label or name)
-        reports = self._repair(0) if lost else reports
+        recovered = {label for disk in world.disks() for label in disk.version.recovered}
+        for label in sorted(recovered):
+            self._delete_recovered_snapshot(label)
+        reports = self._repair(0) if lost or recovered else reports
         if len(self.checks.healing.healable_nodes()) + len(history.worn) == len(world.nodes):
             causes = [report.why for report in reports]
             require(reports and not any(causes), f"resync has failed at the end: {causes}")
+
+    def _delete_recovered_snapshot(self, label: str) -> None:
+        """Delete a snapshot that the model does not have. One that only a replaced disk had is gone already."""
+        self.checks.last_copies.release_replaced_content()
+
+        def perform(_: Call, cluster: Cluster) -> None:
+            with suppress(ClusterError):  # the last resync must succeed, and finds any damage that remains
+                cluster.delete_snapshot(label)
+
+        self.world.call(0, perform)

@@ -28,8 +28,9 @@ class Checks:
 
     def __init__(self, world: World, history: FaultHistory) -> None:
         """Let the checkers follow a world."""
-        for follower in (Headers, Freemaps, Versions, NodeLocks, Views, Page, LastCopies):
+        for follower in (Headers, Freemaps, Versions, NodeLocks, Views, Page):
             follower(world, history)
+        self.last_copies: Final = LastCopies(world, history)
         self.queues: Final = Queues(world)
         self.majorities: Final = Majorities(world, history)
         self.availability: Final = Availability(world, history)

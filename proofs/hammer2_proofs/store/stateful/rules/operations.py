@@ -32,7 +32,7 @@ from hammer2_proofs.store.stateful.rules.clients import CLIENTS, Clients
 from hammer2_proofs.store.stateful.rules.reads import Listed, Read
 from hammer2_proofs.store.stateful.rules.run import Run
 from hammer2_proofs.store.stateful.rules.streams import source_of
-from hammer2_proofs.store.stateful.simulator.contents import data_of, data_to_write
+from hammer2_proofs.store.stateful.simulator.contents import alike_data, data_of, data_to_write
 from hammer2_proofs.store.stateful.simulator.deployment import in_turn
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultKind
@@ -113,6 +113,13 @@ class Operations(Run):
         others = [self._new_change("put", "bb", size), *(self._new_change("put", name, 8) for name in names)]
         change = self._new_change("put_many", "aa", 700)._replace(others=tuple((put.name, put.data) for put in others))
         self._request(client, change, wait=wait, timeout=timeout)
+
+    def put_alike(self, client: int, likeness: str, size: int) -> None:
+        """Put "aa" and "bb" in one commit. They are "equal", have "equal CRCs", or start with zeros ("sparse")."""
+        numbers = next(self._numbers), next(self._numbers)
+        first, second = alike_data(likeness, numbers, size)
+        self.history.has_copied_files |= likeness != "equal CRCs"  # equal blocks look like copies
+        self._request(client, Change(numbers[0], "put_many", "aa", first, (("bb", second),)))
 
     def churn(self, client: int) -> None:
         """Put so often in a row that the session must renumber its tids."""

@@ -13,6 +13,7 @@ from hammer2_cluster.store.api.errors import DamagedError, NotFoundError
 from hammer2_cluster.store.api.reader import Reader
 from hammer2_proofs.store.stateful.model import Contents, require, shown_content
 from hammer2_proofs.store.stateful.rules.streams import Consumer
+from hammer2_proofs.store.stateful.simulator.contents import RECOVERED
 
 METHODS: Final = ("get", "download", "size", "listing", "names", "snapshots")
 
@@ -52,7 +53,7 @@ class Read(NamedTuple):
             case "names":
                 return reader.names(snapshot=snapshot, timeout=timeout)
             case "snapshots":
-                return reader.snapshots(timeout=timeout)
+                return [label for label in reader.snapshots(timeout=timeout) if not label.startswith(RECOVERED)]
         raise ValueError(f"a read is one of {', '.join(METHODS)}, not {self.method!r}")
 
     def _download(self, reader: Reader, timeout: float | None) -> bytes:

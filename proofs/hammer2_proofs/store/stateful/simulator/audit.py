@@ -29,7 +29,7 @@ from hammer2_cluster.store.tree.volume_header import (
     VolumeHeader,
     generations,
 )
-from hammer2_proofs.store.stateful.simulator.contents import MARKER_BYTES, Seen
+from hammer2_proofs.store.stateful.simulator.contents import MARKER_BYTES, RECOVERED, Seen
 from hammer2_proofs.store.stateful.simulator.images import CHUNK_BYTES, Image
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, OFF_MASK_RADIX, BrefType
 
@@ -74,6 +74,20 @@ class Block(NamedTuple):
         """Return whether the tables of this file are intact, and each damaged data block has one of the check codes."""
         damaged = (block.entry for block in self.elements() if not block.is_good)
         return self.is_good and all(entry.type == BrefType.DATA and entry.check in good_checks for entry in damaged)
+
+    def leads_to(self, content: bytes) -> bool:
+        """Return whether this inode and its tables are intact, and describe a content. Its data may be damaged."""
+        if not self.is_good or InodeData.read(self.data).size != len(content):
+            return False
+        if (own_content := self.content()) is not None:
+            return own_content == content
+        for block in self.elements():
+            entry = block.entry
+            wanted = content[entry.key : entry.key + len(block.data)].ljust(len(block.data), b"\0")
+            is_wanted = block.data == wanted if block.is_good else matches(entry.methods, entry.check, wanted)
+            if entry.type != BrefType.DATA or not is_wanted:
+                return False
+        return True
 
     def content(self) -> bytes | None:
         """Return the content of the file with this inode, or None if a block is damaged."""
@@ -141,6 +155,22 @@ class Version:
                 found[record.name.decode(errors="replace")] = root if is_copy else None
         return found
 
+    @cached_property
+    def recovered(self) -> dict[str, Block]:
+        """By label, the root of each snapshot that the store has made by itself, unless it was deleted."""
+        found = {}
+        for key, root in self._roots.items():
+            label = InodeData.read(root.data).name.decode(errors="replace")
+            if label.startswith(RECOVERED) and not (self.live and key & ~DIRHASH_VISIBLE in self.live.inodes()):
+                found[label] = root
+        return found
+
+    @cached_property
+    def all_inodes(self) -> list[Block]:
+        """The inode of each file that ``rescue`` can find, also in recovered snapshots."""
+        recovered = (inode for root in self.recovered.values() for inode in root.inodes().values())
+        return [*(inode for _, inode in self.files()), *recovered]
+
     @property
     def missing_snapshots(self) -> frozenset[str]:
         """The labels in the catalog that this disk has no copy of."""
@@ -148,8 +178,9 @@ class Version:
 
     @property
     def stray_roots(self) -> int:
-        """The number of roots that are neither the live one nor a snapshot in the catalog."""
-        return len(self._roots) - sum(root is not None for root in (self.live, *self.snapshots.values()))
+        """The number of roots that are neither the live one nor an existing snapshot."""
+        known = (self.live, *self.snapshots.values(), *self.recovered.values())
+        return len(self._roots) - sum(root is not None for root in known)
 
     def files(self) -> Iterator[tuple[str, Block]]:
         """Yield the inode of each file, with the label of its snapshot or the empty one."""
@@ -188,8 +219,8 @@ class Version:
         """Whether each version of a file and each block of data is stored once, however many snapshots have it."""
         entries = [inode.entry for _, inode in self.files()]
         file_versions = {(entry.key, entry.mirror_tid) for entry in entries}
-        data = [block.entry for block in self.blocks.values() if block.entry.type == BrefType.DATA]
-        data_versions = {(entry.key, entry.mirror_tid, entry.check) for entry in data}
+        data = [block for block in self.blocks.values() if block.entry.type == BrefType.DATA]
+        data_versions = {(block.entry.key, block.entry.mirror_tid, block.data[:MARKER_BYTES]) for block in data}
         return len(file_versions) == len({entry.data_off for entry in entries}) and len(data_versions) == len(data)
 
     @cached_property
@@ -268,10 +299,13 @@ class Version:
         return self.image.size // CHUNK_BYTES - len(range(0, self.image.size, ZONE_BYTES)) - used
 
     @cached_property
-    def data_blocks(self) -> dict[bytes, int]:
-        """The size of each intact block of file data, by its check code."""
-        good = (block for block in self.blocks.values() if block.is_good and block.entry.type == BrefType.DATA)
-        return {block.entry.check: len(block.data) for block in good}
+    def data_blocks(self) -> Counter[tuple[bytes, bytes]]:
+        """The bytes in intact blocks of file data, by check code and marker."""
+        sizes = Counter[tuple[bytes, bytes]]()
+        for block in self.blocks.values():
+            if block.is_good and block.entry.type == BrefType.DATA:
+                sizes[block.entry.check, block.data[:MARKER_BYTES]] += len(block.data)
+        return sizes
 
     def has_room_for(self, source: "Version", new_bytes: int | None = None) -> bool:
         """Return whether it can surely take the blocks of another version, and perhaps a new file beside them.
@@ -279,7 +313,7 @@ class Version:
         The store keeps a part of its space from new files, so that deletions still work. Fragmentation is no reason to
         refuse what takes at most half of the rest.
         """
-        needed = sum(size for check, size in source.data_blocks.items() if check not in self.data_blocks)
+        needed = (source.data_blocks - self.data_blocks).total()
         needed += new_bytes or 0
         free = self.free_bytes - _BYTES_FOR_TABLES
         usable = free if new_bytes is None else free - free // 16 - max(self.image.size // 32, 2 * CHUNK_BYTES)
@@ -295,7 +329,7 @@ def newest_on(disks: Iterable["Disk"]) -> Version:
 def files_beyond_repair(disks: Iterable["Disk"]) -> set[tuple[str, str]]:
     """Return the label and name of each file whose newest version no disk can complete with the data of all."""
     versions = [disk.version for disk in disks]
-    good_checks = {check for version in versions for check in version.data_blocks}
+    good_checks = {check for version in versions for check, _ in version.data_blocks}
     copies: dict[tuple[str, str], list[Block]] = {}
     for version in versions:
         for label, inode in version.files():

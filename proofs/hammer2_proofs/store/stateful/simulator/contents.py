@@ -20,6 +20,7 @@ from hammer2_cluster.store.files.replicas import UNNAMED
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.local import Store
 from hammer2_proofs.store.stateful.model import Contents, shown_content, shown_file
+from hammer2_proofs.store.stateful.simulator.equal_crcs import with_own_crcs
 from hammer2_proofs.store.stateful.simulator.images import CHUNK_BYTES, Image
 from hammer2_spec.vocabulary import PfsType
 
@@ -29,6 +30,9 @@ TWIN_OF_AA: Final = "bgdollijchebbgen"
 """This name has the same hash as "aa"."""
 TWINS: Final = {"aa": TWIN_OF_AA, TWIN_OF_AA: "aa"}
 ANY_LABEL: Final = "*"
+RECOVERED: Final = "recovered-"
+"""The start of the label of a snapshot that the store has made by itself. The model leaves those out."""
+LIKENESSES: Final = ("equal CRCs", "equal", "sparse")
 MARKER_BYTES: Final = 8
 """Each block of a file starts with a marker, which tells the change that wrote it and its place in the file."""
 
@@ -38,6 +42,19 @@ def data_of(number: int, size: int) -> bytes:
     rng = Random(number)  # noqa: S311 - reproducible, not secret
     lengths = (min(CHUNK_BYTES, size - start) for start in range(0, size, CHUNK_BYTES))
     return b"".join((b"<%04d%02d>" % (number, n) + rng.randbytes(length))[:length] for n, length in enumerate(lengths))
+
+
+def alike_data(likeness: str, numbers: tuple[int, int], size: int) -> tuple[bytes, bytes]:
+    """Return two contents with one of the LIKENESSES. Equal CRCs need whole pages of 4 KiB. Raises ValueError."""
+    first, second = (data_of(number, size) for number in numbers)
+    match likeness:
+        case "equal CRCs":
+            return with_own_crcs(first), with_own_crcs(second)
+        case "equal":
+            return first, first
+        case "sparse":
+            return bytes(CHUNK_BYTES) + first, bytes(CHUNK_BYTES) + second
+    raise ValueError(f"a likeness is one of {', '.join(LIKENESSES)}, not {likeness!r}")
 
 
 def data_to_write(number: int, offset: int, size: int) -> bytes:
@@ -148,6 +165,8 @@ def read_all(view: View) -> Seen:
     """Read every file and snapshot. Raises DamagedError if the snapshots cannot be listed."""
     seen = Seen({}, set())
     for label in (b"", *view.labels()):
+        if label.startswith(RECOVERED.encode()):
+            continue
         if label.startswith(UNNAMED):
             seen.incomplete.add(ANY_LABEL)
             continue
