@@ -74,7 +74,8 @@ class Steps:
         """Remove what the store calls damaged. That must take no file of which the newest content could be read."""
         before = self._observer.look_at(self.disks)
         for version in self._ledger.given(before.served).possible:
-            self._kept.update(content for name, content in version.items() if name not in before.served)
+            at_stake = {call.name, *(version.keys() - before.served.keys())}
+            self._kept.update(content for name, content in version.items() if name in at_stake)
         outcome = self._perform(call)
         served = self._observer.look_at(self.disks).served
         gone = {name for name, content in served.items() if content is None and name not in before.served}
