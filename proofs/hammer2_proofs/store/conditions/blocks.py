@@ -1,5 +1,7 @@
 """Find the blocks on the way to a file in one image, and damage them."""
 
+from typing import Final
+
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.files.view import View
@@ -10,6 +12,9 @@ from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.store.conditions.states import Fault
 from hammer2_proofs.store.stateful.simulator.images import Image
 from hammer2_spec.vocabulary import BrefType
+
+_RUBBISH: Final = (bytes(63) + b"\xa5") * 64
+"""In an inode it gives an empty name. The store would spend long on guessing at a longer one."""
 
 
 def _below(image: Image, entry: Entry) -> list[Entry]:
@@ -43,4 +48,4 @@ def block_of(image: Image, name: str, fault: Fault) -> Entry:
 
 def damage(image: Image, block: Entry) -> None:
     """Overwrite the first sector of a block."""
-    image.put(block.offset, b"\xa5" * min(block.length, 4096))
+    image.put(block.offset, _RUBBISH[: block.length])
