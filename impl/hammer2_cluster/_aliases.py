@@ -114,7 +114,6 @@ MOVED = {
     "store.replication.control": "store.replication.state.control",
     "store.replication.failures": "store.replication.failure.failures",
     "store.replication.flushing": "store.replication.session.flushing",
-    "store.replication.moved_blocks": "store.replication.resynchronization.moved_blocks",
     "store.replication.node_steps": "store.replication.resynchronization.node_steps",
     "store.replication.numbering": "store.replication.state.numbering",
     "store.replication.opening": "store.replication.session.opening",

@@ -78,10 +78,10 @@ def test_bad_directory_block_on_the_newest_master_does_not_stop_the_store(device
     entries = entries_in(root.type, devices[0].content[root.offset : root.offset + root.length])
     table = next(entry for entry in entries if entry.type == BrefType.INDIRECT)
     devices[0].content[table.offset : table.offset + table.length] = bytes(table.length)
-    with opened(devices, without=1) as cluster, pytest.raises(h2.DamagedError):
-        cluster.put("refused", b"")
+    with opened(devices, without=1) as cluster:
+        cluster.put("accepted", b"")
     with opened(devices) as cluster:
-        assert {name: cluster.get(name) for name in cluster.names()} == files | {"last": b"last"}
+        assert {name: cluster.get(name) for name in cluster.names()} == files | {"last": b"last", "accepted": b""}
         cluster.put("new", b"")
         assert all(report.in_step for report in cluster.resync())
 

@@ -144,8 +144,8 @@ def test_masters_that_make_room_in_turn_do_not_rely_on_a_slave(tmp_path):
 def test_header_whose_sync_has_failed_is_synced_before_it_is_read(tmp_path, monkeypatch):
     with hammer2_cluster.create(tmp_path / "store", masters=1, size=512 * KIB) as cluster:
         cluster.put("f", b"old")
-        # The third sync of a flush follows the second header. The put then tries to recover, and so does the first get.
-        results = iter([True, True, False, False, False, True])
+        # The third sync of a flush follows the second header. The put then tries to recover once, and the get twice.
+        results = iter([True, True, False, False, False, False, True])
 
         def sync(*_, **__):
             if not next(results):

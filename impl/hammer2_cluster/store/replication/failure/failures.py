@@ -125,7 +125,7 @@ class Failures:
         self._shared: Final = shared
         self._chains: Final = chains
         self._pmp: Final = deref(root.pmp)
-        self._label: Final = inode.name
+        self.label: Final = inode.name
         self._spoil: Final = spoil
         self.devices: Final = devices
         self.successors: Final = Successors() if successors is None else successors
@@ -147,7 +147,7 @@ class Failures:
         """Nodes that are out of service until their workers have compacted them."""
         self.compaction_steps: Final = [0] * len(shared.nodes)
         """Counts the progress of each node's compactions, which tells a long one from one that hangs."""
-        self.evidence: Final = Evidence() if evidence is None else evidence
+        self.evidence = Evidence() if evidence is None else evidence
         """Lower bounds on the version to serve."""
         self.resumes_queues: Final = resumes_queues
         self.chances = 0
@@ -189,6 +189,10 @@ class Failures:
     def has_asked_all(self) -> bool:
         """Whether every node had its chance. An owner of the queues leaves out slow nodes, unless it writes through."""
         return self.resumes_queues or all(queue.writes_through for queue in filter(None, map(queue_of, self.devices)))
+
+    def forget_newest(self) -> None:
+        """Stop waiting for the master that had the newest version when the nodes were opened."""
+        self.evidence = self.evidence._replace(newest=0)
 
     def forget_read_errors(self, n: int) -> None:
         """Clear the suspicion of damage on a node whose reads failed for another reason."""
@@ -346,7 +350,7 @@ class Failures:
         known_tid = control.now.node(n).durable_tid
         volume = await self._open(n, device, is_certain=is_certain)
         sequential = Sequential(self._chains, REPAIRED_2)
-        root = await find_root(sequential, self._chains, volume, self._label)
+        root = await find_root(sequential, self._chains, volume, self.label)
         is_new = root is None
         if root is None:
             root = await self._new_root(sequential, n, volume)
@@ -398,10 +402,10 @@ class Failures:
         Raises UnavailableError if the disk has other PFSs, and so is not new.
         """
         if await roots_of(on, self._chains, volume):
-            raise UnavailableError(f"node {node} has no {shown(self._label)}")
+            raise UnavailableError(f"node {node} has no {shown(self.label)}")
         inode = replace(self._inode, pfs_type=self._pmp.pfs_types[node], pfs_fsid=volume.header.volume_id)
         await make_root(on, self._chains, volume, inode)
-        return deref(await find_root(on, self._chains, volume, self._label))
+        return deref(await find_root(on, self._chains, volume, self.label))
 
     @contracts.require(lambda n, new: new.hmp == n, "the medium was opened for this node")
     @contracts.ensure(lambda self, n: not self._control.state.nodes[n].eligible, "a new medium takes no writes")

@@ -17,6 +17,7 @@ from hammer2_cluster.store.files.lenders import Disk, Lenders
 from hammer2_cluster.store.files.replicas import Replicas
 from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.lineage import committed_tid, last_write
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store import recovery
@@ -56,6 +57,9 @@ class Planner:
 
     def __init__(self, context: SessionContext) -> None:
         self._context: Final = context
+        self._key: Final = dirhash(context.failures.label)
+        self._obstacles: Final[list[str]] = []
+        """Why the versions that were examined cannot be adopted."""
 
     async def plan(self) -> Plan:
         """Return the version to adopt. Raises QuorumLostError if no majority can take one that loses nothing."""
@@ -68,42 +72,59 @@ class Planner:
         if not tids.count(newest) < needed <= len(tids) or newest < committed:
             return Plan(newest)  # there is nothing to copy, or the election will fail and tell why
         examined: set[int] = set()
-        obstacles: list[str] = []
         while (holder := recovery.choose(masters, committed)) != recovery.NONE:
             tid = masters[holder].tid
             if holder in examined:
                 return Plan(tid, frozenset(node for node, master in enumerate(masters) if master.tid > tid))
             examined.add(holder)
-            masters = replaced(masters, holder, await self._examine(masters, holder, obstacles))
-        raise QuorumLostError("; ".join(dict.fromkeys(obstacles)) or "too few masters can promise")
+            masters = replaced(masters, holder, await self._examine(masters, holder))
+        raise QuorumLostError("; ".join(dict.fromkeys(self._obstacles)) or "too few masters can promise")
 
-    async def _examine(self, masters: tuple[Master, ...], holder: int, obstacles: list[str]) -> Master:
-        """Find out whether a master's version is whole, and how many can take it. Add what is missing to a list."""
+    async def _examine(self, masters: tuple[Master, ...], holder: int) -> Master:
+        """Find out whether a master's version is whole, and how many can take it. Raises QuorumLostError."""
         failures = self._context.failures
         version = masters[holder]
+        if self._context.control.now.node(holder).durable_tid != version.tid:  # it is still in the node's memory
+            return version
         voters = {node: master.tid for node, master in enumerate(masters) if master.votes}
-        # A version that may be needed is adopted even if it is damaged, so only the copy has to read its data.
-        reads_data = not recovery.may_be_needed(masters, failures.evidence.committed, holder)
-        survey = partial(self._changes, version.tid, min(voters.values()), reads_data=reads_data)
-        changes = await self._at(holder, lambda volume: survey(Replicas.of({holder: volume}, check_deadline), [holder]))
-        if not changes.is_whole:
-            nodes = [node for node in range(len(failures.devices)) if failures.is_mounted(node)]
-            changes = await survey(self._replicas_of(nodes), nodes)
-        if reads_data and not changes.is_whole:
-            obstacles.append(f"node {holder} has a damaged version, and too few others can be written to outvote it")
+        if recovery.may_be_needed(masters, failures.evidence.committed, holder):
+            # It is adopted even if it is damaged, so only the copy has to read its data.
+            changes = await self._survey(holder, version.tid, min(voters.values()), reads_data=False)
+        else:
+            changes = await self._survey_if_prompt(holder, version.tid, min(voters.values()))
+            if not changes.is_whole:
+                self._obstacles.append(f"node {holder} has a damaged version, and too few others can outvote it")
         full = [node for node, tid in voters.items() if not await self._has_room(node, changes.bytes_after(tid))]
         for node in full:
             failures.cannot_catch_up(node)
-            obstacles.append(f"node {node} has no room for the last version")
+            self._obstacles.append(f"node {node} has no room for the last version")
         return version._replace(is_whole=changes.is_whole, takers=len(voters) - len(full))
+
+    async def _survey_if_prompt(self, holder: int, tid: int, since: int) -> Changes:
+        """Survey a version that was never acknowledged. It does not hold up the others, unless it may be restored."""
+        context = self._context
+        is_awaited = tid <= context.failures.evidence.newest
+        with context.on.at_most(None if is_awaited else context.on.spare(context.grace)), suppress(QuorumLostError):
+            return await self._survey(holder, tid, since, reads_data=True)
+        return Changes(is_whole=False)
+
+    async def _survey(self, holder: int, tid: int, since: int, *, reads_data: bool) -> Changes:
+        """Read the changes of a version on its holder, and on all nodes if that one has damage."""
+        read = partial(self._changes, tid, since, reads_data=reads_data)
+        changes = await self._at(holder, lambda volume: read(Replicas.of({holder: volume}, check_deadline), [holder]))
+        if changes.is_whole:
+            return changes
+        failures = self._context.failures
+        nodes = [node for node in range(len(failures.devices)) if failures.is_mounted(node)]
+        return await read(self._replicas_of(nodes), nodes)
 
     async def _changes(
         self, tid: int, since: int, replicas: Replicas, nodes: list[int], *, reads_data: bool
     ) -> Changes:
         """Assemble the part of version ``tid`` that was written after ``since``, from the blocks of some nodes."""
         super_roots = {node: disk.super_root for node, disk in self._disks(nodes).items()}
-        live = (await replicas.roots(super_roots)).get(self._context.failures.root(nodes[0]).bref.key, {})
-        if all(root.mirror_tid != tid for root in live.values()):  # it is still being flushed
+        live = (await replicas.roots(super_roots)).get(self._key, {})
+        if all(root.mirror_tid != tid for root in live.values()):  # another session has replaced it
             return Changes()
         directory = dict(sorted(live.items(), key=lambda item: item[1].mirror_tid != tid))
         return await changes_since(replicas, directory, since, reads_data=reads_data)
