@@ -28,6 +28,8 @@ from hammer2_cluster.store.replication.mounting import DIVERGED, Mounter
 from hammer2_cluster.store.replication.recovering import recover
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.store.replication.session.planning import masters_of
+from hammer2_cluster.store.replication.session.reading import readable_masters
 from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.replication.session.sessions import LOST
 from hammer2_cluster.store.replication.state.control import Control
@@ -258,6 +260,10 @@ class Engine(Generic[Scheduler]):
     def read(self, c: int, look: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
         """Read a version that can no longer be lost. See ``run`` and ``Session.read``."""
         return self.run(c, lambda: self.clients[c].session.read(look), patience)
+
+    def may_read_without_session(self, c: int) -> bool:
+        """Return whether ``Session.vote_without_session`` can succeed once the failed nodes are mounted again."""
+        return bool(readable_masters(masters_of(self._context(c)), self.failures.evidence.committed))
 
     def recover(self, c: int, damaged: Collection[int] = (), patience: RetryPolicy | None = None) -> None:
         """Bring the masters up to date, and repair those with read errors and the ``damaged`` ones. See ``run``."""

@@ -56,15 +56,6 @@ def peek(device: Device, confirmed_tid: int, node: int = 0) -> Volume:
     return volume
 
 
-class _ExplainedError(QuorumLostError):
-    """A lost quorum, with the observations of an engine that has been dropped since."""
-
-    def __init__(self, refusal: ClusterError, damaged: set[int]) -> None:
-        super().__init__(str(refusal))
-        self.refusal: Final = refusal
-        self.damaged: Final = damaged
-
-
 class _LastVote(NamedTuple):
     """A vote, which stands while the engine, the version and its holders stay the same."""
 
@@ -195,15 +186,12 @@ class Connection:
                 return self._agree_without_session()
         try:
             engine.read(0, look, self.patience)
-        except QuorumLostError as error:  # no session can open, but a majority may still be readable
-            refusal = self.diagnosis.refusal(str(error))
-            damaged = self.diagnosis.damaged_nodes()
+        except QuorumLostError:  # no session can open, but a majority may still be readable
+            if not engine.may_read_without_session(0):
+                raise
             self.diagnosis.take_notes()
             self.nodes.unmount()
-            try:
-                return self._agree_without_session()
-            except QuorumLostError:
-                raise _ExplainedError(refusal, damaged) from None
+            return self._agree_without_session()
         return self._note_version()
 
     def _agree_without_session(self) -> int:
@@ -259,7 +247,7 @@ class Connection:
             engine = self.nodes.engine
             if engine is None or all(map(engine.is_in_sync, range(len(engine.devices)))):
                 raise
-            self._repeat_with_all_nodes(write, set(), self._recover)
+            self._repeat_with_all_nodes(write, self._recover)
         self.media.note(notes.CAUSES, self.diagnosis.left_out())
 
     def _write(self, change: Change) -> None:
@@ -343,44 +331,36 @@ class Connection:
         mode = self.nodes.mode
         try:
             return operation()
-        except QuorumLostError as error:
+        except QuorumLostError:
             check_deadline()  # a timeout is not a lost quorum
-            damaged = self._explained(error).damaged
         finally:
             self.nodes.set_mode(mode)
-        return self._repeat_with_all_nodes(operation, damaged, before_repeating)
+        return self._repeat_with_all_nodes(operation, before_repeating)
 
-    def _repeat_with_all_nodes(
-        self, operation: Callable[[], Result], damaged: set[int], prepare: Preparation
-    ) -> Result:
+    def _repeat_with_all_nodes(self, operation: Callable[[], Result], prepare: Preparation) -> Result:
         """Run an operation with every node that answers in its full time. Raises the error that explains a failure."""
+        self.diagnosis.take_notes()
+        damaged = self.diagnosis.damaged_nodes()
+        may_be_damage = damaged or self.nodes.engine is None
 
         def repeat() -> Result:
             self.nodes.readmit_all()
             self.nodes.unmount()
-            if damaged:
+            if may_be_damage:
                 self.scrub()  # a node whose root is damaged cannot even mount
             prepare(damaged)
             return operation()
 
-        self.diagnosis.take_notes()
         try:
             return self.in_mode(Mode.PATIENT, repeat)
         except QuorumLostError as error:
             check_deadline()
-            refusal = self._explained(error).refusal
-        raise refusal
-
-    def _explained(self, error: QuorumLostError) -> _ExplainedError:
-        if isinstance(error, _ExplainedError):
-            return error
-        has_mounted = self.nodes.engine is not None
-        damaged = self.diagnosis.damaged_nodes() if has_mounted else {*range(len(self.devices))}
-        return _ExplainedError(self.diagnosis.refusal(str(error)), damaged)
+            raise self.diagnosis.refusal(str(error)) from None
 
     def recover(self) -> None:
         """Bring all masters that answer up to date. Raises UnavailableError."""
-        self._repeat_with_all_nodes(lambda: None, set(), self._recover)
+        self.open_session()
+        self._repeat_with_all_nodes(lambda: None, self._recover)
 
     def _recover(self, damaged: Collection[int]) -> None:
         self.engine.recover(0, damaged, self.patience)

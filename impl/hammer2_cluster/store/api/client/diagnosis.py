@@ -119,7 +119,7 @@ class Diagnosis:
         """Return the error that explains a lost quorum."""
         full = self.full_laggards()
         damaged = self.damaged_volumes()
-        if damaged and self._could_write_if_repaired({volume.hmp for volume in damaged}, full):
+        if damaged and not full and self._is_damage_the_obstacle({volume.hmp for volume in damaged}):
             damage = (with_name(volume.name, volume.unreadable or "a check code is wrong") for volume in damaged)
             return DamagedError(
                 f"too few masters can read the directory: {'; '.join(damage)}; "
@@ -128,18 +128,15 @@ class Diagnosis:
         remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in full)
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
 
-    def _could_write_if_repaired(self, damaged: set[int], full: list[int]) -> bool:
-        """Return whether damage alone stands in the way of a quorum."""
+    def _is_damage_the_obstacle(self, damaged: set[int]) -> bool:
+        """Return whether a majority is there, and no master has a fault that a user can remove."""
         setup = deref(self._nodes.engine).control.setup
         health = self.health()
-        absent = health.nodes_with(Problem.LOCKED_OUT, Problem.ABSENT).keys() - damaged  # such a node may not mount
-        unusable = {
-            *absent,
-            *full,
-            *health.nodes_with(Problem.FULL),
-            *(health.nodes_with(Problem.UNWRITABLE).keys() - damaged),
-        }
-        return len({*range(setup.masters)} - unusable) >= majority(setup)
+        masters = {*range(setup.masters)}
+        # Damage also keeps a node from mounting or writing.
+        absent = health.nodes_with(Problem.LOCKED_OUT, Problem.ABSENT).keys() - damaged
+        unwritable = {*health.nodes_with(Problem.FULL), *(health.nodes_with(Problem.UNWRITABLE).keys() - damaged)}
+        return len(masters - absent) >= majority(setup) and masters.isdisjoint(unwritable)
 
     def forget_write_errors(self) -> None:
         """Forget the write errors, because a repair tries every node again."""

@@ -60,6 +60,11 @@ async def vote_on_root(on: FrontEnd, root: Cluster) -> Vote:
     return vote
 
 
+def readable_masters(masters: tuple[recovery.Master, ...], committed: int) -> list[int]:
+    """Return the masters whose version can be read without a session."""
+    return [node for node in range(len(masters)) if recovery.is_readable(masters, committed, node)]
+
+
 async def vote_without_session(context: SessionContext) -> Vote:
     """Return the version that ``recovery.is_readable`` allows, and its holders. Raises QuorumLostError.
 
@@ -70,8 +75,7 @@ async def vote_without_session(context: SessionContext) -> Vote:
     if control.taken[Action.ELECT]:  # the nodes' memory may differ from their disks
         raise QuorumLostError("a session has begun")
     masters = tuple(master._replace(is_seen=master.votes) for master in masters_of(context))
-    committed = context.failures.evidence.committed
-    readable = [node for node in range(len(masters)) if recovery.is_readable(masters, committed, node)]
+    readable = readable_masters(masters, context.failures.evidence.committed)
     if not readable:
         raise QuorumLostError("too few masters have the last version")
     focus = max(readable, key=lambda node: masters[node].tid)
