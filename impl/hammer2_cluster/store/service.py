@@ -82,9 +82,9 @@ class Service(Engine[Threads]):
         try:
             result = super().write(c, change, patience)
         except QuorumLostError:
-            if not (self.failures.unreadable and self.has_quorum()):
+            if not ((damaged := self.damaged_nodes()) and self.has_quorum()):
                 raise
-            self.recover(c, patience=patience)
+            self.recover(c, damaged, patience)
             result = super().write(c, change, patience)
         filesystem = self.clients[c].filesystem
         if keys := filesystem.undropped:

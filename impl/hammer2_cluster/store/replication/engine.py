@@ -265,8 +265,13 @@ class Engine(Generic[Scheduler]):
         """Return whether ``Session.vote_without_session`` can succeed once the failed nodes are mounted again."""
         return bool(readable_masters(masters_of(self._context(c)), self.failures.evidence.committed))
 
-    def recover(self, c: int, damaged: Collection[int] = (), patience: RetryPolicy | None = None) -> None:
-        """Bring the masters up to date, and repair those with read errors and the ``damaged`` ones. See ``run``."""
+    def damaged_nodes(self) -> set[int]:
+        """Return the nodes on which a block was found unreadable, and was not repaired since."""
+        volumes = filter(None, self.chains.volumes)
+        return {*self.failures.unreadable, *(volume.hmp for volume in volumes if volume.has_bad_check_code)}
+
+    def recover(self, c: int, damaged: Collection[int], patience: RetryPolicy | None = None) -> None:
+        """Bring the masters up to date, and repair the ``damaged`` ones. See ``run``."""
         self.run(c, partial(recover, self._context(c), self.clients[c].session, self.watchers, damaged), patience)
 
     @contextmanager

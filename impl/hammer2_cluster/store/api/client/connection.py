@@ -340,8 +340,9 @@ class Connection:
     def _repeat_with_all_nodes(self, operation: Callable[[], Result], prepare: Preparation) -> Result:
         """Run an operation with every node that answers in its full time. Raises the error that explains a failure."""
         self.diagnosis.take_notes()
-        damaged = self.diagnosis.damaged_nodes()
-        may_be_damage = damaged or self.nodes.engine is None
+        engine = self.nodes.engine
+        damaged = engine.damaged_nodes() if engine else set()
+        may_be_damage = engine is None or bool(damaged)
 
         def repeat() -> Result:
             self.nodes.readmit_all()

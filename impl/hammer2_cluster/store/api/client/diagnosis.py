@@ -103,11 +103,6 @@ class Diagnosis:
         volumes = self._nodes.engine.chains.volumes if self._nodes.engine else ()
         return [volume for volume in volumes if volume is not None and volume.has_bad_check_code]
 
-    def damaged_nodes(self) -> set[int]:
-        """Return the nodes on which the engine has met a block that it could not read."""
-        unreadable = self._nodes.engine.failures.unreadable if self._nodes.engine else ()
-        return {*unreadable, *(volume.hmp for volume in self.damaged_volumes())}
-
     def full_laggards(self) -> list[int]:
         """Return the masters that had no space for a copy of the last version beside their own."""
         if (engine := self._nodes.engine) is None:
@@ -119,24 +114,31 @@ class Diagnosis:
         """Return the error that explains a lost quorum."""
         full = self.full_laggards()
         damaged = self.damaged_volumes()
-        if damaged and not full and self._is_damage_the_obstacle({volume.hmp for volume in damaged}):
+        if damaged and not full and self._is_damage_the_obstacle():
             damage = (with_name(volume.name, volume.unreadable or "a check code is wrong") for volume in damaged)
             return DamagedError(
                 f"too few masters can read the directory: {'; '.join(damage)}; "
                 "reconnect the other nodes, or else save the files with 'store rescue'"
             )
         remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in full)
+        remedies += "".join(f"; free space on node {node}, or mend its disk" for node in self._unwritable_masters())
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
 
-    def _is_damage_the_obstacle(self, damaged: set[int]) -> bool:
+    def _unwritable_masters(self) -> list[int]:
+        """Return the masters whose disks refuse writes."""
+        if (engine := self._nodes.engine) is None:
+            return []
+        unwritable = self.health().nodes_with(Problem.UNWRITABLE).keys() | self._write_errors.keys()
+        return [node for node in sorted(unwritable) if node < engine.control.setup.masters]
+
+    def _is_damage_the_obstacle(self) -> bool:
         """Return whether a majority is there, and no master has a fault that a user can remove."""
-        setup = deref(self._nodes.engine).control.setup
+        engine = deref(self._nodes.engine)
         health = self.health()
-        masters = {*range(setup.masters)}
-        # Damage also keeps a node from mounting or writing.
-        absent = health.nodes_with(Problem.LOCKED_OUT, Problem.ABSENT).keys() - damaged
-        unwritable = {*health.nodes_with(Problem.FULL), *(health.nodes_with(Problem.UNWRITABLE).keys() - damaged)}
-        return len(masters - absent) >= majority(setup) and masters.isdisjoint(unwritable)
+        # A node with a damaged root does not mount.
+        absent = health.nodes_with(Problem.LOCKED_OUT, Problem.ABSENT).keys() - engine.damaged_nodes()
+        present = {*range(engine.control.setup.masters)} - absent
+        return len(present) >= majority(engine.control.setup) and not (health.lacks_space or self._unwritable_masters())
 
     def forget_write_errors(self) -> None:
         """Forget the write errors, because a repair tries every node again."""

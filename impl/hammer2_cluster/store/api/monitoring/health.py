@@ -20,6 +20,7 @@ from hammer2_cluster.store.replication.failure.restores import Evidence
 from hammer2_cluster.store.tree.chains import at_once, dirhash
 from hammer2_cluster.store.tree.images import unique_id
 from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.store.tree.lineage import last_write
 from hammer2_cluster.store.tree.members import Members, members_of
 from hammer2_cluster.store.tree.promises import read_promise
 from hammer2_cluster.store.tree.volume import Volume
@@ -131,17 +132,17 @@ def _examine(store: Store) -> Findings:
         if volume is not None:
             faults[Problem.UNWRITABLE] = at_once(obstacle(volume))
             faults[Problem.DAMAGED] = volume.unreadable
-        disks.append(_observation(node, faults))
+        disks.append(_observation(node, faults, last_write(volume.header.lineage) if volume else 0))
     try:
         return Findings(nodes, disks, store.masters, snapshots, store.evidence())
     except DivergedError as error:
         return Findings(nodes, disks, store.masters, snapshots, conflict=str(error))
 
 
-def _observation(node: NodeStatus, faults: Mapping[Problem, str]) -> Observation:
+def _observation(node: NodeStatus, faults: Mapping[Problem, str], written: int = 0) -> Observation:
     if node.root is None:
         return Observation(None, faults)
-    return Observation(node.root.mirror_tid, faults, node.root.inode.pfs_type == PfsType.MASTER)
+    return Observation(node.root.mirror_tid, faults, node.root.inode.pfs_type == PfsType.MASTER, written)
 
 
 def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[int, str]) -> Status:

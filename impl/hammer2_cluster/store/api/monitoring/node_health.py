@@ -10,6 +10,7 @@ from enum import IntEnum, auto
 from typing import Final, NamedTuple
 
 from hammer2_spec.original.decision.resolve import majority
+from hammer2_spec.store import recovery
 
 NO_ROOM_TO_CATCH_UP: Final = "has no room to catch up: replace it with a larger size"
 
@@ -46,6 +47,8 @@ class Observation(NamedTuple):
     faults: Mapping[Problem, str]
     """The cause of each problem that was observed directly. An empty cause stands for no problem."""
     is_master: bool = False
+    last_write: int = 0
+    """The tid of the last write in its version, or 0 if that is unknown."""
 
 
 class Health(NamedTuple):
@@ -99,13 +102,14 @@ def judge(nodes: Sequence[Observation], current_tid: int, masters: int = 0, comm
     for node, found in zip(nodes, problems, strict=True):
         if node.is_master and node.tid is not None:
             if _NO_VOTE.isdisjoint(found):
-                voters.append(node.tid)
+                voters.append(recovery.Master(is_seen=True, votes=True, tid=node.tid, last_write=node.last_write))
             if _NO_WRITES.isdisjoint(found):
                 writers.append(node.tid)
             full += Problem.FULL in found
     needed = majority(masters)
     is_writable = len(writers) >= needed and max(writers) >= committed_tid
-    is_agreed = any(voters.count(tid) >= needed for tid in voters if tid >= committed_tid)
+    everyone = (*voters, *[recovery.Master(is_seen=False, votes=False)] * (masters - len(voters)))
+    is_agreed = any(recovery.is_readable(everyone, committed_tid, node) for node in range(len(voters)))
     return Health(problems, is_agreed or is_writable, is_writable, lacks_space=full > 0 and masters - full < needed)
 
 

@@ -175,6 +175,24 @@ async def _prune_below(table: StoredChain, gaps: Collection[Gap]) -> None:
             volume.unlock(child)
 
 
+async def renew_tables(table: StoredChain, trusted_tid: int) -> None:
+    """Let the next flush give its tid to the indirect blocks of a locked directory that are newer than a version.
+
+    A table's tid tells lenders since when its range is unchanged. That of a checkpoint, or of a write that did not
+    survive, would be wrong.
+    """
+    if table.error:
+        return
+    newer = [entry for entry in table.table() if entry.type == BrefType.INDIRECT and entry.mirror_tid > trusted_tid]
+    new = [child for child in table.children.all() if not child.flags & ChainFlag.BMAPPED]
+    for child in (*(table.volume.child_of(table, entry) for entry in newer), *new):
+        if child.bref.type == BrefType.INDIRECT:
+            async with table.volume.locked(child):
+                if not child.error:
+                    await modify(child)
+                    await renew_tables(child, trusted_tid)
+
+
 async def remove_at(item: ClusterItem, key: int) -> bool:
     """Remove an element directly below a locked inode, and return whether it existed. Raises WriteError."""
     return await _remove_first(item, key, key, Lookup.NODATA)

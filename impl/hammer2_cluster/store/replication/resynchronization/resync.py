@@ -14,6 +14,7 @@ from hammer2_cluster.original.objects import Pfs
 from hammer2_cluster.store.device.device import DeviceError, FullError
 from hammer2_cluster.store.files.catalog import read_catalog
 from hammer2_cluster.store.files.replicas import Copies, leading, with_lenders
+from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.failure.failures import Cause, Failures, Point
 from hammer2_cluster.store.replication.resynchronization import checkpoint
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
@@ -31,7 +32,7 @@ from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
-from hammer2_cluster.store.tree.lineage import last_write
+from hammer2_cluster.store.tree.lineage import Version, committed_tid, last_write, shared_tid
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.modification import modify
 from hammer2_spec.store.protocol.resynchronization import needs_sync
@@ -299,10 +300,13 @@ class Resync:
         tid = self.control.now.node(self.target).copied_tid
         if not self.control.may(Action.SYNC_FINISH, self.target) or self._is_overtaken(client):
             raise RestartPass(Restart.OVERTAKEN)
+        old = Version(root.bref.mirror_tid, volume.header.lineage)
+        trusted_tid = min(old.tid, shared_tid(old, Version(tid, lineage), [await committed_tid(volume)]))
         await checkpoint.remove(root)
         async with to_be_flushed(root):
             self._steps.require_active_pass()
             await modify(root)
+            await tree_diff.renew_tables(root, trusted_tid)
             volume.pins.pop(self._steps, None)
             volume.header.lineage = lineage
             try:
