@@ -4,6 +4,8 @@ from collections import Counter
 
 import pytest
 
+from hammer2_cluster.store.replication.resynchronization.old_version import OldVersion
+from hammer2_proofs.store.stateful.checks.last_copies import NO_NEEDLESS_SNAPSHOT, PROMISE
 from hammer2_proofs.store.stateful.programs import Program
 from hammer2_proofs.store.stateful.simulator.events import Rare
 
@@ -46,6 +48,12 @@ PROGRAMS = {
     "a laggard has the only table of a file that was written in part": beside_a_laggard(
         8 * BLOCK + 8, ("write", (0, "aa", 0, 700)), ("rot_table", ("aa", 0b001))
     ),
+    "a laggard has the only whole version of a file, beside one that was removed": OVERWRITTEN._replace(
+        steps=(*OVERWRITTEN.steps[:3], ("change", ("remove", "bb")), *OVERWRITTEN.steps[3:])
+    ),
+    "a laggard has the only whole version of a file, beside one that was replaced": OVERWRITTEN._replace(
+        steps=(*OVERWRITTEN.steps[:3], ("change", ("put", "bb")), *OVERWRITTEN.steps[3:])
+    ),
     "a laggard has the only whole version of an overwritten file": OVERWRITTEN,
 }
 
@@ -59,3 +67,25 @@ def test_a_laggard_keeps_a_replaced_file_in_a_snapshot():
     counts = Counter()
     assert OVERWRITTEN.outcome(counts=counts).error is None
     assert counts[Rare.RECOVERED_SNAPSHOT.value]
+
+
+@pytest.mark.parametrize("name", [name for name in PROGRAMS if name.startswith("a laggard")])
+def test_a_store_that_keeps_no_snapshot_is_caught(monkeypatch, name):
+    async def keep_nothing(_):
+        pass
+
+    monkeypatch.setattr(OldVersion, "keep", keep_nothing)
+    assert PROMISE.text in str(PROGRAMS[name].failure())
+
+
+@pytest.mark.parametrize("damage", [(), (("rot", ("bb", 0b001)),)])
+def test_a_snapshot_without_lasting_damage_is_caught(monkeypatch, damage):
+    claim = OldVersion.claim
+
+    async def keep_and_claim(self, *arguments):
+        await self.keep()
+        return await claim(self, *arguments)
+
+    monkeypatch.setattr(OldVersion, "claim", keep_and_claim)
+    steps = ("only_without", (2,)), ("change", ("put", "aa")), *damage, ("only_without", (None,)), ("resync", ())
+    assert NO_NEEDLESS_SNAPSHOT.text in str(Program((3, 0, 0), steps).failure())

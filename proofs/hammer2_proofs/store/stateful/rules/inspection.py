@@ -118,7 +118,7 @@ class Inspection(Tampering):
             self.checks.reports.check_fsck(call, problems)
 
     def _rescue(self, n: int, call: Call) -> None:
-        """Read one node alone, which must give exactly the files of its disk."""
+        """Read one node alone, which must give exactly the files of its disk, also those in recovered snapshots."""
         version = call.disks[n].version
         answers = {}
         path = self.site.directory(call.client) / f"{n}.{'node' if n in self.site.served else 'img'}"
@@ -128,6 +128,9 @@ class Inspection(Tampering):
                 answers[read] = read.perform(reader)
         if n in self.checks.reports.still_disks(call) and version.tid and not version.damaged:
             contents = {key: data or b"" for key, data in version.seen.files.items()}
+            for root in version.recovered.values():  # rescue lists their files too
+                for inode in root.files():
+                    contents.setdefault(("", inode.name), b"")
             for read in reads:
                 is_right = read.fits(answers.get(read), lambda *_: False, contents)
                 require(is_right, f"rescue of node {n} gives {read.describe(answers.get(read))}")

@@ -70,6 +70,15 @@ class Block(NamedTuple):
         """Return the inodes in its table by key."""
         return {block.entry.key: block for block in self.elements() if block.entry.type == BrefType.INODE}
 
+    def files(self) -> list["Block"]:
+        """Return the inodes in this directory that are files, and no records of the store."""
+        return [inode for key, inode in self.inodes().items() if key & DIRHASH_VISIBLE]
+
+    @property
+    def name(self) -> str:
+        """The name in this inode."""
+        return InodeData.read(self.data).name.decode(errors="replace")
+
     def can_be_repaired(self, good_checks: Container[bytes]) -> bool:
         """Return whether the tables of this file are intact, and each damaged data block has one of the check codes."""
         damaged = (block.entry for block in self.elements() if not block.is_good)
@@ -160,15 +169,14 @@ class Version:
         """By label, the root of each snapshot that the store has made by itself, unless it was deleted."""
         found = {}
         for key, root in self._roots.items():
-            label = InodeData.read(root.data).name.decode(errors="replace")
-            if label.startswith(RECOVERED) and not (self.live and key & ~DIRHASH_VISIBLE in self.live.inodes()):
-                found[label] = root
+            if root.name.startswith(RECOVERED) and not (self.live and key & ~DIRHASH_VISIBLE in self.live.inodes()):
+                found[root.name] = root
         return found
 
     @cached_property
     def all_inodes(self) -> list[Block]:
         """The inode of each file that ``rescue`` can find, also in recovered snapshots."""
-        recovered = (inode for root in self.recovered.values() for inode in root.inodes().values())
+        recovered = (inode for root in self.recovered.values() for inode in root.files())
         return [*(inode for _, inode in self.files()), *recovered]
 
     @property
@@ -185,8 +193,7 @@ class Version:
     def files(self) -> Iterator[tuple[str, Block]]:
         """Yield the inode of each file, with the label of its snapshot or the empty one."""
         for label, root in (("", self.live), *self.snapshots.items()):
-            inodes = root.inodes() if root else {}
-            yield from ((label, inode) for key, inode in inodes.items() if key & DIRHASH_VISIBLE)
+            yield from ((label, inode) for inode in (root.files() if root else ()))
 
     @property
     def live_files(self) -> set[tuple[int, int]]:
@@ -211,7 +218,7 @@ class Version:
         """Its files and snapshots."""
         seen = Seen({(label, ""): b"" for label in self.snapshots}, {*self.missing_snapshots})
         for label, inode in self.files():
-            seen.files[label, InodeData.read(inode.data).name.decode(errors="replace")] = inode.content()
+            seen.files[label, inode.name] = inode.content()
         return seen
 
     @property
@@ -333,8 +340,7 @@ def files_beyond_repair(disks: Iterable["Disk"]) -> set[tuple[str, str]]:
     copies: dict[tuple[str, str], list[Block]] = {}
     for version in versions:
         for label, inode in version.files():
-            name = InodeData.read(inode.data).name.decode(errors="replace")
-            copies.setdefault((label, name), []).append(inode)
+            copies.setdefault((label, inode.name), []).append(inode)
     lost = set()
     for file, inodes in copies.items():
         newest = max(inode.entry.mirror_tid for inode in inodes)
