@@ -4,14 +4,16 @@ import itertools
 import os
 import random
 import signal
+from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
 
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.service import Service
 from tests.support.store_command_kit import run as run_command
-from tests.support.store_kit import reopen
 
 NAMES = 12
 
@@ -24,14 +26,13 @@ def file_of(run: int, n: int) -> tuple[bytes, bytes]:
 
 def write_files(directory: Path, run: int, pipe: "Connection[int, None]") -> None:
     """Put files forever, reporting the count before and after each: 0, 1, 1, 2, 2, ..."""
-    store = reopen([FileDevice(directory / f"{n}.img") for n in range(3)])
-    filesystem = store.mount()
+    engine = Engine(Inline(3), [FileDevice(directory / f"{n}.img") for n in range(3)])
+    filesystem = engine.clients[0].filesystem
     for n in itertools.count():
         pipe.send(n)
         name, data = file_of(run, n)
         pipe.send(n + 1)
-        store.run(filesystem.put(name, [data], len(data)))
-        store.run(filesystem.flush())
+        engine.write(0, partial(filesystem.put, name, [data], len(data)))
 
 
 def resynchronize(directory: Path, pipe: "Connection[int, None]") -> None:
