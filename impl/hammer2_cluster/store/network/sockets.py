@@ -6,7 +6,6 @@ import time
 import weakref
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from functools import cache
 from typing import Final
 
 import zmq
@@ -32,6 +31,8 @@ _RECONNECT_MILLISECONDS: Final = _MAX_MILLISECONDS // 2
 _HANDSHAKE_FAILED: Final = (
     zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_AUTH
 )
+_CONTEXTS: "Final[dict[int, zmq.Context[zmq.Socket[bytes]]]]" = {}
+"""The links' context, by process. A program may end ZeroMQ's global one, and a forked child cannot use its parent's."""
 
 
 def _socket(
@@ -56,9 +57,8 @@ def _require_descriptors() -> None:
             stack.callback(os.close, os.open(os.devnull, os.O_RDONLY))
 
 
-@cache
-def _start_zeromq(_process: int) -> None:
-    """Start ZeroMQ's threads, once in each process. Raises RuntimeError if they cannot start: it would abort."""
+def _require_threads() -> None:
+    """Raise RuntimeError if ZeroMQ's threads cannot start. It would abort the process."""
     release = threading.Event()
     with ExitStack() as stack:
         for _ in range(_ZEROMQ_THREADS):
@@ -66,7 +66,17 @@ def _start_zeromq(_process: int) -> None:
             trial.start()
             stack.callback(trial.join)
             stack.callback(release.set)
-    zmq.Context.instance().socket(zmq.PAIR).close()
+
+
+def _own_context() -> "zmq.Context[zmq.Socket[bytes]]":
+    """Return the context of this process's links. It takes no lock, which a fork could leave held."""
+    process = os.getpid()
+    if process not in _CONTEXTS:
+        _require_threads()
+        context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+        if _CONTEXTS.setdefault(process, context) is not context:  # another thread was quicker
+            context.term()
+    return _CONTEXTS[process]
 
 
 def _close_sockets(socket: "zmq.Socket[bytes]", monitor: "zmq.Socket[bytes]", owner: int) -> None:
@@ -111,14 +121,13 @@ class SocketLink:
         if self._sockets is None:
             try:
                 _require_descriptors()
-                _start_zeromq(os.getpid())
                 self._sockets = self._connect(self._address.resolved())
             except ordinary(ValueError, OSError, RuntimeError, zmq.ZMQError) as error:
                 raise self._failure(getattr(error, "strerror", None) or str(error)) from None
         return self._sockets
 
     def _connect(self, address: Address) -> "tuple[zmq.Socket[bytes], zmq.Socket[bytes]]":
-        context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
+        context = _own_context()
         events = f"inproc://monitor-{id(self)}-{time.monotonic_ns()}"
         with ExitStack() as undo:
             monitor = context.socket(zmq.PAIR)

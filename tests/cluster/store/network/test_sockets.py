@@ -3,13 +3,16 @@
 import gc
 import select
 import socket
+import threading
 from contextlib import closing
 from unittest.mock import patch
 
 import pytest
+import zmq
 
 from hammer2_cluster.store.network.address import Address
 from hammer2_cluster.store.network.sockets import SocketLink
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -39,3 +42,13 @@ def test_a_dropped_link_is_closed(listener, after_an_interrupted_close):
     del link
     gc.collect()
     assert [end.closed for end in sockets] == [True, True]
+
+
+def test_a_link_does_not_use_the_global_context(listener):
+    """A program may end that context, which waits for all of its sockets."""
+    with closing(SocketLink(Address(*listener.getsockname()))) as link:
+        link.send(b"request")
+        ending = threading.Thread(target=zmq.Context.instance().term, daemon=True)
+        ending.start()
+        wait_until(lambda: not ending.is_alive())
+        link.send(b"another")
