@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import ordinary
+from hammer2_cluster.store.api.arguments import check_integer, within_memory
 from hammer2_cluster.store.api.calls.changes import (
     commit_deletion,
     commit_group,
@@ -30,7 +31,7 @@ from hammer2_cluster.store.api.errors import ClusterError
 from hammer2_cluster.store.api.maintenance.healing import Healer
 from hammer2_cluster.store.api.maintenance.repair import NodeReport, Repair
 from hammer2_cluster.store.api.monitoring.health import Status, look_at
-from hammer2_cluster.store.api.reader import Name, Reader, encoded
+from hammer2_cluster.store.api.reader import Name, Reader, encoded, sought
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_cluster.store.files.directory import check_name, shown
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES
@@ -88,7 +89,7 @@ class Cluster(Reader):
         self._closing: Final = host.current().event()
         connection.quorum_wait = QuorumWait(self._closing) if wait_for_quorum else None
         # Neither the finalizer nor the healer may refer to the cluster, or a dropped one would never be collected.
-        close = partial(_close, shared, self._closing)
+        close = partial(_close, shared, self._closing, float(self._timeout))
         self._cancel_finalizer: Final = close_when_dropped(self, close) if connection.media.is_shared else None
         if auto_resync and _may_need_healing(connection):
             try:
@@ -100,19 +101,20 @@ class Cluster(Reader):
     def close(self) -> None:
         """Wait for running operations and for nodes that make progress, and release the images.
 
-        A node that is left behind appears in ``warnings``. In a forked child, this does not affect the parent.
+        The wait for the nodes ends at the cluster's timeout, without an error. A node that is left behind appears in
+        ``warnings``. In a forked child, this does not affect the parent.
 
         Raises:
             StoreError: the caller is a callback of one of this cluster's operations.
         """
-        _close(self._shared, self._closing, self._finish_copies)
+        _close(self._shared, self._closing, float(self._timeout), self._finish_copies)
         if self._cancel_finalizer is not None:
             self._cancel_finalizer()
 
     def _finish_copies(self) -> None:
         if self._auto_resync is not None:
             with suppress(ClusterError):
-                self._deadline(None).run(self._auto_resync.finish)
+                self._auto_resync.finish()
 
     @property
     def warnings(self) -> dict[int, str]:
@@ -172,7 +174,7 @@ class Cluster(Reader):
 
         Args:
             name: 1 to 255 bytes without a zero byte. Text is stored as UTF-8.
-            data: the content. A file is read from its present position.
+            data: the content. A file is read from its present position. The holes of a sparse file take no space.
             timeout: the limit in seconds, or None for the default.
             progress: called with the length of each piece written.
 
@@ -234,7 +236,7 @@ class Cluster(Reader):
 
     def _commit_puts(self, operation: Operation) -> None:
         files = commit_group(self._connection, self._shared.lock, operation.ticket)
-        self._catch_up(blocks=sum(1 + file.size // BLOCK_BYTES for file in files))
+        self._catch_up(blocks=sum(1 + (file.size - file.hole_bytes) // BLOCK_BYTES for file in files))
 
     def _catch_up(self, blocks: int = 0) -> None:
         if self._auto_resync is not None and not self._shared.is_copying:
@@ -276,10 +278,11 @@ class Cluster(Reader):
         if offset < 0:
             raise ValueError(f"an offset is 0 or more, not {offset}")
         try:
-            content = bytes(memoryview(data))
+            buffer = data if type(data) is bytes else memoryview(data)
         except ordinary(TypeError):
             raise TypeError(f"the data is bytes, or an object like them, not {type(data).__name__}") from None
-        commit = partial(commit_write, encoded(name), offset, content)
+        content = within_memory(partial(bytes, buffer), "a copy of the data", "write it in parts")
+        commit = partial(commit_write, sought(name), offset, content)
         self._change(timeout, commit, blocks=1 + len(content) // BLOCK_BYTES)
 
     def rename(self, old: Name, new: Name, *, timeout: float | None = None) -> None:
@@ -296,7 +299,7 @@ class Cluster(Reader):
             DamagedError: the inode of ``old`` has no good copy.
         """
         check_name(encoded(new))
-        self._change(timeout, partial(commit_rename, encoded(old), encoded(new)))
+        self._change(timeout, partial(commit_rename, sought(old), encoded(new)))
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one.
@@ -309,7 +312,7 @@ class Cluster(Reader):
             NotFoundError: there is no such file.
             NoSpaceError: the store is full, and a snapshot keeps the file.
         """
-        self._change(timeout, partial(commit_removal, encoded(name)))
+        self._change(timeout, partial(commit_removal, sought(name)))
 
     def snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Freeze the present files under a label.
@@ -335,7 +338,7 @@ class Cluster(Reader):
         Raises:
             NotFoundError: there is no such snapshot.
         """
-        name = encoded(label)
+        name = sought(label)
         self._change(timeout, partial(commit_deletion, name))
 
     # ---- repairing
@@ -369,7 +372,11 @@ class Cluster(Reader):
         Raises:
             StoreError: there is no such node, the size is invalid or too small, the new image cannot be made, or the
                 other nodes need this one for a quorum or for the only good copy of a file.
+            TypeError: the node or the size is not an int.
         """
+        check_integer(node, "a node's number")
+        if size is not None:
+            check_integer(size, "a size in bytes")
         has_new_image = False
 
         def work(turn: Operation) -> list[NodeReport]:
@@ -390,8 +397,10 @@ def _may_need_healing(connection: Connection) -> bool:
     return connection.media.is_shared and not connection.read_only and not is_alone
 
 
-def _close(shared: SharedConnection, closing: host.Event, last_work: Callable[[], None] = lambda: None) -> None:
+def _close(
+    shared: SharedConnection, closing: host.Event, seconds: float, last_work: Callable[[], None] = lambda: None
+) -> None:
     if shared.is_inherited:
         shared.connection.media.disown()
     else:
-        shared.close(closing.set, last_work)
+        shared.close(closing.set, last_work, seconds)

@@ -5,7 +5,7 @@ import os
 import stat
 import sys
 import tempfile
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import IO, Final, NamedTuple, cast
@@ -13,7 +13,10 @@ from typing import IO, Final, NamedTuple, cast
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.core.streams import Source, pieces_from, read_some
+from hammer2_cluster.store.api.arguments import within_memory
 from hammer2_cluster.store.api.errors import NoSpaceError
+from hammer2_cluster.store.api.sparse import holes_in
+from hammer2_cluster.store.files.file_data import BLOCK_BYTES, hole_of
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 
 PIECE_BYTES: Final = 1 << 20
@@ -29,6 +32,8 @@ class File(NamedTuple):
     size: int
     pieces: Callable[[], Iterator[bytes]]
     """Reads the content from its beginning."""
+    hole_bytes: int = 0
+    """How much of the size takes no space."""
 
 
 def has_size(file: Source) -> bool:
@@ -63,6 +68,7 @@ class _Extent(NamedTuple):
     file: IO[bytes]
     start: int
     size: int
+    holes: Sequence[range] = ()
 
 
 def _in_place(data: Content) -> _Extent | None:
@@ -70,11 +76,19 @@ def _in_place(data: Content) -> _Extent | None:
     if isinstance(cast("object", data), str | io.TextIOBase):
         raise TypeError("the content is text; encode it, or open the file in binary mode")
     if isinstance(data, bytes | bytearray | memoryview):
-        content = bytes(data)  # a view may have strides
+        # It is copied, because a view may have strides.
+        content = within_memory(partial(bytes, data), "a copy of the content", "give it as bytes or as a file")
         return _Extent(io.BytesIO(content), 0, len(content))
     if hasattr(data, "read") and has_size(file := cast("IO[bytes]", data)):
-        return _Extent(file, file.tell(), _size_of(file))
+        start, size = file.tell(), _size_of(file)
+        _check_size(size)
+        return _Extent(file, start, size, holes_in(file, start, size))
     return None
+
+
+def _check_size(size: int) -> None:
+    if size > MAX_VOLUME_BYTES:
+        raise NoSpaceError(f"the content is larger than the largest image, {MAX_VOLUME_BYTES} bytes")
 
 
 @contextmanager
@@ -97,21 +111,37 @@ def _append(stream: Content, spool: IO[bytes]) -> _Extent:
     for piece in pieces:
         check_deadline()
         spool.write(piece)
-        if spool.tell() > MAX_VOLUME_BYTES:
-            raise NoSpaceError(f"the content is larger than the largest image, {MAX_VOLUME_BYTES} bytes")
+        _check_size(spool.tell())
     spool.flush()  # a full disk must not show first during the commit
     return _Extent(spool, start, spool.tell() - start)
 
 
 def _pieces(extent: _Extent, progress: Callable[[int], None] | None, *, is_spooled: bool) -> Iterator[bytes]:
     """Read a content. A caller's file is read to its end, so that the put notices if it has grown."""
-    extent.file.seek(extent.start)
-    left = extent.size if is_spooled else sys.maxsize
-    while left and (piece := read_some(extent.file, min(left, PIECE_BYTES))):
-        left -= len(piece)
+    for piece in _data_and_holes(extent, extent.size if is_spooled else sys.maxsize):
         yield piece
         if progress is not None:
             progress(len(piece))
+
+
+def _data_and_holes(extent: _Extent, limit: int) -> Iterator[bytes]:
+    done = 0
+    for hole in extent.holes:
+        yield from _data(extent.file, extent.start + done, hole.start - done)
+        if extent.file.seek(0, os.SEEK_END) < extent.start + hole.stop:  # it has shrunk, which the put must notice
+            return
+        for offset in hole[::BLOCK_BYTES]:
+            check_deadline()
+            yield hole_of(min(BLOCK_BYTES, hole.stop - offset))
+        done = hole.stop
+    yield from _data(extent.file, extent.start + done, limit - done)
+
+
+def _data(file: IO[bytes], start: int, left: int) -> Iterator[bytes]:
+    file.seek(start)
+    while left and (piece := read_some(file, min(left, PIECE_BYTES))):
+        left -= len(piece)
+        yield piece
 
 
 def as_sized_file(data: Content, stack: ExitStack) -> tuple[IO[bytes], int]:
@@ -147,7 +177,8 @@ def files_of(contents: Mapping[bytes, Content], progress: Callable[[int], None] 
     files = []
     for name, data in contents.items():
         extent = in_place[id(data)] or spooled[id(data)]
-        files.append(File(name, extent.size, partial(_pieces, extent, progress, is_spooled=id(data) in spooled)))
+        pieces = partial(_pieces, extent, progress, is_spooled=id(data) in spooled)
+        files.append(File(name, extent.size, pieces, sum(map(len, extent.holes))))
     return files
 
 

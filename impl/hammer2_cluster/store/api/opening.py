@@ -6,6 +6,7 @@ from os import PathLike
 from pathlib import Path
 
 from hammer2_cluster.core import host, timing
+from hammer2_cluster.store.api.arguments import check_integer
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.long_work import frozen
 from hammer2_cluster.store.api.client.nodes import Mode
@@ -52,6 +53,7 @@ def create(
         The open cluster, which must be closed.
 
     Raises:
+        TypeError: a count or the size is not an int.
         ValueError: a number is out of range.
         StoreError: the directory already holds a store, or the images cannot be written.
 
@@ -61,6 +63,9 @@ def create(
         ...     cluster.names()
         ['greeting']
     """
+    check_integer(masters, "the number of masters")
+    check_integer(slaves, "the number of slaves")
+    check_integer(size, "a size in bytes")
     if masters < 1 or slaves < 0 or masters + slaves > MAXCLUSTER:
         raise ValueError(f"a cluster has at least 1 master and at most {MAXCLUSTER} nodes, not {masters} + {slaves}")
     check_timeout(timeout)

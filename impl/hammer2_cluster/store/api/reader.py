@@ -4,19 +4,24 @@ import io
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Final, Self, TypeVar
 
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import is_interruption, ordinary
 from hammer2_cluster.core.streams import Target, write_all
+from hammer2_cluster.store.api.arguments import check_name_length, within_memory
 from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.api.client.dropped import close_when_dropped
-from hammer2_cluster.store.api.errors import DamagedError, StoreError
+from hammer2_cluster.store.api.errors import ClusterError, DamagedError, NotFoundError, StoreError
+from hammer2_cluster.store.api.sparse import leave_hole
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE, remote_node
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_cluster.store.device.device import Device, DeviceError
 from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.store.files.directory import shown
+from hammer2_cluster.store.files.file_data import Hole
 from hammer2_cluster.store.files.view import Listing, View
 from hammer2_cluster.store.network.pinned import PinnedNode
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
@@ -30,7 +35,14 @@ def encoded(name: Name) -> bytes:
     """Return a name as it is stored."""
     if not isinstance(name, str | bytes):
         raise TypeError(f"a name is str or bytes, not {type(name).__name__}")
+    check_name_length(name, ClusterError)
     return name.encode("utf-8", "surrogateescape") if isinstance(name, str) else name
+
+
+def sought(name: Name) -> bytes:
+    """Return a name to look up. Raises NotFoundError if nothing can have it."""
+    check_name_length(name, NotFoundError)
+    return encoded(name)
 
 
 def _decoded(name: bytes) -> str:
@@ -38,7 +50,7 @@ def _decoded(name: bytes) -> str:
 
 
 def _label(snapshot: Name | None) -> bytes | None:
-    return None if snapshot is None else encoded(snapshot)
+    return None if snapshot is None else sought(snapshot)
 
 
 class Reader(ABC):
@@ -69,9 +81,26 @@ class Reader(ABC):
         Raises:
             NotFoundError: there is no such file or snapshot.
             DamagedError: a block of the file has no good copy.
+            StoreError: the file does not fit in memory.
         """
+        stored_name = sought(name)
+        gather = partial(self._gather, stored_name, _label(snapshot), timeout)
+        return within_memory(gather, shown(stored_name), "use download")
+
+    def _gather(self, name: bytes, label: bytes | None, timeout: float | None) -> bytes:
+        """Return a file. A hole is allocated at once, so that a huge one fails before it has filled the memory."""
         content = io.BytesIO()
-        self.download(name, content, snapshot=snapshot, timeout=timeout)
+
+        def write(piece: bytes) -> None:
+            if isinstance(piece, Hole):
+                content.seek(len(piece), io.SEEK_CUR)
+            else:
+                content.write(piece)
+
+        self._copy(name, write, label, timeout)
+        if (size := content.tell()) > content.seek(0, io.SEEK_END):  # it ends in a hole
+            content.seek(size - 1)
+            content.write(b"\0")
         return content.getvalue()
 
     def download(
@@ -87,7 +116,8 @@ class Reader(ABC):
 
         Args:
             name: the file's name.
-            target: receives the content. After an error, it may have received only the beginning.
+            target: receives the content. After an error, it may have received only the beginning. At the end of a
+                regular file, holes stay holes.
             snapshot: the label of the snapshot to read, or None for the present files.
             timeout: the limit in seconds, or None for the default.
             progress: called with the length of each piece.
@@ -101,11 +131,12 @@ class Reader(ABC):
             raise TypeError(f"the target is an open binary file, not {type(target).__name__}")
 
         def write(piece: bytes) -> None:
-            write_all(target, piece)
+            if not (isinstance(piece, Hole) and leave_hole(target, len(piece))):
+                write_all(target, bytes(piece))
             if progress is not None:
                 progress(len(piece))
 
-        self._copy(encoded(name), write, _label(snapshot), timeout)
+        self._copy(sought(name), write, _label(snapshot), timeout)
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
         self._read(timeout, lambda view: view.copy(name, write, label))
@@ -122,7 +153,8 @@ class Reader(ABC):
             NotFoundError: there is no such file or snapshot.
             DamagedError: the file's inode has no good copy.
         """
-        return self._read(timeout, lambda view: view.size(encoded(name), _label(snapshot)))
+        stored_name, label = sought(name), _label(snapshot)
+        return self._read(timeout, lambda view: view.size(stored_name, label))
 
     def listing(self, *, snapshot: Name | None = None, timeout: float | None = None) -> Listing:
         """Return the sizes of the files, and the names of those whose inode is lost. Names are bytes here.
@@ -134,7 +166,8 @@ class Reader(ABC):
         Raises:
             NotFoundError: there is no such snapshot.
         """
-        return self._read(timeout, lambda view: view.listing(_label(snapshot)))
+        label = _label(snapshot)
+        return self._read(timeout, lambda view: view.listing(label))
 
     def names(self, *, snapshot: Name | None = None, timeout: float | None = None) -> list[str]:
         """Return the sorted names of all files, including the damaged entries of ``listing``.

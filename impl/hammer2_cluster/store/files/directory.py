@@ -46,7 +46,9 @@ def printable(name: bytes) -> str:
 
 
 def shown(name: bytes) -> str:
-    """Quote a name for a message."""
+    """Quote a name for a message. One that is too long to be stored is cut short."""
+    if len(name) > NAME_MAX:
+        return f"'{printable(name[:NAME_MAX])}'..."
     return f"'{printable(name)}'"
 
 

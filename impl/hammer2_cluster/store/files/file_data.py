@@ -1,6 +1,7 @@
 """File contents: embedded in the inode, or in blocks of 64 KiB, of which the last may be smaller."""
 
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from functools import lru_cache
 from itertools import islice
 from typing import Final
 
@@ -51,10 +52,25 @@ def radix_for(length: int) -> int:
     return max(MIN_BLOCK_RADIX, (length - 1).bit_length())
 
 
+class Hole(bytes):
+    """The zeros of one whole block of a file, which is not stored."""
+
+    __slots__ = ()
+
+
+@lru_cache(maxsize=2)
+def hole_of(length: int) -> Hole:
+    """Return a block that is a hole. Only a file's last one is shorter than BLOCK_BYTES."""
+    return Hole(length)
+
+
 def blocks_of(content: Iterable[bytes]) -> Iterable[bytes]:
     """Regroup pieces of any length into blocks of BLOCK_BYTES. The last one may be shorter."""
     waiting = bytearray()
     for piece in content:
+        if isinstance(piece, Hole) and not waiting:
+            yield piece
+            continue
         position = -len(waiting) % BLOCK_BYTES  # the bytes that complete the waiting block
         waiting += piece[:position]
         if len(waiting) == BLOCK_BYTES:
@@ -142,7 +158,8 @@ async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable
     blocks = iter(blocks_of(content))
     offset = 0
     while run := tuple(islice(blocks, RUN_BLOCKS)):
-        await _append(on, cluster, offset, run)
+        if not all(isinstance(block, Hole) for block in run):
+            await _append(on, cluster, offset, run)
         offset += RUN_BLOCKS * BLOCK_BYTES
 
 
@@ -168,6 +185,8 @@ async def _append_at(chains: ChainLayer, inode: Chain, offset: int, run: Sequenc
     await chains.lock(inode, Resolve.ALWAYS)
     try:
         for index, block in enumerate(run):
+            if isinstance(block, Hole):
+                continue
             key = offset + index * BLOCK_BYTES
             await chains.lookup(parent, 0, key, key, Lookup.NODATA)  # moves the slot to the table for this key
             item = ClusterItem()

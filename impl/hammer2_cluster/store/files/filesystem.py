@@ -197,10 +197,11 @@ class Filesystem:
 
     # ---- files
 
-    async def put(self, name: bytes, content: Iterable[bytes], size: int) -> None:
+    async def put(self, name: bytes, content: Iterable[bytes], size: int, hole_bytes: int = 0) -> None:
         """Create or replace a file.
 
         content: pieces of any length that add up to ``size`` bytes. It must be re-iterable if the write may be retried.
+        hole_bytes: how many of these bytes are in pieces of the type ``Hole``, which take no space.
 
         Raises NoSpaceError before changing anything, FilesystemError or UnavailableError. An exception from
         ``content``, or a ValueError for a wrong size, may leave a partial write that must not be flushed.
@@ -211,7 +212,7 @@ class Filesystem:
         embedded = b"".join(file_data.exactly(size, content)) if size <= EMBEDDED_BYTES else None
         cparent = await self._lock_root()
         try:
-            await self._must_have_room(cparent, size)
+            await self._must_have_room(cparent, size - hole_bytes)
             cluster, key = await find(self._on, cparent, name)
             inode = InodeData(type=REGULAR_FILE, size=size, name=name)
             inode.op_flags = OpFlag.DIRECTDATA if size <= EMBEDDED_BYTES else 0

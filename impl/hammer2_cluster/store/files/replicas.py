@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core.interruptions import tolerate
 from hammer2_cluster.store.device.device import ReadError
 from hammer2_cluster.store.files.directory import DamagedError, NotFoundError, shown
-from hammer2_cluster.store.files.file_data import BLOCK_BYTES
+from hammer2_cluster.store.files.file_data import BLOCK_BYTES, hole_of
 from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry
 from hammer2_cluster.store.tree.chain import table_in
 from hammer2_cluster.store.tree.chains import dirhash
@@ -269,7 +269,7 @@ class Replicas:
             if data is None:
                 raise _damaged(inode.name, f"the block at byte {offset}")
             length = min(BLOCK_BYTES, inode.size - offset)
-            yield data[:length].ljust(length, b"\0")
+            yield data[:length].ljust(length, b"\0") if offset in blocks else hole_of(length)
 
 
 def _intersection(ranges: list[Range], others: list[Range]) -> list[Range]:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from hammer2_cluster.core.streams import Target
 from hammer2_cluster.store.api.reader import Reader
 from hammer2_cluster.store.files.directory import printable, shown
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
@@ -16,12 +17,20 @@ from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import ExitStatus
 
 
+def _standard_output() -> Target:
+    """Return standard output as a plain file, in which a download can leave holes, also with PYTHONUNBUFFERED."""
+    if isinstance(sys.stdout.buffer, io.RawIOBase):
+        with suppress(io.UnsupportedOperation):
+            return io.FileIO(sys.stdout.fileno(), "w", closefd=False)
+    return sys.stdout.buffer
+
+
 def copy_out(reader: Reader, directory: Path, name: str, file: Path | None, label: str | None) -> None:
     """Write a file of the store to ``file``, or to standard output."""
     snapshot = None if label is None else name_of(label)
     with byte_progress("get", reader.size(name_of(name), snapshot=snapshot)) as counter:
         if file is None or file == Path("-"):
-            reader.download(name_of(name), sys.stdout.buffer, snapshot=snapshot, progress=counter.advance)
+            reader.download(name_of(name), _standard_output(), snapshot=snapshot, progress=counter.advance)
             sys.stdout.buffer.flush()
             with suppress(io.UnsupportedOperation):  # a program has put another object in its place
                 sync_output(sys.stdout.fileno())

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.store.api.arguments import within_memory
 from hammer2_cluster.store.api.client.connection import Change, Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Outcome, Ticket
 from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots, with_all_space
@@ -73,14 +74,14 @@ def _commit_files(connection: Connection, leader: Ticket) -> list[File]:
 
     def plan(view: View) -> Change:
         damaged = _damaged_keys(view, files)
-        _require_space(connection, sum(file.size for file in files))
+        _require_space(connection, sum(file.size - file.hole_bytes for file in files))
 
         async def change(filesystem: Filesystem) -> None:
             for key in damaged:  # a put would have to read the inode to find it
                 await filesystem.replace_entry(key)
             for count, file in enumerate(files):
                 try:
-                    await filesystem.put(file.name, file.pieces(), file.size)
+                    await filesystem.put(file.name, file.pieces(), file.size, file.hole_bytes)
                 except NoSpaceError as error:
                     if count == 0:
                         raise
@@ -181,7 +182,7 @@ def _as_whole_blocks(view: View, file: Copies, size: int, offset: int, data: byt
     end_of_blocks = min(size, end + -end % BLOCK_BYTES)
     before = view.part_of(file, start_of_blocks, offset)
     after = view.part_of(file, end, end_of_blocks)
-    return start_of_blocks, before + data + after
+    return start_of_blocks, within_memory(lambda: before + data + after, "a copy of the data", "write it in parts")
 
 
 def commit_snapshot(label: bytes, connection: Connection) -> None:

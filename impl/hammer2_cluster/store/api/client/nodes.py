@@ -10,6 +10,7 @@ from typing import Final
 
 from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import always
+from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.storage.media import Media, Opened
@@ -115,10 +116,15 @@ class NodeSet:
         always(self.flush, self.release_media)
 
     def flush(self) -> None:
-        """Drop the engine and the locks, and let the nodes write their queues."""
+        """Drop the engine and the locks, and let the nodes write their queues until the deadline."""
         self.unmount()
         self.unlock()
-        self.settle()
+        try:
+            self.settle()
+        except TimedOutError as error:
+            for queue in self.queues.values():
+                if queue.backlog:
+                    queue.evict(str(error))
 
     @contracts.ensure(lambda self: not self.queues and not self.is_open)
     def release_media(self) -> None:

@@ -1,12 +1,13 @@
 """Threads share a connection in turns. A short operation takes one turn; a long one leaves, and enters again."""
 
+import math
 import os
 import sys
 from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
 from hammer2_cluster.core import contracts, host, timing
-from hammer2_cluster.core.deadline import CURRENT, Signal, always, wait_for
+from hammer2_cluster.core.deadline import CURRENT, Deadline, Signal, always, wait_for
 from hammer2_cluster.core.interruptions import raise_hidden_interruption
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Ticket
@@ -53,9 +54,15 @@ class SharedConnection:
             raise StoreError("the cluster was opened before fork(); open the store again in this process")
 
     def close(
-        self, stop_healing: Callable[[], None] = lambda: None, last_work: Callable[[], None] = lambda: None
+        self,
+        stop_healing: Callable[[], None] = lambda: None,
+        last_work: Callable[[], None] = lambda: None,
+        seconds: float = math.inf,
     ) -> None:
-        """Refuse new operations, wait for the running ones, do some last work, and release the media."""
+        """Refuse new operations, wait for the running ones, do some last work, and release the media.
+
+        seconds: limits the last work and the wait for the nodes. A majority has every acknowledged write by then.
+        """
         this_thread = host.current().thread_id()
         if any(operation.ticket.thread == this_thread for operation in self.operations.copy()):
             raise StoreError("a callback cannot close its cluster")
@@ -66,7 +73,7 @@ class SharedConnection:
 
         def close_alone() -> None:
             self.lock.acquire(ticket)  # against another thread that closes
-            always(last_work, self.connection.close)
+            Deadline.after(seconds).run(lambda: always(last_work, self.connection.close))
 
         always(close_alone, lambda: self.lock.release(ticket))
 

@@ -348,8 +348,6 @@ class Repair:
         view = self._connection.view()
         if size is None:
             return
-        if size <= (file_bytes := sum(view.listing().sizes.values())):
-            raise StoreError(f"--size: the files have {file_bytes} bytes")
         volumes = self._connection.volumes(view.tid)
         current = [volumes[node] for node, root in view.live.items() if root.mirror_tid == view.tid]
         if size <= (used_bytes := min(volume.header.size - volume.freemap.free_bytes for volume in current)):
