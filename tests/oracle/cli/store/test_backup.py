@@ -7,7 +7,7 @@ import runpy
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from random import Random
 
 import pytest
@@ -121,6 +121,35 @@ def test_a_backup_that_fails_says_so_and_leaves_no_snapshot(store, copy_store):
         with pytest.raises(ValueError, match="not empty"):
             copy_store(source, target)
         assert source.snapshots() == []
+
+
+def test_a_sparse_file_stays_sparse(store, tmp_path, copy_store):
+    with h2.open(store) as source, h2.create(masters=1, size=1 << 20) as target:
+        source.write("empty", 5 << 20, b"x")
+        copy_store(source, target)
+        assert target.get("empty") == bytes(5 << 20) + b"x"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", [0o444, 0o644])
+def test_a_full_and_damaged_backup_is_restored_as_far_as_possible_and_stays_as_it_is(store, tmp_path, mode):
+    files = {}
+    with h2.create(tmp_path / "backup", masters=1, size=1 << 20) as backup, suppress(h2.NoSpaceError):
+        for number in itertools.count():
+            content = Random(number).randbytes(30_000)
+            backup.put(f"file {number}", content)
+            files[f"file {number}"] = content
+    image = tmp_path / "backup" / "0.img"
+    damaged = image.read_bytes().replace(files.pop("file 1"), bytes(30_000))
+    image.write_bytes(damaged)
+    image.chmod(mode)
+    names = [*image.parent.iterdir()]
+    with shell(f"{RESTORE.strip()} 2>errors; test $? = 1", tmp_path):
+        pass
+    assert re.findall(r"file \d+", (tmp_path / "errors").read_text()) == ["file 1"]
+    assert (image.read_bytes(), [*image.parent.iterdir()]) == (damaged, names)
+    with h2.open(tmp_path / "restored") as restored:
+        assert {name: restored.get(name) for name in restored.names()} == files
 
 
 @pytest.mark.slow
