@@ -1,9 +1,16 @@
 """The block device interface and its errors."""
 
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 MIN_BLOCK_BYTES: Final = 1024
 MAX_BLOCK_BYTES: Final = 65536
+
+
+class Extent(NamedTuple):
+    """The place of a block, in bytes."""
+
+    offset: int
+    length: int
 
 
 class DeviceError(Exception):

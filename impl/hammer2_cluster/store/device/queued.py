@@ -24,6 +24,7 @@ from hammer2_cluster.store.device.device import (
     Device,
     DeviceError,
     DisconnectedError,
+    Extent,
     ReadError,
     ShortageError,
     check_block,
@@ -67,6 +68,9 @@ class Served(Batching, Protocol):
 
     def freeze(self) -> Frozen:
         """Return a view of the present content. Raises DeviceError."""
+
+    def read_many(self, extents: Sequence[Extent]) -> dict[int, bytes]:
+        """Return by offset those of the blocks that one round trip brings. Raises DisconnectedError."""
 
 
 @dataclass(slots=True, eq=False)
@@ -142,8 +146,6 @@ class QueuedDevice:
         self._running: list[_Item] = []
         self._began = 0.0
         """When the worker took the running items."""
-        self._writes = 0
-        """Counts the writes, so that a read can tell whether its result is still current."""
         self._watched: Final[set[Future[None]]] = set()
         self._is_urgent = False
         """Whether a caller waits for the items, so that the worker must not gather more."""
@@ -256,7 +258,7 @@ class QueuedDevice:
         with self._mutex:
             self._require_usable()
             pending = [item.step for item in (*self._running, *self._items) if isinstance(item.step, Write)]
-            writes_before = self._writes
+            changes_before = self._cache.changes
             answer = self._overtake(lambda: self.read_now(self.below, offset, length))
         self._wait(answer.done, timing.LATE_SECONDS - self.silent_seconds, "it is too slow")
         block = bytearray(answer.result())
@@ -266,7 +268,7 @@ class QueuedDevice:
             if first < end:
                 block[first - offset : end - offset] = data[first - start : end - start]
         with self._mutex:
-            if writes_before == self._writes and not self.writes_through:
+            if changes_before == self._cache.changes and not self.writes_through:
                 for position in range(0, length, piece):
                     self._cache.put(offset + position, bytes(block[position : position + piece]))
         return bytes(block)
@@ -285,9 +287,8 @@ class QueuedDevice:
         with self._mutex:
             # The wait also ends when a failure empties the queue. A write after lost ones would corrupt the node.
             self._require_usable()
-            self._writes += 1
             self.first_unsynced = min(self.first_unsynced, offset)
-            self._cache.put(offset, step.data)
+            self._cache.write(offset, step.data)
             self._append(_Item(step))
 
     async def sync(self) -> None:
@@ -327,6 +328,26 @@ class QueuedDevice:
     def barrier(self) -> Future[None]:
         """Return a future that ends once all that is queued has been performed, or dropped."""
         return self.call(lambda: None)
+
+    def read_ahead(self, extents: Sequence[Extent]) -> Future[None]:
+        """Let the worker of a served device cache some blocks, after all that is queued."""
+        if (served := self._served) is None:
+            return _finished()
+        changes_before = self._cache.changes
+
+        def fetch() -> None:
+            blocks = self.response_times.measure(lambda: served.read_many(extents))
+            with self._mutex:
+                if changes_before == self._cache.changes:
+                    for offset, block in blocks.items():
+                        self._cache.put_ahead(offset, block)
+
+        return self.call(fetch)
+
+    def peek(self, offset: int, length: int) -> bytes | None:
+        """Return a block if it is cached."""
+        with self._mutex:
+            return self._cache.get(offset, length)
 
     @property
     def can_freeze(self) -> bool:
@@ -405,7 +426,6 @@ class QueuedDevice:
         done: Future[None] = Answer()
         with self._mutex:
             self._require_usable()
-            self._writes += 1
             self._cache.clear()
             self._append(_Item(step, done, is_awaited=True))
         self._wait(done.done, timing.LATE_SECONDS, "it is too slow")

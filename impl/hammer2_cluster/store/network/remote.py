@@ -3,6 +3,7 @@
 import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from itertools import accumulate
 from typing import Final, NamedTuple, Protocol, TypeVar
 
 import msgspec
@@ -15,6 +16,7 @@ from hammer2_cluster.store.device.device import (
     BusyError,
     DeviceError,
     DisconnectedError,
+    Extent,
     FullError,
     LockLostError,
     ReadError,
@@ -30,6 +32,8 @@ Expected = TypeVar("Expected", m.State, m.Data)
 
 
 _FIRST_BATCH_BYTES: Final = 1 << 16
+_MAX_READ_BYTES: Final = 1 << 18
+"""The most that is read in one round trip."""
 _ERRORS: Final[dict[m.Reason, type[DeviceError]]] = {
     "busy": BusyError,
     "fenced": LockLostError,
@@ -67,6 +71,21 @@ class Faults(NamedTuple):
 def lock_pause(waited: float) -> float:
     """Return the pause before the next request for a lock, after so many seconds of waiting."""
     return min(max(timing.FIRST_LOCK_PAUSE_SECONDS, waited / 10), timing.LAST_LOCK_PAUSE_SECONDS)
+
+
+def _adapted(batch_bytes: int, moved_bytes: int, began: float) -> int:
+    """Aim at batches that take BATCH_SECONDS. A small batch says nothing about the speed of the link."""
+    smallest = _FIRST_BATCH_BYTES // 2
+    if moved_bytes < smallest:
+        return batch_bytes
+    fitting = moved_bytes * timing.BATCH_SECONDS / max(host.now() - began, 1e-6)
+    return int(max(smallest, min(fitting, 4 * batch_bytes)))
+
+
+def _batch_of(extents: Sequence[Extent], batch_bytes: int) -> Sequence[Extent]:
+    """Return the first extent, and as many of the next ones as fit into a batch with it."""
+    totals = accumulate(extent.length for extent in extents)
+    return extents[: max(1, sum(total <= batch_bytes for total in totals))]
 
 
 class RemoteNode:
@@ -107,6 +126,8 @@ class RemoteNode:
         self._stamp = 0
         self._token = b""
         self._is_in_line = False
+        self._early: dict[int, m.Answer | None] = {}
+        """By number, the answers to the reads that ``read_many`` has sent without waiting."""
         self.used_at = 0.0
         """The time at which the last request ended, or infinity during one. Renewals and views do not count."""
         self.is_client_active: Callable[[], bool] = lambda: True
@@ -120,6 +141,8 @@ class RemoteNode:
         self.size = 0
         """In bytes; known after ``hello`` or ``lock``."""
         self.batch_bytes = _FIRST_BATCH_BYTES
+        self._read_bytes = _FIRST_BATCH_BYTES
+        """How much to read in one round trip. The link may be faster in one direction."""
         self.clock: int | None = None
         """The highest ticket that the node is known to have seen."""
         self.report: m.Report | None = None
@@ -173,6 +196,8 @@ class RemoteNode:
                     raise DisconnectedError(f"{self.name}: malformed reply: {error!s:.200}") from None
                 if reply.number in (0, number):
                     return reply
+                if reply.number in self._early:
+                    self._early[reply.number] = reply.answer
                 if first_probe < reply.number <= self._number:
                     first_probe = self._number
                     self._link.send(self._frame(number, self._client, question))
@@ -280,14 +305,8 @@ class RemoteNode:
         except WriteError:
             self._renew()  # learn the new stamp, so that the next operation need not mount again
             raise
-        self._adapt_batch_size(sum(len(step.data) for step in steps if isinstance(step, Write)), began)
-
-    def _adapt_batch_size(self, sent_bytes: int, began: float) -> None:
-        """Aim at batches that take BATCH_SECONDS. A small batch says nothing about the speed of the link."""
-        smallest = _FIRST_BATCH_BYTES // 2
-        if sent_bytes >= smallest:
-            fitting = sent_bytes * timing.BATCH_SECONDS / max(host.now() - began, 1e-6)
-            self.batch_bytes = int(max(smallest, min(fitting, 4 * self.batch_bytes, queued.BATCH_BYTES)))
+        sent_bytes = sum(len(step.data) for step in steps if isinstance(step, Write))
+        self.batch_bytes = min(_adapted(self.batch_bytes, sent_bytes, began), queued.BATCH_BYTES)
 
     def _renew(self) -> None:
         self._stamp = int.from_bytes(self._ask(m.Commit(self._held(), self._epoch, []), m.State).stamp)
@@ -332,6 +351,33 @@ class RemoteNode:
         """Read a block. Raises ReadError."""
         answer = self._use(m.Read(b"" if self._observing else self._held(), offset, length), m.Data)
         return self._data(answer, offset, length)
+
+    def read_many(self, extents: Sequence[Extent]) -> dict[int, bytes]:
+        """Return by offset those of the blocks that one round trip brings. Raises DisconnectedError.
+
+        Only the last request is awaited and repeated. A node answers in order, so the others have been answered by
+        then, unless they were lost.
+        """
+        began = host.now()
+        extents = _batch_of(extents, self._read_bytes)
+        *first, last = (m.Read(self._held(), *extent) for extent in extents)
+        self._early = {self._send(read, self._client): None for read in first}
+        last_answer = None
+        try:
+            last_answer = self._use(last, m.Data)
+        except DisconnectedError:
+            raise
+        except ReadError:
+            pass  # the bad sector may belong to no block that is needed
+        answers = [*self._early.values(), last_answer]
+        self._early = {}
+        blocks = {
+            offset: answer.data
+            for (offset, length), answer in zip(extents, answers, strict=True)
+            if isinstance(answer, m.Data) and len(answer.data) == length
+        }
+        self._read_bytes = min(_adapted(self._read_bytes, sum(map(len, blocks.values())), began), _MAX_READ_BYTES)
+        return blocks
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:  # noqa: ARG002 - the Device protocol
         """Raise WriteError: changes go through ``apply``."""

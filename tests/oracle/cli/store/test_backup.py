@@ -123,7 +123,7 @@ def test_a_backup_that_fails_says_so_and_leaves_no_snapshot(store, copy_store):
         assert source.snapshots() == []
 
 
-def test_a_sparse_file_stays_sparse(store, tmp_path, copy_store):
+def test_a_sparse_file_stays_sparse(store, copy_store):
     with h2.open(store) as source, h2.create(masters=1, size=1 << 20) as target:
         source.write("empty", 5 << 20, b"x")
         copy_store(source, target)
@@ -131,8 +131,9 @@ def test_a_sparse_file_stays_sparse(store, tmp_path, copy_store):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("store")
 @pytest.mark.parametrize("mode", [0o444, 0o644])
-def test_a_full_and_damaged_backup_is_restored_as_far_as_possible_and_stays_as_it_is(store, tmp_path, mode):
+def test_a_full_and_damaged_backup_is_restored_as_far_as_possible_and_stays_as_it_is(tmp_path, mode):
     files = {}
     with h2.create(tmp_path / "backup", masters=1, size=1 << 20) as backup, suppress(h2.NoSpaceError):
         for number in itertools.count():

@@ -17,6 +17,7 @@ from hammer2_cluster.store.device.frozen_queue import FrozenDevice, lost_views
 from hammer2_cluster.store.files.replicas import Copies, identity, leading
 from hammer2_cluster.store.files.view import View, copy_file
 from hammer2_cluster.store.files.voted import VotedReader
+from hammer2_cluster.store.network.read_ahead import Lookup
 
 SMALL_FILE_BYTES: Final = 1 << 17
 """A file up to this size is read in one turn. A larger one is read from frozen views."""
@@ -75,6 +76,7 @@ class Download:
             copy_file(view.replicas, file, pieces.append)
             return _Found(file, pieces)
 
+        connection.nodes.members(Lookup(self._name, SMALL_FILE_BYTES) if self._label is None else None)
         reader = connection.reader()
         return reader, reader.read(connection.volumes(reader.vote.tid), look)
 

@@ -19,6 +19,7 @@ from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.node_state import NodeState
 from hammer2_cluster.store.device.queued import QueuedDevice
 from hammer2_cluster.store.network.locks import NodeLocks
+from hammer2_cluster.store.network.read_ahead import Lookup, ReadAhead
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.members import Members
@@ -63,6 +64,7 @@ class NodeSet:
         """Not None from the beginning of ``open`` until the media are released."""
         self._opened: Opened | None = None
         self._locks = NodeLocks({})
+        self._read_ahead: Final = ReadAhead()
         self._members: Members | None = None
         self._setup: Setup | None = None
         """The setup of the last engine."""
@@ -217,8 +219,11 @@ class NodeSet:
 
     # ---- mounting
 
-    def members(self) -> Members:
-        """Return the nodes that belong to the store, after locking the remote ones. Raises ClusterError."""
+    def members(self, lookup: Lookup | None = None) -> Members:
+        """Return the nodes that belong to the store, after locking the remote ones. Raises ClusterError.
+
+        lookup: a file to read ahead with the headers, if those are not known.
+        """
         if self._opened is None:
             self.open()
         if self._members is None:
@@ -226,6 +231,8 @@ class NodeSet:
             local = opened.present() - len(self._locks.remote)
             for node in self._locks.take(len(opened.devices), local, patient=self.mode is Mode.PATIENT):
                 self.queues[node].evict("it does not answer")
+            if self.mode in (Mode.USUAL, Mode.HEALING):
+                self._read_ahead.run({node: self.queues[node] for node in self._locks.remote}, lookup)
             members = opened.members()
             self.media.require_same_store(members)
             self._members = members
