@@ -160,6 +160,8 @@ class NodeLocks:
 
         wait_for_queues(is_decided, self._queues.values())
         granted, busy, _ = _Requests.of(votes)
+        if busy:  # a refusal that came only during ``take`` would look like a rival, and cost a round trip
+            wait_for_queues(lambda: not _Requests.of(requests).pending, self._queues.values(), timing.POLL_SECONDS)
         self._has_majority = not busy and locking.caches_are_valid(local + len(granted), needed)
         if self._has_majority and patient:
             wait_for_queues(lambda: not _Requests.of(requests).pending, self._queues.values())

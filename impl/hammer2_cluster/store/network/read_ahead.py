@@ -5,6 +5,7 @@ side, in regions of 64 KiB, because the blocks of a commit lie close together. T
 the nodes' locks. It decides nothing, and leaves every fault to the reads that follow.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from concurrent.futures import Future
 from typing import Final, NamedTuple
@@ -32,6 +33,9 @@ from hammer2_cluster.store.tree.volume import table_of
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, DIRHASH_LOMASK, MAXCLUSTER, SET_COUNT, BrefType
 
+_TOP_BLOCKS: Final = 3
+"""The super-root, the root and its first table. Most commits rewrite them, in space that earlier ones have freed."""
+_GUESSES: Final = 5
 _SUPER_ROOT, _ROOT, _FILE = range(1, 4)
 """The number of inodes on the path to each."""
 
@@ -66,7 +70,7 @@ class _Walk:
         self._queue: Final = queue
         self._lookup: Final = lookup
         self.regions: Final[list[Extent]] = []
-        """The regions that hold the visited blocks of the tree, from the top down."""
+        """The region of each inode and table that was visited, from the top down."""
 
     def rounds(self, guesses: Collection[Extent]) -> Iterator[list[Extent]]:
         """Yield what to fetch next, the most urgent first. The walk ends if none of it arrives."""
@@ -101,7 +105,7 @@ class _Walk:
             if (block := self._queue.peek(entry.offset, entry.length)) is None:
                 missing.append(step)
                 continue
-            if entry.type in (BrefType.INODE, BrefType.INDIRECT) and _region_of(entry.offset) not in self.regions:
+            if entry.type in (BrefType.INODE, BrefType.INDIRECT):
                 self.regions.append(_region_of(entry.offset))
             if entry.type not in (BrefType.DATA, BrefType.FREEMAP_LEAF) and matches(entry.methods, entry.check, block):
                 missing += self._visit(self._below(step, block))
@@ -141,15 +145,14 @@ class ReadAhead:
     """The reading ahead of one client."""
 
     def __init__(self) -> None:
-        """Start without a guess at where the trees are."""
-        self._regions: Final[dict[int, list[Extent]]] = {}
-        """Where each node's last walk went. Commits reuse space, so the next version is often there too."""
+        """Start with the guess that each tree is at the beginning of its image."""
+        self._guesses: Final[defaultdict[int, list[Extent]]] = defaultdict(lambda: [_region_of(RESERVED_BYTES)])
+        """For each node, the regions that have lately held the top of its tree, the latest first."""
 
     def run(self, queues: Mapping[int, QueuedDevice], lookup: Lookup | None) -> None:
         """Fill the caches of locked nodes. A node that is late drops out. Raises TimedOutError."""
         walks = {node: _Walk(queue, lookup) for node, queue in queues.items()}
-        first_guess = [_region_of(RESERVED_BYTES)]
-        rounds = {node: walk.rounds(self._regions.get(node, first_guess)) for node, walk in walks.items()}
+        rounds = {node: walk.rounds(self._guesses[node]) for node, walk in walks.items()}
         while rounds:
             requests = {
                 node: queues[node].read_ahead(extents)
@@ -158,7 +161,9 @@ class ReadAhead:
             }
             _await_all(requests.values(), queues.values())
             rounds = {node: rounds[node] for node, request in requests.items() if request.done()}
-        self._regions.update({node: walk.regions for node, walk in walks.items()})
+        for node, walk in walks.items():
+            regions = dict.fromkeys(walk.regions[:_TOP_BLOCKS] + self._guesses[node])
+            self._guesses[node] = [*regions][:_GUESSES]
 
 
 def _await_all(requests: Collection[Future[None]], queues: Collection[QueuedDevice]) -> None:

@@ -32,7 +32,7 @@ Expected = TypeVar("Expected", m.State, m.Data)
 
 
 _FIRST_BATCH_BYTES: Final = 1 << 16
-_MAX_READ_BYTES: Final = 1 << 18
+_MAX_READ_BYTES: Final = 6 << 16
 """The most that is read in one round trip."""
 _ERRORS: Final[dict[m.Reason, type[DeviceError]]] = {
     "busy": BusyError,
@@ -126,6 +126,8 @@ class RemoteNode:
         self._stamp = 0
         self._token = b""
         self._is_in_line = False
+        self._unused_grant: tuple[m.State, float] | None = None
+        """A grant that came with a new stamp, and when. It is good for a client that has dropped its caches."""
         self._early: dict[int, m.Answer | None] = {}
         """By number, the answers to the reads that ``read_many`` has sent without waiting."""
         self.used_at = 0.0
@@ -263,8 +265,9 @@ class RemoteNode:
         """
         self._token = b""
         self._is_in_line = True
-        state = None
         began = host.now()
+        grant = self._take_unused_grant(began)
+        state = None if unchanged else grant
         while state is None:
             try:
                 state = self._use(m.Lock(m.FIRST_TICKET if self.has_majority() else ticket), m.State)
@@ -274,14 +277,24 @@ class RemoteNode:
                 host.current().sleep(lock_pause(host.now() - began))
         stamp = int.from_bytes(state.stamp)
         if unchanged and not locking.is_unchanged(self._stamp, stamp):
+            self._unused_grant = state, host.now()
             raise BusyError(f"{self.name}: another client has written to it, or it has restarted")
         self._token = state.token
         self._stamp = stamp
         self._epoch = state.promised
         self.size = state.size
 
+    def _take_unused_grant(self, now: float) -> m.State | None:
+        """Save the round trip for a lock that the node has just granted. If it has passed on, its token is refused."""
+        grant, self._unused_grant = self._unused_grant, None
+        if grant is None:
+            return None
+        state, granted_at = grant
+        return state if now < granted_at + timing.IDLE_SECONDS else None
+
     def unlock(self, *, waits: bool = False) -> None:
         """Release the lock without waiting for the reply: if the message is lost, the lease runs out."""
+        self._unused_grant = None
         if self._is_in_line:
             self._token = b""
             self._is_in_line = waits
@@ -376,8 +389,14 @@ class RemoteNode:
             for (offset, length), answer in zip(extents, answers, strict=True)
             if isinstance(answer, m.Data) and len(answer.data) == length
         }
-        self._read_bytes = min(_adapted(self._read_bytes, sum(map(len, blocks.values())), began), _MAX_READ_BYTES)
+        self._adapt_read_size(sum(map(len, blocks.values())), began)
         return blocks
+
+    def _adapt_read_size(self, received_bytes: int, began: float) -> None:
+        """Only a round that took too long lowers the size. A short one may have spent its time on the distance."""
+        fitting = min(_adapted(self._read_bytes, received_bytes, began), _MAX_READ_BYTES)
+        if fitting > self._read_bytes or host.now() > began + timing.BATCH_SECONDS:
+            self._read_bytes = fitting
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:  # noqa: ARG002 - the Device protocol
         """Raise WriteError: changes go through ``apply``."""
