@@ -5,14 +5,15 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final
 
-from hammer2_cluster.core.errors import FilesystemError
+from hammer2_cluster.core.errors import FilesystemError, QuorumLostError
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.store.device.delays import DelayedDevice
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice
 from hammer2_cluster.store.device.queued import QueuedDevice
 from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.replication.engine import GRACE_TICKS, Client, Engine, Result, Served
+from hammer2_cluster.store.replication.assembly import Client, Served
+from hammer2_cluster.store.replication.engine import GRACE_TICKS, Engine, Result
 from hammer2_cluster.store.replication.resynchronization.resync import sessions_by_epoch
 from hammer2_cluster.store.replication.soft import SoftMember
 from hammer2_cluster.store.runners.node import Node
@@ -67,7 +68,7 @@ class Service(Engine[Threads]):
 
         Args:
             c: the client's number.
-            change: changes the client's filesystem. It may be called again after a lost quorum.
+            change: changes the client's filesystem. It may be called again after a lost quorum, or after a compaction.
             patience: the retry policy; by default the write fails once no quorum can be reached.
 
         Returns:
@@ -78,7 +79,13 @@ class Service(Engine[Threads]):
             Unwritten: the write was not acknowledged, and may still take effect.
             Cancelled: the operation was cancelled, or the service was closed.
         """
-        result = super().write(c, change, patience)
+        try:
+            result = super().write(c, change, patience)
+        except QuorumLostError:
+            if not (self.failures.unreadable and self.has_quorum()):
+                raise
+            self.recover(c, patience=patience)
+            result = super().write(c, change, patience)
         filesystem = self.clients[c].filesystem
         if keys := filesystem.undropped:
             filesystem.undropped = ()

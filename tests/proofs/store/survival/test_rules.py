@@ -3,6 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
+from hammer2_cluster.store.replication.failure import failures
 from hammer2_cluster.store.replication.resynchronization import reclaim
 from hammer2_cluster.store.tree import making
 from hammer2_cluster.store.tree.volume_header import Generations
@@ -58,7 +59,7 @@ def test_store_that_counts_slaves_is_refuted(monkeypatch):
     [
         (reclaim.Reclaimer, "_is_spare", "may_do_without(holders, ", "may_do_without(holders + 1, "),
         (reclaim, "_is_copy", "return (", "return root.key == other.key or ("),
-        (reclaim.Reclaimer, "_count_copies", "waiting[:1] == [steps.target]", "True"),
+        (failures.Failures, "may_make_room", "self.making_room[:1] == [n]", "True"),
     ],
     ids=["one holder too many", "a reused label", "two nodes at once"],
 )
@@ -75,3 +76,11 @@ def test_store_that_undoes_a_counted_flush_is_refuted():
 def test_rule_that_gives_up_a_majority_is_refuted():
     with without(ablations.PARTICIPATION):
         assert "refuted: participation: a majority remains" in refutation("participation")
+
+
+@pytest.mark.slow
+def test_choice_in_which_a_blank_disk_votes_is_refuted():
+    with without(ablations.RECOVERY):
+        output = refutation("recovery")
+    assert "refuted: recovery, 2 masters: a session can adopt the choice" in output
+    assert "votes=False, tid=0" in output

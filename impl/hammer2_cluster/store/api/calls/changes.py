@@ -8,7 +8,12 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.store.api.arguments import within_memory
 from hammer2_cluster.store.api.client.connection import Change, Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Outcome, Ticket
-from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots, with_all_space
+from hammer2_cluster.store.api.client.space import (
+    compact_nodes,
+    drop_deleted_snapshots,
+    has_fragmented_node,
+    with_all_space,
+)
 from hammer2_cluster.store.api.content import File
 from hammer2_cluster.store.api.errors import (
     ClusterError,
@@ -26,7 +31,7 @@ from hammer2_cluster.store.files.file_data import (
     space_to_write,
 )
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.replicas import Copies, leading
+from hammer2_cluster.store.files.replicas import UNNAMED, Copies, leading
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 from hammer2_spec.store.protocol.state import majority
@@ -43,12 +48,20 @@ def commit_planned(connection: Connection, plan: Callable[[View], Change]) -> No
 
 def _plan_and_commit(connection: Connection, plan: Callable[[View], Change]) -> None:
     view = connection.view()
-    planned = plan(view)
+    planned: Change | None
+    try:
+        planned = plan(view)
+    except NoSpaceError:
+        if not has_fragmented_node(connection):
+            raise
+        planned = None  # refused within the write, it makes the engine compact the nodes
 
     async def change(filesystem: Filesystem) -> None:
         tid = connection.base()
-        current = planned if tid == view.tid else plan(View(connection.volumes(tid), tid, check_deadline))
-        await current(filesystem)
+        if planned is not None and tid == view.tid:
+            await planned(filesystem)
+        else:
+            await plan(View(connection.volumes(tid), tid, check_deadline))(filesystem)
 
     connection.write(change)
 
@@ -210,6 +223,8 @@ def commit_removal(name: bytes, connection: Connection) -> None:
                     raise NoSpaceError(f"no room to remove a file that the snapshot {shown(label)} keeps; delete that")
         return change
 
+    if name.startswith(UNNAMED):  # a lagging node may have files of a lost directory block, which it keeps in a copy
+        connection.recover()
     if _is_short_of_tables(connection):
         drop_deleted_snapshots(connection)
         compact_nodes(connection)
@@ -220,7 +235,7 @@ def _is_short_of_tables(connection: Connection) -> bool:
     """Return whether a master that a quorum needs has used half of its reserve for block tables."""
     try:
         engine = connection.engine
-    except QuorumLostError:  # the commit has remedies for that, and explains it
+    except QuorumLostError:  # the commit recovers from that, or explains it
         return False
     setup = engine.control.setup
     volumes = [*filter(None, engine.chains.volumes[: setup.masters])]

@@ -5,7 +5,7 @@ A missed write disables the whole node: its dirty state is discarded, its disk s
 with its root queued.
 """
 
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 from enum import Enum
 from typing import Final
@@ -50,6 +50,7 @@ class Cause(Enum):
     STALL = "it did not answer"
     BEHIND = "it lacks the last version"
     REPLACED = "its medium is new"
+    COMPACTION = "its free space was being compacted"
 
 
 class DisabledError(WriteError):
@@ -88,9 +89,11 @@ class Failures:
     A node is disabled only after the control state has taken the matching action. Its volume then refuses all flushes,
     and the node returns only through ``mount_again``. So a partial write in its memory never becomes a version. Further
     failures only widen a node's queued point, so one resync covers them all.
+
+    Others may read the attributes. Only the methods change them.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - only the assembly calls it
         self,
         control: Control,
         shared: Nodes,
@@ -100,6 +103,9 @@ class Failures:
         spoil: Callable[[Hashable, int], None],
         devices: Sequence[Device | None],
         successors: Successors | None = None,
+        *,
+        evidence: Evidence | None = None,
+        resumes_queues: bool = True,
     ) -> None:
         """Connect to the nodes' failure callbacks.
 
@@ -112,6 +118,8 @@ class Failures:
             spoil: marks a client's write as incomplete at a node.
             devices: each node's device, if it has one.
             successors: the known replacements of media.
+            evidence: what the disks proved when they were opened.
+            resumes_queues: False leaves a failed queue to the engine's owner, which may have to lock the node first.
         """
         self._control: Final = control
         self._shared: Final = shared
@@ -131,14 +139,17 @@ class Failures:
         """For each node with read errors: the point below which tids cannot be trusted."""
         self.away: Final[set[int]] = set()
         """Nodes that are not retried until ``returned`` is called (L1383-1385, L1431-1433)."""
-        self.excluded: Collection[int] = set()
+        self.excluded: Final[set[int]] = set()
         """Nodes that are never mounted again."""
         self.making_room: Final[list[int]] = []
         """Nodes that wait to do without a snapshot, one at a time."""
-        self.evidence = Evidence()
+        self.compacting: Final[set[int]] = set()
+        """Nodes that are out of service until their workers have compacted them."""
+        self.compaction_steps: Final = [0] * len(shared.nodes)
+        """Counts the progress of each node's compactions, which tells a long one from one that hangs."""
+        self.evidence: Final = Evidence() if evidence is None else evidence
         """Lower bounds on the version to serve."""
-        self.resumes_queues = True
-        """False leaves a failed queue to the owner of the engine, which may have to lock the node first."""
+        self.resumes_queues: Final = resumes_queues
         self.chances = 0
         """Counts the requests to retry nodes whose resync has given up."""
         shared.report = self.chain_failed
@@ -164,6 +175,24 @@ class Failures:
         self.unreadable[n] = common(self.unreadable.get(n, point), point)  # set first, because stamped() reads it
         self._enqueue(n, Cause.READ, point)
         self._control.changed()
+
+    def take_out_for_repair(self, n: int, point: Point) -> None:
+        """Disable a node, so that its worker checks every block below a point, and copies the damaged ones again."""
+        self.cannot_be_read(n, point)
+        self.disconnected(n, Cause.READ)
+
+    def cannot_catch_up(self, n: int) -> None:
+        """Note that a lagging node has no space for the last version beside its own."""
+        self._enqueue(n, Cause.FULL, ROOT)
+
+    @property
+    def has_asked_all(self) -> bool:
+        """Whether every node had its chance. An owner of the queues leaves out slow nodes, unless it writes through."""
+        return self.resumes_queues or all(queue.writes_through for queue in filter(None, map(queue_of, self.devices)))
+
+    def forget_read_errors(self, n: int) -> None:
+        """Clear the suspicion of damage on a node whose reads failed for another reason."""
+        self.unreadable.pop(n, None)
 
     def write_failed(self, c: int, n: int) -> None:
         """Disable a node that has not performed all of a client's write (L1395-1401)."""
@@ -192,7 +221,7 @@ class Failures:
         when: a further condition, checked atomically with the action.
         """
         if cause is Cause.DISCONNECT:
-            self.away.add(n)
+            self.went_away(n)
         if not self._control.attempt(Action.DISCONNECT, n, when=when):
             return False
         self._disable(n, cause)
@@ -215,6 +244,14 @@ class Failures:
         """Return whether a node takes part. An evicted node does not, even if it is reachable."""
         return self._shared.nodes[n].connected
 
+    def went_away(self, n: int) -> None:
+        """Report that a node is unreachable, so that it is not mounted again before ``returned``."""
+        self.away.add(n)
+
+    def exclude(self, n: int) -> None:
+        """Never mount a node again."""
+        self.excluded.add(n)
+
     def returned(self, n: int) -> None:
         """Report that an unreachable node is back."""
         if n not in self.excluded:
@@ -226,33 +263,88 @@ class Failures:
         self.chances += 1
         self._control.changed()
 
+    def line_up_for_room(self, n: int) -> None:
+        """Add a full node to those that wait to do without a snapshot."""
+        self.making_room.append(n)
+
+    def may_make_room(self, n: int) -> bool:
+        """Return whether it is a node's turn to count the copies of snapshots, and to drop its own."""
+        return self.making_room[:1] == [n]
+
+    def stop_making_room(self, n: int) -> None:
+        """End a node's turn or its wait, if it has one."""
+        if n in self.making_room:
+            self.making_room.remove(n)
+            self._control.changed()
+
+    def take_out_for_compaction(self, n: int) -> None:
+        """Disable a node that is in service, and let its worker compact it before it mounts it again."""
+        self.compacting.add(n)  # first, because the worker starts as soon as the node is disabled
+        if self.disconnected(n, Cause.COMPACTION):
+            self.another_chance()
+        else:  # its worker may be mounting it already
+            self.end_compaction(n)
+
+    def is_compacting(self, n: int) -> bool:
+        """Return whether a node's compaction is wanted and can go on."""
+        return n in self.compacting and n not in self.away
+
+    def count_compaction_step(self, n: int) -> None:
+        """Note the progress of a node's compaction."""
+        self.compaction_steps[n] += 1
+
+    def end_compaction(self, n: int) -> None:
+        """Report that a node's compaction is over, or is no longer wanted."""
+        self.compacting.discard(n)
+        self._control.changed()
+
+    async def open_again(self, n: int) -> Volume:
+        """Open the disk of a node that is out of service, and undo a flush that completed after its eviction.
+
+        Only the node's resync worker may call this. Raises BadVolumeError, DeviceError, UnavailableError.
+        """
+        device = await self._idle_device(n)
+        return await self._open(n, device, is_certain=self._is_certain(n))
+
+    async def _idle_device(self, n: int) -> Device:
+        """Return a node's device once its last step has ended."""
+        device = self.devices[n]
+        node = self._shared.nodes[n]
+        if device is None or n in self.excluded:
+            raise UnavailableError(f"node {n} is not there")
+        while node.is_busy:
+            one_tick = node.clock() + 1
+            await suspended(Suspended(lambda: not node.is_busy, "what it began before it was given up", one_tick))
+        self._prepare_queue(n, device)
+        return device
+
+    def _is_certain(self, n: int) -> bool:
+        """Return whether the control state has the tid on a node's disk. A blank disk may have been replaced again."""
+        return self._control.knows(n) and not self._control.state.nodes[n].blank
+
+    async def _open(self, n: int, device: Device, *, is_certain: bool) -> Volume:
+        tids = [state.durable_tid for state in self._control.now.nodes()]
+        return await open_volume(
+            device,
+            n,
+            waiting=self._shared.nodes[n],
+            confirmed_tid=tids[n] if is_certain else max(tids),
+            latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
+        )
+
     async def mount_again(self, n: int) -> None:
         """Remount a node from its disk. It is in sync only once a session or a resync says so.
 
         A flush that completed after the node's eviction is undone. A new disk gets an empty root in memory, which
         becomes durable with the copy (P10). Raises BadVolumeError, DeviceError, UnavailableError.
         """
-        device = self.devices[n]
-        node = self._shared.nodes[n]
         was_away = n in self.away
-        if device is None or n in self.excluded:
-            raise UnavailableError(f"node {n} is not there")
-        while node.is_busy:
-            one_tick = node.clock() + 1
-            await suspended(Suspended(lambda: not node.is_busy, "what it began before it was given up", one_tick))
+        device = await self._idle_device(n)
         control = self._control
-        self._prepare_queue(n, device)
         is_known = control.knows(n)
-        states = control.now.nodes()
-        tids = [state.durable_tid for state in states]
-        is_certain = is_known and not states[n].blank  # a blank disk may have been replaced again
-        volume = await open_volume(
-            device,
-            n,
-            waiting=node,
-            confirmed_tid=tids[n] if is_certain else max(tids),
-            latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
-        )
+        is_certain = self._is_certain(n)
+        known_tid = control.now.node(n).durable_tid
+        volume = await self._open(n, device, is_certain=is_certain)
         sequential = Sequential(self._chains, REPAIRED_2)
         root = await find_root(sequential, self._chains, volume, self._label)
         is_new = root is None
@@ -264,7 +356,7 @@ class Failures:
             raise UnavailableError(f"node {n}: {OLD_MEDIUM}")
         if (n in self.away and not was_away) or self.devices[n] is not device:
             raise UnavailableError(f"node {n} went away while it was mounted")
-        has_forgotten = is_certain and root.mirror_tid < tids[n]  # it lost a durable version: treat it as new
+        has_forgotten = is_certain and root.mirror_tid < known_tid  # it lost a durable version: treat it as new
         self._leave_old_media_out()
         if not is_known:
             control.learn(n, chain.bref.mirror_tid, await read_promise(device))

@@ -1,16 +1,19 @@
 """The resync worker of one node (L1425-1438), which starts when the node has failed or lags.
 
-It waits for the node to be reachable, remounts it, and resynchronizes it. Each worker is a client of its own, so
-several nodes can be resynchronized at once.
+It waits for the node to be reachable, compacts it if a client has asked for that, remounts it, and resynchronizes it.
+Each worker is a client of its own, so several nodes can be resynchronized at once.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.directory import UnavailableError
+from hammer2_cluster.store.replication.disks.compaction import compact
 from hammer2_cluster.store.replication.failure.failures import Cause, overlap
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
@@ -22,6 +25,10 @@ from hammer2_spec.store.protocol.state import Phase, syncing
 
 ATTEMPTS: Final = 3
 """Failures in a row after which a worker retries only on new activity, or after a pause."""
+
+
+class _Unwanted(Exception):
+    """Ends a compaction for which no client waits any longer."""
 
 
 class SynchronizationThread:
@@ -43,6 +50,7 @@ class SynchronizationThread:
         """Why the last attempt failed."""
         self.has_given_up = False
         """Whether it waits for new activity before it retries."""
+        self._activity_at_failure: tuple[object, ...] = ()
         self.is_at_work = False
         self._resync: Final = resync
         self._on: Final = resync.on
@@ -53,7 +61,9 @@ class SynchronizationThread:
     @property
     def is_idle(self) -> bool:
         """Whether it will do nothing until there is new activity."""
-        return self.has_given_up or not (self.is_at_work or self._may_go_on())
+        if self.has_given_up:
+            return not self._has_news()
+        return not (self.is_at_work or self._may_go_on())
 
     def ask_for_checkpoint(self, is_wanted: bool) -> None:
         """Let the copy save its progress soon, so that another client can continue it."""
@@ -84,7 +94,7 @@ class SynchronizationThread:
     async def _watch(self) -> None:
         failures_in_a_row = 0
         while True:
-            self.is_at_work = False
+            self._stop_work()
             await self._on.wait(self._may_go_on, f"a failure of node {self._target}")
             self.is_at_work = True
             removed = len(self._resync.removed_snapshots)
@@ -97,20 +107,24 @@ class SynchronizationThread:
                 self.trouble = str(error)
                 failures_in_a_row = 0 if has_freed_space else failures_in_a_row + 1
                 if failures_in_a_row >= ATTEMPTS:
-                    before = self._activity()
+                    self._activity_at_failure = self._activity()
                     self.has_given_up = True
-                    self.is_at_work = False
+                    self._stop_work()
                     with self._on.at_most(self._rest):
-                        await self._on.wait(partial(self._is_news, before), f"another chance for node {self._target}")
+                        await self._on.wait(self._has_news, f"another chance for node {self._target}")
                     self.has_given_up = False
+
+    def _stop_work(self) -> None:
+        self.is_at_work = False
+        self._control.changed()  # a client may wait for this
 
     def _activity(self) -> tuple[object, ...]:
         """Return a value that changes with each write, session, and request to retry."""
         control = self._control
         return control.taken[Action.ACKNOWLEDGE], control.taken[Action.READY], self._failures.chances
 
-    def _is_news(self, before: tuple[object, ...]) -> bool:
-        return self._activity() != before
+    def _has_news(self) -> bool:
+        return self._activity() != self._activity_at_failure
 
     def _may_go_on(self) -> bool:
         return self._target not in self._failures.away and self._has_work()
@@ -155,5 +169,31 @@ class SynchronizationThread:
             if not self._failures.disconnected(n, Cause.READ, self._enough_without):
                 return
         if not self._failures.is_mounted(n):
-            await within(self._on.clock, self._resync.patience, self._failures.mount_again(n))
+            await self._remount()
         await self._resync.run()
+
+    async def _remount(self) -> None:
+        n = self._target
+        is_compacting = self._failures.is_compacting(n)
+        try:
+            if is_compacting:
+                await self._compact()
+            await within(self._on.clock, self._resync.patience, self._failures.mount_again(n))
+        finally:
+            if is_compacting:
+                self._failures.end_compaction(n)
+
+    async def _compact(self) -> None:
+        """Compact the node for as long as that is wanted. After an error it keeps its tree."""
+        n = self._target
+        failures = self._failures
+
+        def poll() -> None:
+            check_deadline()
+            if not failures.is_compacting(n):
+                raise _Unwanted
+            failures.count_compaction_step(n)
+
+        with suppress(_Unwanted, BadVolumeError, DeviceError):
+            work = compact(partial(failures.open_again, n), poll)
+            await within(self._on.clock, self._resync.patience, work, lambda: failures.compaction_steps[n])
