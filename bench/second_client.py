@@ -82,6 +82,5 @@ def figures() -> Iterator[Figure]:
         for files in (GETS, 1000):
             writer.put_many({f"file {number}": b"old" for number in range(files)})
             trips = [_round_trips(writer, reader, f"file {number * files // GETS}") for number in range(GETS)]
-            print(trips)
             mean = sum(trips) / GETS
             yield Figure(f"get after another client's put, among {files:,} files", mean, "round trips", at_most=6)
