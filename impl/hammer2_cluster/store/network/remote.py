@@ -368,11 +368,11 @@ class RemoteNode:
     def read_many(self, extents: Sequence[Extent]) -> dict[int, bytes]:
         """Return by offset those of the blocks that one round trip brings. Raises DisconnectedError.
 
-        Only the last request is awaited and repeated. A node answers in order, so the others have been answered by
-        then, unless they were lost.
+        The first block is asked for last, and only that request is awaited and repeated. A node answers in order, so
+        the others have been answered by then, unless they were lost.
         """
         began = host.now()
-        extents = _batch_of(extents, self._read_bytes)
+        extents = _batch_of(extents, self._read_bytes)[::-1]
         *first, last = (m.Read(self._held(), *extent) for extent in extents)
         self._early = {self._send(read, self._client): None for read in first}
         last_answer = None
