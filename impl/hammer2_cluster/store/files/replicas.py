@@ -15,7 +15,7 @@ from hammer2_cluster.store.files.blocks import Gap, Read, below, common_gaps, fi
 from hammer2_cluster.store.files.blocks import identity as identity  # noqa: PLC0414 - released from here
 from hammer2_cluster.store.files.blocks import super_root_entry as super_root_entry  # noqa: PLC0414 - released here
 from hammer2_cluster.store.files.directory import DamagedError, NotFoundError, shown
-from hammer2_cluster.store.files.file_data import BLOCK_BYTES
+from hammer2_cluster.store.files.file_data import BLOCK_BYTES, hole_of
 from hammer2_cluster.store.files.lenders import Disk, Lenders
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
@@ -217,7 +217,7 @@ class Replicas:
             if data is None:
                 raise _damaged(inode.name, f"the block at byte {offset}")
             length = min(BLOCK_BYTES, inode.size - offset)
-            yield data[:length].ljust(length, b"\0")
+            yield data[:length].ljust(length, b"\0") if offset in blocks else hole_of(length)
 
 
 def _place_of(entry: Entry) -> str:
