@@ -6,7 +6,7 @@ They are about single situations, so the proof needs no induction. CPython confi
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import NotReproduced, Obligation, Read
@@ -41,7 +41,8 @@ def obligations(masters: int) -> Iterator[Obligation]:
 
 
 def _reproduced(assumptions: Sequence[Condition], claim: Condition, arguments: Sequence[Any], read: Read) -> str:
-    situation, node = map(read, arguments)
+    situation = cast("model.Situation", read(arguments[0]))
+    node = read(arguments[1])
     if not all(assumption(situation) for assumption in assumptions) or claim(situation, node):
         raise NotReproduced(f"{claim.__name__}({situation}, {node})")
     lines = [f"master {n}: {master}, {situation.pasts[n]}" for n, master in enumerate(situation.masters)]
