@@ -33,10 +33,6 @@ def _is_behind(one: Master, other: Master) -> bool:
     return one.is_seen and one.tid < other.tid
 
 
-def _has_same_content(one: Master, other: Master) -> bool:
-    return one.last_write > 0 and one.last_write == other.last_write
-
-
 def is_safe(masters: tuple[Master, ...], committed: int, n: int) -> bool:
     """Return whether a master's version is the highest of some majority of voters, and no receipt contradicts it."""
     tid = masters[n].tid
@@ -47,16 +43,13 @@ def is_safe(masters: tuple[Master, ...], committed: int, n: int) -> bool:
 def may_be_needed(masters: tuple[Master, ...], committed: int, n: int) -> bool:
     """Return whether a master's version may be the only one with some known write.
 
-    It is not if a majority is seen to be behind it, or if the masters that may have its content are too few to have
-    committed it. That differs only for an even number of masters. Either way, one of those that are behind must have
-    the last version on any receipt.
+    It is not if a majority is seen to be behind it, and one of those has the last version on any receipt. Half of the
+    masters are not enough: they cannot elect their version, so refusing this one would stop the store for good.
     """
     master = masters[n]
     behind = sum(1 for other in masters if _is_behind(other, master))
-    lacking = sum(1 for other in masters if _is_behind(other, master) and not _has_same_content(other, master))
-    is_outvoted = _is_majority(behind, masters) or not _is_majority(len(masters) - lacking, masters)
     has_committed = any(_is_behind(other, master) and other.tid >= committed for other in masters)
-    return not (is_outvoted and has_committed)
+    return not (_is_majority(behind, masters) and has_committed)
 
 
 def is_candidate(masters: tuple[Master, ...], committed: int, n: int) -> bool:

@@ -119,14 +119,12 @@ def _is_the_oldest_with_the_write(s: Situation, n: int) -> bool:
     return not any(_is_behind(other, s.masters[n]) and s.pasts[k].has_write for k, other in enumerate(s.masters))
 
 
-def _may_have_been_known(s: Situation, n: int) -> bool:
-    """Return whether a majority may have held a version's content, or a receipt is later than all older versions."""
+def _cannot_be_outvoted(s: Situation, n: int) -> bool:
+    """Return whether no majority is seen to lack a version, or a receipt is later than all older versions."""
     master = s.masters[n]
-    possible_holders = sum(
-        1 for other in s.masters if not _is_behind(other, master) or _has_same_content(master, other)
-    )
+    behind = sum(1 for other in s.masters if _is_behind(other, master))
     are_outdated = all(other.tid < s.committed for other in s.masters if _is_behind(other, master))
-    return _outnumber_the_rest(possible_holders, s) or are_outdated
+    return not _outnumber_the_rest(behind, s) or are_outdated
 
 
 def the_choice_has_every_known_write(s: Situation, n: int) -> bool:
@@ -142,12 +140,10 @@ def a_session_can_adopt_the_choice(s: Situation, n: int) -> bool:
 
 
 def a_damaged_version_is_the_last_resort(s: Situation, n: int) -> bool:
-    """A version that cannot be assembled is chosen only if it may have been known, and no older one can be adopted."""
+    """A version that cannot be assembled is chosen only if no majority can outvote it or adopt an older one."""
     master = s.masters[n]
     has_alternative = any(other.tid < master.tid and _can_be_adopted(s, k) for k, other in enumerate(s.masters))
-    return (
-        choose(s.masters, s.committed) != n or master.is_whole or (_may_have_been_known(s, n) and not has_alternative)
-    )
+    return choose(s.masters, s.committed) != n or master.is_whole or (_cannot_be_outvoted(s, n) and not has_alternative)
 
 
 def the_oldest_version_with_a_known_write_is_needed(s: Situation, n: int) -> bool:
@@ -162,6 +158,12 @@ def no_usable_version_is_passed_over(s: Situation, n: int) -> bool:
     is_usable = _can_be_adopted(s, n) and _outnumber_the_rest(master.takers, s) and is_worth_it
     chosen = choose(s.masters, s.committed)
     return not is_usable or (chosen != NONE and s.masters[chosen].tid >= master.tid)
+
+
+def a_writable_majority_is_never_stuck(s: Situation, n: int) -> bool:
+    """If all masters that are seen can vote and take any version, the rule chooses one whenever the protocol can."""
+    are_writable = all(master.votes and _outnumber_the_rest(master.takers, s) for master in s.masters if master.is_seen)
+    return not (are_writable and _can_be_adopted(s, n)) or choose(s.masters, s.committed) != NONE
 
 
 def a_read_has_every_known_write(s: Situation, n: int) -> bool:
@@ -182,5 +184,6 @@ THEOREM = (
     a_damaged_version_is_the_last_resort,
     the_oldest_version_with_a_known_write_is_needed,
     no_usable_version_is_passed_over,
+    a_writable_majority_is_never_stuck,
 )
 THEOREM_OF_READS = (a_read_has_every_known_write, a_read_shows_no_write_that_can_be_lost)

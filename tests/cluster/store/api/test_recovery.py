@@ -50,6 +50,18 @@ def test_damaged_version_that_a_majority_lacks_is_outvoted(part, masters):
     assert_repairs_itself(disks, OLD)
 
 
+def test_one_of_two_masters_cannot_outvote_the_other_and_keeps_its_file():
+    disks = images(masters=2)
+    with opened(disks) as cluster:
+        cluster.put("file", OLD)
+    run_ahead(disks, 0, lambda cluster: cluster.put("file", NEW))
+    spoil(disks[0], "file", "data")
+    with opened(disks) as cluster:
+        cluster.put("other", b"")
+        (label,) = cluster.snapshots()
+        assert cluster.get("file", snapshot=label) == OLD
+
+
 def test_whole_version_wins_although_a_majority_lacks_it():
     disks = store_with_old_file()
     run_ahead(disks, 0, lambda cluster: cluster.put("file", NEW))

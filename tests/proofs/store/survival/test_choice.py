@@ -11,8 +11,8 @@ from hammer2_spec.store.survival import Epoch, Tid, Version
 ABSENT = Master(is_seen=False, votes=False)
 
 
-def voter(tid, last_write=None, *, is_whole=True):
-    return Master(True, True, tid, tid if last_write is None else last_write, is_whole, takers=8)
+def voter(tid, *, is_whole=True):
+    return Master(True, True, tid, tid, is_whole, takers=8)
 
 
 @pytest.mark.parametrize(
@@ -21,12 +21,12 @@ def voter(tid, last_write=None, *, is_whole=True):
         ((voter(5, is_whole=False), voter(4), voter(4)), 4, 1),
         ((voter(5, is_whole=False), voter(4), ABSENT), 4, 0),
         ((voter(5, is_whole=False), voter(4), voter(4)), 5, 0),
-        ((voter(5, is_whole=False), voter(4)), 4, NONE),
-        ((voter(5, 4, is_whole=False), voter(4, is_whole=False)), 4, 0),
+        ((voter(5, is_whole=False), voter(4)), 4, 0),
+        ((voter(5, is_whole=False), voter(4), voter(4)._replace(votes=False)), 4, NONE),
     ],
-    ids=["outvoted", "perhaps acknowledged", "two restored images", "half lack it", "half lack only its restamp"],
+    ids=["outvoted", "perhaps acknowledged", "two restored images", "half lack it", "the majority cannot promise"],
 )
-def test_damaged_version_is_chosen_only_if_it_may_have_been_acknowledged(masters, committed, chosen):
+def test_damaged_version_is_chosen_only_if_no_majority_lacks_it(masters, committed, chosen):
     assert choose(masters, committed) == chosen
 
 
