@@ -69,7 +69,7 @@ def test_a_laggard_keeps_a_replaced_file_in_a_snapshot():
     assert counts[Rare.RECOVERED_SNAPSHOT.value]
 
 
-@pytest.mark.parametrize("name", [name for name in PROGRAMS if name.startswith("a laggard")])
+@pytest.mark.parametrize("name", [name for name in PROGRAMS if "whole version" in name or "in part" in name])
 def test_a_store_that_keeps_no_snapshot_is_caught(monkeypatch, name):
     async def keep_nothing(_):
         pass
