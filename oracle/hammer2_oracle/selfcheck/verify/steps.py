@@ -308,7 +308,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step(
         "conditions",
         _module("store.conditions"),
-        700,
+        900,
         Kind.EXPLORED,
         "Recovery loses nothing, and the advice in errors helps",
     ),

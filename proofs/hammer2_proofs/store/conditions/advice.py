@@ -57,4 +57,5 @@ def advice_in(message: str) -> list[Advice]:
 
 def names_what_is_missing(message: str, files: list[str]) -> bool:
     """Return whether a message names a node or one of these files."""
-    return bool(_NODE.search(message)) or any(re.search(rf"\b{re.escape(name)}\b", message) for name in files)
+    names_nodes = bool(_NODE.search(message)) or "all nodes" in message
+    return names_nodes or any(re.search(rf"\b{re.escape(name)}\b", message) for name in files)
