@@ -240,7 +240,8 @@ async def _write_header(volume: Volume, tid: int) -> None:
     assert table is not None  # noqa: S101 - a volume's table is always in memory
     if table == header.sroot and not volume.dying and not volume.freemap.dirty():
         return
-    old_entries = list(BlockTable(bytes(header.sroot), 0, SET_COUNT))
+    # Without iter, list asks for the length, and swallows a TypeError that a signal handler raises meanwhile.
+    old_entries = list(iter(BlockTable(bytes(header.sroot), 0, SET_COUNT)))
     header.sroot[:] = table
     await _count(volume, old_entries)
     header.generation += 1

@@ -346,4 +346,4 @@ def table_of(kind: int, content: bytes | bytearray) -> BlockTable:
 
 def entries_in(kind: int, content: bytes | bytearray) -> list[Entry]:
     """Return the entries of a block's table, if it has one."""
-    return [*table_of(kind, content)]
+    return [*iter(table_of(kind, content))]  # asking for its length would swallow a signal handler's TypeError
