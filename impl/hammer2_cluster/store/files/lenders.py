@@ -9,7 +9,7 @@ from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.inode_data import FileId
 from hammer2_cluster.store.tree.lineage import Version, last_write, shared_tid
-from hammer2_cluster.store.tree.volume import table_of
+from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_spec.vocabulary import BrefFlag, BrefType
 
 _LIVE_KEY: Final = dirhash(LABEL)
@@ -69,7 +69,7 @@ class Lenders:
                 continue
             visited.add(entry.data_off)
             if (block := await self._read(node, entry)).is_good:
-                waiting.extend(table_of(entry.type, block.data))
+                waiting.extend(entries_in(entry.type, block.data))
                 if entry.type == BrefType.INODE:
                     found.append((file_id(entry.key, entry.mirror_tid, block.data), entry))
         return found

@@ -133,7 +133,7 @@ class _Round:
         else:
             content = bytearray(await content_of(self._volume, entry))
             table = table_of(entry.type, content)
-            for child in [*table]:
+            for child in entries_in(entry.type, content):
                 if (copy := copies.get(child.data_off)) is not None:
                     table.update(child._replace(data_off=copy.data_off, check=copy.check))
             moved = moved._replace(check=check_code(entry.methods, content))

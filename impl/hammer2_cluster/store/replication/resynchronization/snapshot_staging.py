@@ -3,6 +3,7 @@
 from contextlib import suppress
 from functools import partial
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.device.device import ReadError
 from hammer2_cluster.store.files.catalog import Snapshot, read_catalog
 from hammer2_cluster.store.files.directory import DamagedError, shown
@@ -13,6 +14,7 @@ from hammer2_cluster.store.replication.resynchronization.snapshot_copy import Sn
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.volume import entries_in
 
 
 async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaimer, live: Copies) -> SnapshotCopy:
@@ -59,4 +61,4 @@ async def _flush_below(steps: NodeSteps, tid: int) -> list[Entry]:
     await flush.flush(root, tid, only_below=True)
     if root.volume.failed is not None or root.error:
         raise root.volume.failed or ReadError("its root cannot be read")
-    return [*root.table()]
+    return entries_in(root.bref.type, deref(root.content))
