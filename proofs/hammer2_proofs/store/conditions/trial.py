@@ -8,7 +8,7 @@ from hammer2_proofs.store.conditions.advice import Action, Advice, advice_in, na
 from hammer2_proofs.store.conditions.building import UNREAD_FILLERS, build
 from hammer2_proofs.store.conditions.calls import NEW_NAME, Call, Kind, calls_for
 from hammer2_proofs.store.conditions.sight import Observer
-from hammer2_proofs.store.conditions.states import MAJORITY, MASTERS, Fault, State
+from hammer2_proofs.store.conditions.states import DAMAGE, MAJORITY, MASTERS, Fault, Position, State
 from hammer2_proofs.store.conditions.steps import Breach, BreachError, Outcome, Steps
 
 MAX_ADVICE: Final = 8
@@ -30,6 +30,8 @@ def _must_work(state: State, call: Call) -> bool:
     """Return whether the faults leave the store no reason to refuse a call."""
     if len(state.sound_nodes) >= MAJORITY:
         return True
+    if state.node_at(Position.AHEAD) in state.nodes_with(*DAMAGE) and state.nodes_with(Fault.FULL):
+        return False  # outvoting the damaged version takes the full node's promise, and adopting it would cost a file
     concerns_other_file = call.kind is not Kind.REPAIR and call.name != state.site
     return concerns_other_file and len(state.writable_nodes) >= MAJORITY and not state.nodes_with(Fault.DIRECTORY)
 

@@ -101,6 +101,10 @@ def test_a_refused_change_must_not_end_reads():
     [
         (SOUND, calls.put("a"), ["node 1 is full"], [Breach.UNAVAILABLE]),
         ("overwrite/target/current-data,current-data,current-data", calls.put("a"), ["node 1"], [Breach.UNAVAILABLE]),
+        ("overwrite/target/ahead-data,current,current-full", calls.put("a"), ["node 2 is full"], []),
+        ("overwrite/target/ahead-data,current,current-full", calls.put("a"), ["run resync"] * 9, [Breach.DEAD_END]),
+        ("overwrite/target/ahead-data,current,current-absent", calls.put("a"), ["node 2"], [Breach.UNAVAILABLE]),
+        ("overwrite/target/ahead,current-data,current-full", calls.put("a"), ["node 2"], [Breach.UNAVAILABLE]),
         (TWO_FULL, calls.put("a"), ["node 1 is full"], []),
         (TWO_FULL, calls.put("a"), ["it failed"], [Breach.VAGUE_ERROR]),
         (TWO_FULL, calls.put("a"), ["node 1 is full; run resync"] * 9, [Breach.DEAD_END]),

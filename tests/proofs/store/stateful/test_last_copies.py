@@ -7,6 +7,7 @@ import pytest
 from hammer2_cluster.store.replication.resynchronization.old_version import OldVersion
 from hammer2_proofs.store.stateful.checks.last_copies import NO_NEEDLESS_SNAPSHOT, PROMISE
 from hammer2_proofs.store.stateful.programs import Program
+from hammer2_proofs.store.stateful.scenarios import Setup
 from hammer2_proofs.store.stateful.simulator.events import Rare
 
 pytestmark = pytest.mark.slow
@@ -55,6 +56,9 @@ PROGRAMS = {
         steps=(*OVERWRITTEN.steps[:3], ("change", ("put", "bb")), *OVERWRITTEN.steps[3:])
     ),
     "a laggard has the only whole version of an overwritten file": OVERWRITTEN,
+    "a mount confirms a version that has rotted on all nodes since it was stored": Program(
+        Setup(5, 0, 22937, "local", "zoned"), (SETTLE, ("put_alike", (1, "equal", 4096)), ("rot", ("aa", 31, 1)), READ)
+    ),
 }
 
 

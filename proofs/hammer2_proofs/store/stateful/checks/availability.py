@@ -108,7 +108,8 @@ class Availability:
         """Return the space that a call and those beside it need for new content, or None if it adds none."""
         if call.request is None or call.request.kind in (READ, "remove", "delete_snapshot"):
             return None
-        requests = [other.request for other in {call, *self._world.calls} if other.request]
+        # One that has ended counts too: a later one may have freed the space again before this call returned.
+        requests = [other.request for other in {call, *call.overlaps} if other.request]
         size = sum(map(_space_for, requests))
         return size + CHUNK_BYTES if call.request.kind == "snapshot" else size
 

@@ -49,6 +49,8 @@ class LastCopies:
         self._history: Final = history
         self._places: dict[bytes, set[tuple[str, str]]] = {}
         """For each acknowledged content that was not removed: the files that had it last."""
+        self._as_prepared: Final[dict[int, Version]] = {}
+        """Each node's last version as it was stored, before any damage."""
         self._recovered_labels: Final[set[str]] = set()
         self._note_contents()
         world.events.answered.listeners.append(self._answered)
@@ -84,13 +86,16 @@ class LastCopies:
             return
         others = _versions_on(world.disk(n) for n in world.nodes if n != node and n not in world.site.gone)
         remaining = [*_versions_on([drive.disk]), *others]
+        # A mount may only confirm a version that the node had stored whole. Damage since then is no act of the store.
+        stored = self._as_prepared.get(node)
+        successors = [*remaining, stored] if stored and stored.header == drive.disk.version.header else remaining
         possible = world.model.possible()
         for data, keys in self._places.items():
             is_current = all(data in contents.values() for contents in possible)
             sources = [before.version, *others] if is_current and self._can_combine_disks() else [before.version]
             if _is_readable(data, sources) and not _is_readable(data, remaining):
                 PROMISE.require(
-                    any(self._is_released(data, contents, remaining) for contents in possible),
+                    any(self._is_released(data, contents, successors) for contents in possible),
                     f"node {node} has dropped the last good copy of {shown_file(min(keys))} with "
                     f"{shown_content(data)}; it had to keep that copy until another node or a later version was whole",
                 )
@@ -109,6 +114,7 @@ class LastCopies:
 
     def _prepared(self, node: int, version: Version) -> None:
         history = self._history
+        self._as_prepared[node] = version
         for label in version.recovered.keys() - self._recovered_labels:
             self._recovered_labels.add(label)
             self._world.events.met(Rare.RECOVERED_SNAPSHOT)

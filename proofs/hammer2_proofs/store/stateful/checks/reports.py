@@ -60,6 +60,7 @@ class Reports:
             )
         newest = newest_on(call.disks[: len(world.masters)])
         reached = max((disk.tid for n, disk in disks.items() if n in world.masters), default=0)
+        recovered = {label for disk in call.disks for label in disk.version.recovered}
         for n, disk in disks.items():
             row = status.nodes[n]
             version = disk.version
@@ -71,7 +72,9 @@ class Reports:
             if disk.tid < reached or (disk.tid == newest.tid and version.missing_snapshots):
                 PROMISE.require(row.problem, f"status misses that node {n} is behind: {status}")
             elif disk.tid == newest.tid == reached and n not in history.suspects and version.has_room_for(newest, 0):
-                PROMISE.require(not row.problem, f"status blames the sound node {n}: {status}")
+                lacking = recovered - version.recovered.keys()  # one node makes them, and only a resync spreads them
+                is_true = not row.problem or any(label in row.problem for label in lacking)
+                PROMISE.require(is_true, f"status blames the sound node {n}: {status}")
         writers = [n for n in disks.keys() & world.masters if n not in history.suspects and disks[n].tid]
         if sum(disks[n].version.has_room_for(newest, 0) for n in writers) >= world.majority and not history.restored:
             PROMISE.require(status.writable and status.readable, f"status misses a sound majority: {status}")
