@@ -186,11 +186,13 @@ def detach(path: str | PathLike[str], node: int) -> None:
     addresses.detach(Path(path), node)
 
 
-def rescue(image: str | PathLike[str]) -> Rescue:
+def rescue(image: str | PathLike[str], *, older_copies: bool = True) -> Rescue:
     """Open one image file read-only, without a quorum. Its files may be stale.
 
     Args:
         image: an image file, or the N.node file of a served node.
+        older_copies: take the files that the image's version lacks or cannot read from the snapshots that a recovery
+            has kept. That also brings back files which were removed since.
 
     Returns:
         An object with the read methods of ``Cluster``, which must be closed.
@@ -198,4 +200,4 @@ def rescue(image: str | PathLike[str]) -> Rescue:
     Raises:
         StoreError: the image cannot be opened, or holds no readable version.
     """
-    return Rescue(Path(image))
+    return Rescue(Path(image), older_copies=older_copies)

@@ -195,8 +195,9 @@ class Reader(ABC):
 class Rescue(Reader):
     """One image, read without a quorum and never written. Its files may be stale, or never acknowledged."""
 
-    def __init__(self, image: Path) -> None:
+    def __init__(self, image: Path, *, older_copies: bool = True) -> None:
         """Open an image, or the node that an N.node file names. Raises StoreError."""
+        view_type = RescueView if older_copies else View
         try:
             is_remote = NODE_FILE.fullmatch(image.name)
             self._device: Final[Device] = (
@@ -209,13 +210,17 @@ class Rescue(Reader):
             if isinstance(self._device, PinnedNode):
                 self._device.pin()
             self._volume: Final = peek(self._device, NOTHING_CONFIRMED)
-            self._version: Final = self._undisturbed(lambda: RescueView({0: self._volume}, poll=check_deadline))
+            self._version: Final = self._undisturbed(lambda: view_type({0: self._volume}, poll=check_deadline))
         except BaseException as error:
             self.close()
             if isinstance(error, BadVolumeError | DamagedError) and not is_interruption(error):
                 raise StoreError(f"{image}: {error}") from None
             raise
         self.tid: Final = self._version.tid
+
+    def recovered_snapshots(self) -> list[str]:
+        """Return the labels of the snapshots that supply the files which the image's version lacks or cannot read."""
+        return self._read(None, lambda view: [*map(_decoded, view.kept_labels)] if isinstance(view, RescueView) else [])
 
     def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
         check_timeout(timeout)

@@ -25,7 +25,9 @@ from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, MAXCLUSTER, OpFlag, PfsSubtype, PfsType, Resolve
 
-RECORDS: Final = (MAXCLUSTER, DIRHASH_VISIBLE - 1)
+GIVEN_UP: Final = MAXCLUSTER
+"""The key of the hidden inode that is rewritten whenever a lost inode or directory block is removed."""
+RECORDS: Final = (GIVEN_UP + 1, DIRHASH_VISIBLE - 1)
 """The keys of records: that of the snapshot's PFS, without the visible bit."""
 DELETED: Final = bytes(UUID_BYTES)
 """The cluster id in a tombstone."""

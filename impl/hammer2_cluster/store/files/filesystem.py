@@ -171,6 +171,10 @@ class Filesystem:
         if not self._are_enough(done):
             raise QuorumLostError("too few masters could drop the directory block")
 
+    async def note_loss(self) -> None:
+        """Record that this write gives up entries that no node can read. A node that lags may still have them."""
+        await self.replace_entry(catalog.GIVEN_UP, InodeData(type=REGULAR_FILE, op_flags=OpFlag.DIRECTDATA))
+
     async def rename(self, old: bytes, new: bytes) -> None:
         """Rename a file. Raises NotFoundError, ExistsError, NoSpaceError or UnavailableError."""
         check_name(new)

@@ -4,26 +4,50 @@ Such a snapshot has no record in the catalog, because no commit makes it. Like o
 until it is deleted.
 """
 
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import cached_property
 from hashlib import blake2b
 from typing import Final
 
+from hammer2_cluster.store.files.catalog import GIVEN_UP
 from hammer2_cluster.store.files.directory import DamagedError, NotFoundError
-from hammer2_cluster.store.files.replicas import Copies, leading
+from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.files.view import Listing, View
 from hammer2_cluster.store.tree.chains import UUID_BYTES, at_once
 from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_spec.vocabulary import PfsSubtype, PfsType
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, PfsSubtype, PfsType
 
 PREFIX: Final = b"recovered-"
 """Followed by the tid of the kept version, this is the snapshot's label."""
 
 
-def as_snapshot(root: bytes, tid: int) -> bytes:
-    """Return the root of a snapshot of a flushed version. All nodes with that version give it one label and one id."""
+def has_given_up_entries(files: Mapping[int, Copies], tid: int) -> bool:
+    """Return whether lost entries were removed from a directory after the version with this tid."""
+    return GIVEN_UP in files and leading(files[GIVEN_UP]).mirror_tid > tid
+
+
+def changed_files(old: Mapping[int, Copies], new: Mapping[int, Copies]) -> dict[int, Copies]:
+    """Return the entries of an old directory that a new one replaces or lacks."""
+    return {
+        key: file
+        for key, file in old.items()
+        if key not in new or identity(leading(new[key])) != identity(leading(file))
+    }
+
+
+async def has_whole_file(replicas: Replicas, entries: Iterable[Copies]) -> bool:
+    """Return whether one of these entries is a file that can be read."""
+    for entry in entries:
+        if leading(entry).key & DIRHASH_VISIBLE and await replicas.is_whole(entry):
+            return True
+    return False
+
+
+def as_snapshot(root: bytes, label: bytes) -> bytes:
+    """Return the root of a snapshot of a flushed version. All nodes with that version give it the same id."""
     inode = InodeData.read(root)
-    inode.name = PREFIX + b"%d" % tid
+    inode.name = label
     inode.pfs_type = PfsType.MASTER
     inode.pfs_subtype = PfsSubtype.SNAPSHOT
     inode.pfs_clid = blake2b(inode.pfs_clid + inode.name, digest_size=UUID_BYTES).digest()
@@ -37,8 +61,8 @@ class RescueView(View):
     """A view that takes a file from the kept snapshots if the live tree lacks it, or cannot read it."""
 
     @cached_property
-    def _kept_labels(self) -> list[bytes]:
-        """The newest first."""
+    def kept_labels(self) -> list[bytes]:
+        """The labels of the kept snapshots, the newest first."""
         kept = [
             snapshot
             for key, snapshot in self.catalog.snapshots.items()
@@ -48,8 +72,8 @@ class RescueView(View):
 
     def find(self, name: bytes, label: bytes | None = None) -> Copies:
         """Return the newest version of a file that can be read, or else the live one. See ``View.find``."""
-        if label is None and self._kept_labels:
-            for place in (None, *self._kept_labels):
+        if label is None and self.kept_labels:
+            for place in (None, *self.kept_labels):
                 with suppress(NotFoundError, DamagedError):
                     file = super().find(name, place)
                     if at_once(self.replicas.is_whole(file)):
@@ -60,7 +84,7 @@ class RescueView(View):
         """List the live files together with the kept ones, or those of a snapshot. See ``View.listing``."""
         listing = super().listing(label)
         sizes = dict(listing.sizes)
-        for place in self._kept_labels if label is None else ():
+        for place in self.kept_labels if label is None else ():
             for name in super().listing(place).sizes:
                 with suppress(NotFoundError, DamagedError):
                     sizes[name] = self.size(name)

@@ -227,7 +227,8 @@ def _place_of(entry: Entry) -> str:
 def _damaged(name: bytes, part: str) -> DamagedError:
     return DamagedError(
         f"{shown(name)} is damaged: no node that was read has a good copy of {part}; "
-        "reconnect or read the other nodes, and if none has one, remove or overwrite the file"
+        "reconnect or read the other nodes, and if none has one, remove or overwrite the file; "
+        "a snapshot may have an older copy"
     )
 
 

@@ -179,6 +179,8 @@ def rescue(
         path = directory / f"{node}.img{OLD if old else ''}"
     with TimedRescue(path) as image, named_errors(directory):
         complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
+        if label is None and (recovered := image.recovered_snapshots()):
+            complain(f"damaged and removed files come in older copies from {', '.join(map(repr, recovered))}")
         if name is not None:
             copy_out(image, directory, name, file, label)
             return ExitStatus.AGREE

@@ -53,5 +53,5 @@ def show_listing(reader: Reader, label: str | None, json_fields: dict[str, objec
     for name in damaged:
         complain(f"{shown(name)} is damaged on every node present; reconnect a node that has it, or remove it")
     if not is_complete:
-        complain("files may be missing from this list: a directory block is damaged on every node present")
+        complain("files may be missing from this list: a directory block is lost")
     return ExitStatus.AGREE if is_complete and not damaged else ExitStatus.DIFFER

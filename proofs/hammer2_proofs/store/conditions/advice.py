@@ -12,6 +12,7 @@ class Action(Enum):
     FREE_SPACE = "free space"
     RESYNC = "resync"
     RESCUE = "save the files with rescue"
+    MOVE_AWAY = "move the image away"
     ENLARGE = "replace with a larger size"
     REPLACE = "replace"
     REMOVE_FILE = "remove the file"
@@ -23,6 +24,7 @@ WORDING: Final = {
     Action.FREE_SPACE: r"free (?:some )?space(?: on (?:the disk of )?node (?P<node>\d))?",
     Action.RESYNC: r"run resync|read the other nodes",
     Action.RESCUE: r"save [^;]*rescue",
+    Action.MOVE_AWAY: r"move its image away",
     Action.ENLARGE: r"replace (?:it|node (?P<node>\d)) with a larger size",
     Action.REPLACE: r"replace (?:it|the node|its node|node (?P<node>\d))(?! with a larger size)",
     Action.REMOVE_FILE: r"remove or overwrite",
@@ -49,7 +51,7 @@ def advice_in(message: str) -> list[Advice]:
     for action in Action:
         for match in re.finditer(WORDING[action], message):
             node = match.groupdict().get("node")
-            if node is None and action in (Action.ENLARGE, Action.REPLACE):
+            if node is None and action in (Action.MOVE_AWAY, Action.ENLARGE, Action.REPLACE):
                 node = next(reversed(_NODE.findall(message[: match.start()])), None)
             found.append(Advice(action, None if node is None else int(node)))
     return found

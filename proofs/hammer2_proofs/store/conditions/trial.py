@@ -105,7 +105,7 @@ class _Operator:
                 return bool(disks.absent) if advice.node is None else advice.node in disks.absent
             case Action.FREE_SPACE:
                 return bool(disks.full) if advice.node is None else advice.node in disks.full
-            case Action.REPLACE | Action.ENLARGE:
+            case Action.MOVE_AWAY | Action.REPLACE | Action.ENLARGE:
                 return advice.node is not None
             case _:
                 return True
@@ -122,6 +122,8 @@ class _Operator:
                 disks.full -= nodes
             case Action.RESCUE:
                 steps.save_with_rescue()
+            case Action.MOVE_AWAY:
+                disks.absent |= nodes
             case Action.RESYNC:
                 return steps.take(calls.resync())
             case Action.REPLACE:

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.service import Service
 from hammer2_cluster.store.tree.layout import RESERVED_BYTES
@@ -135,17 +136,72 @@ def test_lost_new_file_needs_no_snapshot():
         assert cluster.snapshots() == []
 
 
-def test_removal_of_a_lost_directory_block_keeps_the_files_of_a_lagging_node():
+def with_lost_directory_block(masters=3, slaves=0):
+    """The last node has missed a change of that block, and so cannot lend it."""
+    disks = images(masters, slaves)
+    with opened(disks) as cluster:
+        cluster.put_many(FILLERS | {"file": OLD})
+        cluster.resync()
+    with opened(disks, len(disks) - 1) as cluster:
+        cluster.put("file", NEW)
+    for disk in disks[:-1]:
+        spoil(disk, "file", "directory")
+    return disks
+
+
+def remove_damaged(cluster):
+    for name in cluster.listing().damaged:
+        cluster.remove(name)
+
+
+@pytest.mark.parametrize("is_away", [False, True])
+@pytest.mark.parametrize("slaves", [0, 1])
+def test_removal_of_a_lost_directory_block_keeps_the_files_of_a_lagging_node(slaves, is_away):
+    disks = with_lost_directory_block(slaves=slaves)
+    with opened(disks, *[len(disks) - 1] * is_away) as cluster:
+        remove_damaged(cluster)
+    with opened(disks) as cluster:
+        assert all(report.in_step for report in cluster.resync())
+        (label,) = cluster.snapshots()
+        assert {name: cluster.get(name, snapshot=label) for name in FILLERS} == FILLERS
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_replace_first_lets_a_lagging_node_keep_its_files(is_removed):
+    disks = with_lost_directory_block()
+    if is_removed:
+        with opened(disks, 2) as cluster:
+            remove_damaged(cluster)
+    full = FaultyDevice(disks[2], faults=[Fault(Kind.FULL)])
+    with opened([*disks[:2], full]) as cluster, pytest.raises(h2.StoreError, match="store rescue"):
+        cluster.replace(2)
+    with opened(disks) as cluster:
+        cluster.replace(2)
+        (label,) = cluster.snapshots()
+        assert {name: cluster.get(name, snapshot=label) for name in FILLERS} == FILLERS
+
+
+def test_snapshot_of_a_user_does_not_take_the_place_of_the_kept_one():
     disks = store_with_old_file()
+    taken = f"recovered-{peek(disks[2], 0).header.mirror_tid}"
     with opened(disks, 2) as cluster:
         cluster.put("file", NEW)
-    for disk in disks[:2]:
-        spoil(disk, "file", "directory")
+        cluster.snapshot(taken)
+    spoil(disks[0], "file", "data")
+    with opened(disks, 1) as cluster:
+        (label,) = {*cluster.snapshots()} - {taken}
+        assert cluster.get("file", snapshot=label) == OLD
+
+
+def test_rescue_gives_older_copies_unless_it_is_told_not_to(tmp_path):
+    disks = with_lost_directory_block()
     with opened(disks) as cluster:
-        for name in cluster.listing().damaged:
-            cluster.remove(name)
-        assert all(report.in_step for report in cluster.resync())
-    assert {name: rescued(disks[2], name) for name in FILLERS} == FILLERS
+        cluster.resync()
+    (tmp_path / "2.img").write_bytes(b"".join(disks[2].get(at, 1 << 16) for at in range(0, disks[2].size, 1 << 16)))
+    with h2.rescue(tmp_path / "2.img") as image:
+        assert (image.get("file"), image.recovered_snapshots()) == (OLD, image.snapshots())
+    with h2.rescue(tmp_path / "2.img", older_copies=False) as image, pytest.raises(h2.DamagedError):
+        image.get("file")
 
 
 def rename(cluster):

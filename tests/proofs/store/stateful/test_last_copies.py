@@ -56,6 +56,17 @@ PROGRAMS = {
         steps=(*OVERWRITTEN.steps[:3], ("change", ("put", "bb")), *OVERWRITTEN.steps[3:])
     ),
     "a laggard has the only whole version of an overwritten file": OVERWRITTEN,
+    "a laggard has the only whole version of a file, beside a damaged one that was renamed over another": Program(
+        (3, 0, 0),
+        (
+            *(("change", ("put", name)) for name in ("aa", "bb", "cc")),
+            SETTLE,
+            ("rot", ("bb", 0b111)),
+            ("rename", (0, "bb", "cc")),
+            SETTLE,
+            *OVERWRITTEN.steps[2:],
+        ),
+    ),
     "a mount confirms a version that has rotted on all nodes since it was stored": Program(
         Setup(5, 0, 22937, "local", "zoned"), (SETTLE, ("put_alike", (1, "equal", 4096)), ("rot", ("aa", 31, 1)), READ)
     ),

@@ -2,9 +2,11 @@
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.arguments import within_memory
 from hammer2_cluster.store.api.client.connection import Change, Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Outcome, Ticket
@@ -31,7 +33,7 @@ from hammer2_cluster.store.files.file_data import (
     space_to_write,
 )
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.replicas import UNNAMED, Copies, leading
+from hammer2_cluster.store.files.replicas import Copies, leading
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 from hammer2_spec.store.protocol.state import majority
@@ -223,8 +225,6 @@ def commit_removal(name: bytes, connection: Connection) -> None:
                     raise NoSpaceError(f"no room to remove a file that the snapshot {shown(label)} keeps; delete that")
         return change
 
-    if name.startswith(UNNAMED):  # a lagging node may have files of a lost directory block, which it keeps in a copy
-        connection.recover()
     if _is_short_of_tables(connection):
         drop_deleted_snapshots(connection)
         compact_nodes(connection)
@@ -246,6 +246,15 @@ def _is_short_of_tables(connection: Connection) -> bool:
 def plan_removal(name: bytes, view: View) -> Change:
     """Return the change that removes a file, even a damaged one."""
     if (lost := view.lost_range(name)) is not None:
-        return lambda filesystem: filesystem.remove_lost_table(*lost)
-    key = leading(view.find(name)).key
-    return lambda filesystem: filesystem.replace_entry(key)
+        return _noting_loss(lambda filesystem: filesystem.remove_lost_table(*lost))
+    file = view.find(name)
+    removal: Change = partial(Filesystem.replace_entry, key=leading(file).key)
+    return _noting_loss(removal) if at_once(view.replicas.content(file)) is None else removal
+
+
+def _noting_loss(removal: Change) -> Change:
+    async def change(filesystem: Filesystem) -> None:
+        await removal(filesystem)
+        await filesystem.note_loss()
+
+    return change

@@ -358,11 +358,6 @@ class Connection:
             check_deadline()
             raise self.diagnosis.refusal(str(error)) from None
 
-    def recover(self) -> None:
-        """Bring all masters that answer up to date. Raises UnavailableError."""
-        self.open_session()
-        self._repeat_with_all_nodes(lambda: None, self._recover)
-
     def _recover(self, damaged: Collection[int]) -> None:
         self.engine.recover(0, damaged, self.patience)
 

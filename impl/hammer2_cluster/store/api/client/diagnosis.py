@@ -116,10 +116,10 @@ class Diagnosis:
         damaged = self.damaged_volumes()
         if damaged and not full and self._is_damage_the_obstacle():
             damage = (with_name(volume.name, volume.unreadable or "a check code is wrong") for volume in damaged)
-            return DamagedError(
-                f"too few masters can read the directory: {'; '.join(damage)}; "
-                "reconnect the other nodes, or else save the files with 'store rescue'"
-            )
+            advice = "save the files with 'store rescue'"
+            if self.health().nodes_with(Problem.ABSENT).keys() - {volume.hmp for volume in damaged}:
+                advice = f"reconnect the other nodes, or else {advice}"
+            return DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; {advice}")
         remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in full)
         remedies += "".join(f"; free space on node {node}, or mend its disk" for node in self._unwritable_masters())
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")

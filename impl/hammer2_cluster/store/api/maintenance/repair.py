@@ -24,7 +24,9 @@ from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
 from hammer2_cluster.store.device.frozen_queue import lost_views
+from hammer2_cluster.store.files import kept
 from hammer2_cluster.store.files.directory import about, printable, shown
+from hammer2_cluster.store.files.replicas import Replicas
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.disks.scrub import Verified, is_damaged, recount
 from hammer2_cluster.store.replication.engine import Engine
@@ -36,6 +38,24 @@ from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 from hammer2_spec.store.participation import Member, may_go_on_without
+
+HAS_OLDER_COPIES: Final = (
+    "it may have the last copies of lost files, and cannot catch up to keep them; "
+    "save them with 'store rescue', and move its image away"
+)
+
+
+def _has_older_copies(view: View, node: int, *, is_whole: bool) -> bool:
+    """Return whether a resync would keep a node's version in a snapshot. ``is_whole``: the view has lost nothing."""
+    own = view.live.get(node)
+    if own is None or own.mirror_tid == view.tid:
+        return False
+    replicas = view.replicas
+    files = at_once(replicas.children(view.live)).found
+    if is_whole and not kept.has_given_up_entries(files, own.mirror_tid):
+        return False
+    changed = kept.changed_files(at_once(replicas.children({node: own})).found, files)
+    return at_once(kept.has_whole_file(Replicas(replicas.read), changed.values()))
 
 
 class NodeReport(NamedTuple):
@@ -124,7 +144,10 @@ class Repair:
             if node in in_sync:
                 reports.append(report._replace(in_step=True))
             else:
-                reports.append(report._replace(why=about(f"node {node}", engine.why(node))))
+                why = about(f"node {node}", engine.why(node))
+                if engine.trouble[node] and node in engine.damaged_nodes():  # its root cannot be read
+                    why += "; replace the node"
+                reports.append(report._replace(why=why))
         return reports
 
     def _worked(self, engine: Engine[Inline]) -> None:
@@ -252,16 +275,20 @@ class Repair:
         flushed = volumes_on(connection.devices, connection.volumes(tid))
         with frozen(self._turn) as devices:
             volumes = volumes_on(devices, flushed)
-            kept = View(
+            remaining = View(
                 {number: volume for number, volume in volumes.items() if number in others}, tid, check_deadline
             ).readable()
-            readable = View(volumes, tid, check_deadline).readable()
+            whole_view = View(volumes, tid, check_deadline)
+            readable = whole_view.readable()
+            has_older_copies = _has_older_copies(whole_view, node, is_whole=all(readable.values()))
         for number, view in lost_views(devices).items():
             if view.is_renewable or (number == node and not repaired):  # a disk that always hangs must be replaceable
                 return f"it may have the only good copy of a file; node {number}: {view.cause}"
         for (label, name), is_whole in readable.items():
-            if is_whole and not kept.get((label, name)):
+            if is_whole and not remaining.get((label, name)):
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
+        if has_older_copies:
+            return HAS_OLDER_COPIES
         masters = {number for number in others if number < connection.engine.control.setup.masters}
         return "" if masters <= self._quorum_without(node, masters) else "the other nodes did not stay in sync"
 

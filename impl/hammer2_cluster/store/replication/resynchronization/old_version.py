@@ -15,7 +15,7 @@ from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.inode_data import FileId, InodeData
+from hammer2_cluster.store.tree.inode_data import FileId
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefFlag, BrefType
 
 
@@ -76,12 +76,7 @@ class OldVersion:
         """Return the files that the new version replaces or lacks."""
         if (root := await self._root()) is None:
             return []
-        own_files = (await self._replicas.children(root)).found
-        return [
-            file
-            for key, file in own_files.items()
-            if key not in self._files or identity(leading(self._files[key])) != identity(leading(file))
-        ]
+        return [*kept.changed_files((await self._replicas.children(root)).found, self._files).values()]
 
     async def _roots(self) -> dict[int, Copies]:
         return await self._replicas.roots({self._steps.target: super_root_entry(self._steps.root.volume)})
@@ -102,13 +97,27 @@ class OldVersion:
         Call it before a part of the new version is given up. Any changed file may be an earlier state of that part,
         and the last that can be read. The snapshot becomes durable with the next checkpoint or with the new version.
         """
-        if self._is_settled:
-            return
-        for file in await self._changed_files():
-            if leading(file).key & DIRHASH_VISIBLE and await self._replicas.is_whole(file):
-                await self._add_snapshot()
-                break
+        if not self._is_settled and await kept.has_whole_file(self._replicas, await self._changed_files()):
+            await self._add_snapshot()
         self._is_settled = True
+
+    async def keep_given_up_files(self) -> None:
+        """Keep this version if it may have files that were removed because no node could read them."""
+        if kept.has_given_up_entries(self._files, self._steps.root.bref.mirror_tid):
+            removed = [file for file in await self._changed_files() if leading(file).key not in self._files]
+            if await kept.has_whole_file(self._replicas, removed):
+                await self.keep()
+
+    def _free_label(self, roots: Mapping[int, Copies], tid: int) -> bytes:
+        """Return a label that no other snapshot has, and that was never deleted."""
+
+        def is_taken(key: int) -> bool:
+            return key & ~DIRHASH_VISIBLE in self._files or (key in roots and leading(roots[key]).mirror_tid != tid)
+
+        label = kept.PREFIX + b"%d" % tid
+        while is_taken(dirhash(label)):
+            label += b"+"
+        return label
 
     async def _add_snapshot(self) -> None:
         steps = self._steps
@@ -117,8 +126,9 @@ class OldVersion:
             raise Interrupted("it must keep its files in a snapshot, because some are lost; delete another snapshot")
         root = roots[steps.root.bref.key]
         tid = leading(root).mirror_tid
-        content = kept.as_snapshot(await self._replicas.inode(root), tid)
-        bref = Blockref(BrefType.INODE, key=dirhash(InodeData.read(content).name))
+        label = self._free_label(roots, tid)
+        content = kept.as_snapshot(await self._replicas.inode(root), label)
+        bref = Blockref(BrefType.INODE, key=dirhash(label))
 
         async def add() -> None:
             steps.require_active_pass()

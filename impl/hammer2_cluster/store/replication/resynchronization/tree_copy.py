@@ -80,6 +80,7 @@ class TreeCopy:
             raise Interrupted("the root directory is damaged on every node that has its last change")
         for gap in gaps:
             await self._give_up_gap(gap)
+        await self._old.keep_given_up_files()
         present = None if gaps else await self._elements_at(())
         if present is None:
             await steps.at_target(partial(tree_diff.prune, steps.root, gaps))

@@ -48,7 +48,7 @@ class LastCopies:
         self._world: Final = world
         self._history: Final = history
         self._places: dict[bytes, set[tuple[str, str]]] = {}
-        """For each acknowledged content that was not removed: the files that had it last."""
+        """For each acknowledged content that was not removed, the oldest first: the files that had it last."""
         self._as_prepared: Final[dict[int, Version]] = {}
         """Each node's last version as it was stored, before any damage."""
         self._recovered_labels: Final[set[str]] = set()
@@ -89,6 +89,7 @@ class LastCopies:
         # A mount may only confirm a version that the node had stored whole. Damage since then is no act of the store.
         stored = self._as_prepared.get(node)
         successors = [*remaining, stored] if stored and stored.header == drive.disk.version.header else remaining
+        self._release_targets_of_damaged_moves([before.version, *others])
         possible = world.model.possible()
         for data, keys in self._places.items():
             is_current = all(data in contents.values() for contents in possible)
@@ -110,7 +111,19 @@ class LastCopies:
         """Return whether these contents have removed a file, or replaced it with one that can be read."""
         if data in contents.values():
             return False
-        return any(key not in contents or _is_readable(contents[key], versions) for key in self._places[data])
+        keys = self._places[data]
+        in_order = [*self._places]
+        later = [other for other in in_order[in_order.index(data) + 1 :] if not keys.isdisjoint(self._places[other])]
+        successors = [*later, *(contents[key] for key in keys if key in contents)]
+        return not keys <= contents.keys() or any(_is_readable(successor, versions) for successor in successors)
+
+    def _release_targets_of_damaged_moves(self, versions: Sequence[Version]) -> None:
+        """A user who renames a damaged file over another removes that one."""
+        possible = self._world.model.possible()
+        for move in (call.request for call in self._world.calls if call.request and call.request.kind == "move"):
+            moved = [contents["", move.name] for contents in possible if ("", move.name) in contents]
+            if not all(_is_readable(data, versions) for data in moved):
+                self._places = {data: keys for data, keys in self._places.items() if ("", move.new_name) not in keys}
 
     def _prepared(self, node: int, version: Version) -> None:
         history = self._history
