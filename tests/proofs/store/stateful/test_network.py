@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from hammer2_proofs.store.stateful.programs import Program
 from hammer2_proofs.store.stateful.simulator.network import Network
 from hammer2_proofs.store.stateful.simulator.scheduler import Scheduler
 
@@ -21,3 +22,22 @@ def test_the_end_of_faults_keeps_the_order_of_messages(bytes_per_second):
         network.carry(network.routes[0, 0], 1000, partial(arrived.append, number))
     network.scheduler.run(10)
     assert arrived == [*range(20)]
+
+
+OLD_NODE = ("crash", (1, "protocol")), ("heal", ()), ("change", ("put", "bb", 200000))
+RIVAL = ("change", ("put", "bb", 700, 1))
+
+
+@pytest.mark.slow
+def test_a_stalled_download_from_an_old_node_may_let_its_lease_end():
+    steps = *OLD_NODE, ("download", (0, "bb", 3, 0.3)), RIVAL
+    assert Program((3, 0, 0, "network"), steps).failure() is None
+
+
+@pytest.mark.slow
+def test_a_put_beside_an_old_node_must_renew_its_lease(monkeypatch):
+    steps = *OLD_NODE, ("start", (0, "put", "aa", 200000, 0.3, None, "slow")), RIVAL
+    program = Program((3, 0, 0, "network"), steps)
+    assert program.failure() is None
+    monkeypatch.setattr("hammer2_cluster.store.network.remote.RemoteNode.idle", lambda _: None)
+    assert "neither renewed nor released" in str(program.failure())
