@@ -4,14 +4,16 @@ Where to read
 -------------
 The steps are those of docs/explanation/protocol.md. ``engine`` runs them: ``mounting`` opens the nodes, and
 ``assembly`` connects the parts, for the checkers and the tests too. ``compacting`` takes fragmented nodes out of
-service for a write that lacks space. Each folder holds related steps.
+service for a write that lacks space, and ``recovering`` repairs the masters for one that lacks a quorum. Each folder
+holds related steps.
 
-- ``session``: elect and recover (``opening``), write and acknowledge (``writing``, then ``flushing`` and ``barrier``),
-  and read (``reading``). A ``sessions.Session`` runs these for one client.
+- ``session``: choose a version (``planning``), elect and recover (``opening``), write and acknowledge (``writing``,
+  then ``flushing`` and ``barrier``), and read (``reading``). A ``sessions.Session`` runs these for one client.
 - ``failure``: take a node out of service and mount it again (``failures``), replace its disk (``replacements``), and
   notice a restored image (``restores``).
 - ``resynchronization``: ``resync_worker`` decides when, and ``resync`` runs the passes. A pass reads from ``sources``,
-  and copies with ``tree_copy`` and ``snapshot_staging``. ``reclaim`` frees space on a full node.
+  and copies with ``tree_copy`` and ``snapshot_staging``. ``old_version`` reuses or keeps the target's own files, and
+  ``reclaim`` frees space on a full node.
 - ``disks``: work that changes no version. ``comparison`` and ``tree_diff`` compare trees, ``scrub`` repairs blocks, and
   ``compaction`` joins free space that is scattered.
 - ``state``: the control state, and the order in which clients take turns.

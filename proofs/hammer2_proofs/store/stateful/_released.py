@@ -160,9 +160,8 @@ NOT_CALLED_BY_COMMANDS: Final = (
     "engine.Engine.leave_protocol ",
     "engine.Engine.as_of",
     "engine.Engine.is_in_sync",
-    "engine.Served.flush",
+    "assembly.Served.flush",
     "control.Control.take ",
-    "resync_worker.SynchronizationThread.is_idle",
 )
 """Prefixes of the functions that only ``Store``, ``Service`` and their users call."""
 
@@ -197,5 +196,6 @@ def unreached() -> list[str]:
                 update(1)
     finally:
         sys.settrace(before)
-    defined = {name for path in _PACKAGE.glob("*.py") for name in _functions(compile(path.read_bytes(), path, "exec"))}
-    return sorted(defined - {_name(code) for code in called.values() if Path(code.co_filename).parent == _PACKAGE})
+    defined = {name for path in _PACKAGE.rglob("*.py") for name in _functions(compile(path.read_bytes(), path, "exec"))}
+    reached = {_name(code) for code in called.values() if Path(code.co_filename).is_relative_to(_PACKAGE)}
+    return sorted(defined - reached)

@@ -139,7 +139,10 @@ async def remove(root: StoredChain, path: Path, key: int) -> bool:
 
 
 async def empty(root: StoredChain) -> None:
-    """Remove everything below a PFS root whose tables are partly unreadable. Raises ReadError, WriteError."""
+    """Remove everything below a PFS root whose tables are partly unreadable. Raises ReadError, WriteError.
+
+    Only released programs use this. A resync calls ``prune``, which keeps the readable tables.
+    """
     async with inode_at(root, ()) as item:
         if root.error:
             raise ReadError("its root cannot be read")

@@ -145,9 +145,8 @@ class TreeCopy:
         if not is_current and (own := await self._old.claim(file, entry, content)):
             await self._steps.at_target(partial(tree_diff.link, root, path, own))
             return
-        is_copied = (is_current and await self._is_intact(path, copies)) or await self._copy_one(
-            path, file, copies, found
-        )
+        is_intact = is_current and await self._is_intact(path, copies)
+        is_copied = is_intact or await self._copy_one(path, file, copies, found)
         if is_copied and (entry.type != BrefType.INODE or await self._copy_below(own_path, copies)):
             await self._steps.at_target(partial(tree_diff.stamp, root, own_path, entry.mirror_tid))
         elif is_copied or not is_current:  # a damaged block is worth more than a placeholder
