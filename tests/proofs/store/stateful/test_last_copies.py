@@ -67,6 +67,23 @@ PROGRAMS = {
             *OVERWRITTEN.steps[2:],
         ),
     ),
+    "the only readable one of two equal files is removed": Program(
+        (1, 0, 0), (("put_alike", (0, "equal", 4096)), ("rot_table", ("bb", 0b1)), ("change", ("remove", "aa")))
+    ),
+    "a laggard has the only whole version of a file, after an equal one was removed": Program(
+        (3, 0, 0),
+        (
+            ("put_alike", (0, "equal", 4096)),
+            ("change", ("remove", "bb")),
+            SETTLE,
+            ("only_without", (2,)),
+            ("rename", (0, "aa", "cc")),
+            ("rename", (0, "cc", "aa")),
+            ("rot_table", ("aa", 0b001)),
+            ("only_without", (1,)),
+            READ,
+        ),
+    ),
     "a mount confirms a version that has rotted on all nodes since it was stored": Program(
         Setup(5, 0, 22937, "local", "zoned"), (SETTLE, ("put_alike", (1, "equal", 4096)), ("rot", ("aa", 31, 1)), READ)
     ),

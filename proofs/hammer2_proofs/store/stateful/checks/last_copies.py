@@ -9,6 +9,7 @@ Each block of a test file starts with a *marker*, which identifies it on any dis
 open, the model allows several contents of the store; any one of them can release a file.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -49,6 +50,8 @@ class LastCopies:
         self._history: Final = history
         self._places: dict[bytes, set[tuple[str, str]]] = {}
         """For each acknowledged content that was not removed, the oldest first: the files that had it last."""
+        self._most_files: Final = Counter[bytes]()
+        """For each content, the most files that have had it at once."""
         self._as_prepared: Final[dict[int, Version]] = {}
         """Each node's last version as it was stored, before any damage."""
         self._recovered_labels: Final[set[str]] = set()
@@ -71,6 +74,8 @@ class LastCopies:
         for contents in possible:
             for key, data in contents.items():
                 places.setdefault(data, set()).add(key)
+            for data, files in Counter(contents.values()).items():
+                self._most_files[data] = max(self._most_files[data], files)
         certain = set.intersection(*({*contents.values()} for contents in possible))
         for data, keys in [*self._places.items()]:
             if data in places:
@@ -95,8 +100,9 @@ class LastCopies:
             is_current = all(data in contents.values() for contents in possible)
             sources = [before.version, *others] if is_current and self._can_combine_disks() else [before.version]
             if _is_readable(data, sources) and not _is_readable(data, remaining):
+                without_it = (contents for contents in possible if not self._is_still_owed(data, contents, sources))
                 PROMISE.require(
-                    any(self._is_released(data, contents, successors) for contents in possible),
+                    any(self._is_released(data, contents, successors) for contents in without_it),
                     f"node {node} has dropped the last good copy of {shown_file(min(keys))} with "
                     f"{shown_content(data)}; it had to keep that copy until another node or a later version was whole",
                 )
@@ -107,11 +113,16 @@ class LastCopies:
         has_sound_majority = len({*world.masters} - self._history.decayed) >= world.majority
         return has_sound_majority or not self._history.since(world.now)
 
+    def _is_still_owed(self, data: bytes, contents: Contents, before: Sequence[Version]) -> bool:
+        """Return whether a file has this content, unless only an equal file that has gone could be read."""
+        names = [name for (_, name), held in contents.items() if held == data]
+        if not names or len(names) >= self._most_files[data]:
+            return bool(names)
+        return any(inode.leads_to(data) and inode.name in names for version in before for inode in version.all_inodes)
+
     def _is_released(self, data: bytes, contents: Contents, versions: Sequence[Version]) -> bool:
         """Return whether these contents have removed a file, or replaced it with one that can be read."""
-        if data in contents.values():
-            return False
-        keys = self._places[data]
+        keys = {key for key in self._places[data] if contents.get(key) != data}
         in_order = [*self._places]
         later = [other for other in in_order[in_order.index(data) + 1 :] if not keys.isdisjoint(self._places[other])]
         successors = [*later, *(contents[key] for key in keys if key in contents)]
