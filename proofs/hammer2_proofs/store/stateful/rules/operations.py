@@ -180,7 +180,7 @@ class Operations(Run):
             if error is None:
                 world.model.answered(change, succeeded=True)
                 self.checks.reports.check_warnings(call, cluster.warnings)
-                self.history.restored.clear()
+                self.history.note_commit()
                 world.events.answered(change)
             elif isinstance(error, NotFoundError | ExistsError):
                 world.model.answered(change, succeeded=False)

@@ -96,7 +96,7 @@ class FaultHistory:
         self.worn: Final[set[int]] = set()
         """The node, if any, with corruption in arbitrary blocks."""
         self.restored: Final[set[int]] = set()
-        """The nodes that were restored from a backup since the last commit."""
+        """The nodes that were restored from a backup, until the others have made up for that or they have caught up."""
         self.suspects: Final[set[int]] = set()
         """The nodes whose disks have had faults since the store was last seen to be healthy."""
         self.leaky: Final[set[int]] = set()
@@ -197,6 +197,12 @@ class FaultHistory:
         self.leaky.update(self._world.nodes)  # a placeholder can take the damage to any node
         self.has_copied_files = True
         self.note_losses()
+
+    def note_commit(self) -> None:
+        """A commit makes a restored node an ordinary laggard, unless it was needed for a snapshot's majority."""
+        world = self._world
+        if not any(world.disk(n).version.missing_snapshots for n in world.masters):
+            self.restored.clear()
 
     def note_losses(self) -> None:
         """After a rule has destroyed copies: record the damaged blocks that have no good copy left."""
