@@ -35,7 +35,7 @@ def _versions_on(disks: Iterable[Disk]) -> list[Version]:
 def _is_readable(content: bytes, versions: Sequence[Version]) -> bool:
     """Return whether one of these versions has a file's inode and tables, and together they have its blocks."""
     has_blocks = all(any(marker in version.markers for version in versions) for marker in markers_of(content))
-    return has_blocks and any(inode.leads_to(content) for version in versions for inode in version.all_inodes)
+    return has_blocks and any(version.inodes_leading_to(content) for version in versions)
 
 
 class LastCopies:
@@ -118,7 +118,7 @@ class LastCopies:
         names = [name for (_, name), held in contents.items() if held == data]
         if not names or len(names) >= self._most_files[data]:
             return bool(names)
-        return any(inode.leads_to(data) and inode.name in names for version in before for inode in version.all_inodes)
+        return any(inode.name in names for version in before for inode in version.inodes_leading_to(data))
 
     def _is_released(self, data: bytes, contents: Contents, versions: Sequence[Version]) -> bool:
         """Return whether these contents have removed a file, or replaced it with one that can be read."""

@@ -179,6 +179,19 @@ class Version:
         recovered = (inode for root in self.recovered.values() for inode in root.files())
         return [*(inode for _, inode in self.files()), *recovered]
 
+    @cached_property
+    def _inodes_by_content(self) -> dict[bytes | None, list[Block]]:
+        """The damaged files are under None."""
+        inodes: dict[bytes | None, list[Block]] = {}
+        for inode in self.all_inodes:
+            inodes.setdefault(inode.content(), []).append(inode)
+        return inodes
+
+    def inodes_leading_to(self, content: bytes) -> list[Block]:
+        """Return the inodes that describe a content, whether or not its data is damaged."""
+        damaged = self._inodes_by_content.get(None, [])
+        return [*self._inodes_by_content.get(content, []), *(inode for inode in damaged if inode.leads_to(content))]
+
     @property
     def missing_snapshots(self) -> frozenset[str]:
         """The labels in the catalog that this disk has no copy of."""
