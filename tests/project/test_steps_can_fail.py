@@ -235,8 +235,8 @@ BUGS = {
     ),
     "tests": Bug(
         "impl/hammer2_cluster/store/replication/disks/tree_diff.py",
-        "self.check == entry.check != NO_CHECK",
-        "True",
+        "(self.what, self.tid) == (element_of(entry), entry.mirror_tid)",
+        "self.what == element_of(entry)",
         ["-m", "pytest", "-q", "-m", "claims", "tests/cluster/store/replication/test_resync.py", "-k", "took_the_name"],
         "Reproduce with: ",
     ),

@@ -116,6 +116,7 @@ SCRIPTS: Final = {
             "answer:* 0 1 2 until Flush 0",  # the reader brings that version into its session
             "until client:0",
             "answer:* 1 2 client:sync2 client:sync1 until late:0",
+            "client:0 until late:0",  # node 0 does not answer the writer's plan either
             "client:0 answer:*/0 2 1 until Win 0",  # the writer recovers the older one, promised by nodes 1 and 2
             "answer:*/0 answer:*/sync* 1 until Flush 1",
             "answer:*/sync* 0 until SyncBegin 1 2",  # node 2 should refuse this resync for the reader

@@ -35,9 +35,9 @@ def test_a_stalled_download_from_an_old_node_may_let_its_lease_end():
 
 
 @pytest.mark.slow
-def test_a_put_beside_an_old_node_must_renew_its_lease(monkeypatch):
+def test_a_put_beside_an_old_node_must_release_its_lock(monkeypatch):
     steps = *OLD_NODE, ("start", (0, "put", "aa", 200000, 0.3, None, "slow")), RIVAL
     program = Program((3, 0, 0, "network"), steps)
     assert program.failure() is None
-    monkeypatch.setattr("hammer2_cluster.store.network.remote.RemoteNode.idle", lambda _: None)
+    monkeypatch.setattr("hammer2_cluster.store.network.remote.RemoteNode.unlock", lambda *_, **__: None)
     assert "neither renewed nor released" in str(program.failure())
