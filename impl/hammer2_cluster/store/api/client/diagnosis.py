@@ -121,7 +121,7 @@ class Diagnosis:
                 advice = f"reconnect the other nodes, or else {advice}"
             return DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; {advice}")
         remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in full)
-        remedies += "".join(f"; free space on node {node}, or mend its disk" for node in self._unwritable_masters())
+        remedies += "".join(f"; free space on node {node}, or fix its disk" for node in self._unwritable_masters())
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
 
     def _unwritable_masters(self) -> list[int]:
