@@ -3,13 +3,13 @@
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from hammer2_cluster.store.files.blocks import Gap, Read, below, common_gaps, file_id, identity
+from hammer2_cluster.store.files.blocks import Gap, Read, below, common_gaps, file_id, identity, super_root_entry
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.inode_data import FileId
 from hammer2_cluster.store.tree.lineage import Version, last_write, shared_tid
-from hammer2_cluster.store.tree.volume import entries_in
+from hammer2_cluster.store.tree.volume import Volume, entries_in
 from hammer2_spec.vocabulary import BrefFlag, BrefType
 
 _LIVE_KEY: Final = dirhash(LABEL)
@@ -20,6 +20,11 @@ class Disk(NamedTuple):
 
     super_root: Entry
     lineage: bytes
+
+    @classmethod
+    def of(cls, volume: Volume) -> "Disk":
+        """Return the trees as of a volume's header."""
+        return cls(super_root_entry(volume), volume.header.lineage)
 
 
 class Loan(NamedTuple):

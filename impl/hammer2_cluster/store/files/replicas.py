@@ -85,7 +85,7 @@ class Replicas:
             return Block(bytes(data), not error)
 
         def disks() -> dict[int, Disk]:
-            return {node: Disk(super_root_entry(volume), volume.header.lineage) for node, volume in volumes.items()}
+            return {node: Disk.of(volume) for node, volume in volumes.items()}
 
         return cls(read, Lenders(read, disks, lambda node: committed_tid(volumes[node])))
 

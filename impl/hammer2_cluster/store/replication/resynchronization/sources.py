@@ -9,7 +9,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.device.device import DeviceError, DisconnectedError, ReadError
 from hammer2_cluster.store.files.directory import with_name
 from hammer2_cluster.store.files.lenders import Disk, Lenders
-from hammer2_cluster.store.files.replicas import Block, Copies, Replicas, super_root_entry
+from hammer2_cluster.store.files.replicas import Block, Copies, Replicas
 from hammer2_cluster.store.replication.disks.tree_diff import Path
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
@@ -63,7 +63,7 @@ class Sources:
         """Keep a node's flushed trees readable until the pass ends. Runs at the node."""
         if not self.is_released:
             self._volumes[volume.hmp] = volume
-            self._disks[volume.hmp] = Disk(super_root_entry(volume), volume.header.lineage)
+            self._disks[volume.hmp] = Disk.of(volume)
             volume.pin(self._steps)
             self._unpin_if_released(volume)
 
@@ -95,7 +95,7 @@ class Sources:
                     header = (await self._in_time(generations(device))).current(NOTHING_CONFIRMED)
                     if header.generation:
                         volume = self._unpinned[node] = Volume(device, header, node)
-                        self._disks[node] = Disk(super_root_entry(volume), header.lineage)
+                        self._disks[node] = Disk.of(volume)
 
     async def _in_time(self, call: Coroutine[Any, None, Result]) -> Result:
         on = self._steps.on

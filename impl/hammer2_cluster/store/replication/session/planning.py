@@ -144,8 +144,7 @@ class Planner:
     # ---- reading the nodes
 
     def _disks(self, nodes: list[int]) -> Mapping[int, Disk]:
-        volumes = {node: self._context.failures.root(node).volume for node in nodes}
-        return {node: Disk(super_root_entry(volume), volume.header.lineage) for node, volume in volumes.items()}
+        return {node: Disk.of(self._context.failures.root(node).volume) for node in nodes}
 
     def _replicas_of(self, nodes: list[int]) -> Replicas:
         async def read(node: int, entry: Entry) -> Block:
