@@ -1,15 +1,13 @@
-# The interpreter for .venv: its current one if that works, else python3. Override it with make PYTHON=...
-PYTHON ?= $(shell .venv/bin/python -c '' 2>/dev/null && echo .venv/bin/python || echo python3)
-PY := .venv/bin/python
-MINUTES ?= 10
-ARGS ?=
-# Many CI images set this, which would make each of hundreds of subprocesses recompile every module.
-unexport PYTHONDONTWRITEBYTECODE
-# Silences a notice about a future MkDocs, which pyproject.toml excludes.
-export NO_MKDOCS_2_WARNING := 1
+# GNU make and BSD make both read this file, so it has no functions, conditionals or exports.
 
-enough := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo yes
-found = $(or $(shell $(PYTHON) -c 'import platform; print("Python " + platform.python_version())' 2>/dev/null),not there)
+# The interpreter for .venv; see tools/environment.sh.
+PYTHON ?=
+MINUTES ?=
+ARGS ?=
+# Many CI images set this variable, which would make each of hundreds of subprocesses recompile every module.
+WITH_BYTECODE = PYTHONDONTWRITEBYTECODE=
+PY = $(WITH_BYTECODE) .venv/bin/python
+HAMMER2_CLUSTER = $(WITH_BYTECODE) .venv/bin/hammer2-cluster
 
 .PHONY: help environment verify verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz bench lock clean
 
@@ -18,11 +16,11 @@ help:
 
 ## make verify           run the proofs and model checkers
 verify: environment
-	@.venv/bin/hammer2-cluster verify $(ARGS)
+	@$(HAMMER2_CLUSTER) verify $(ARGS)
 
 ## make verify-deep      also larger bounds and more mutation testing
 verify-deep: environment
-	@.venv/bin/hammer2-cluster verify --deep $(ARGS)
+	@$(HAMMER2_CLUSTER) verify --deep $(ARGS)
 
 # A released name.
 verify-nightly: verify-deep
@@ -66,16 +64,17 @@ regenerate: environment
 	$(PY) -m hammer2_proofs.original.decision.matrix --renew
 	$(PY) -m hammer2_proofs.original.interleavings --write-repairs
 	$(PY) tools/store_findings.py
-	@$(MAKE) --no-print-directory pages
+	@$(MAKE) -s pages
 
 ## make docs             build the manual in build/site
+# The variable silences a notice about a future MkDocs, which pyproject.toml excludes.
 docs: environment
-	@$(PY) -m mkdocs build $(ARGS)
-	@echo "To read and search it: $(PY) -m http.server --bind 127.0.0.1 --directory build/site"
+	@NO_MKDOCS_2_WARNING=1 $(PY) -m mkdocs build $(ARGS)
+	@echo "To read and search it: .venv/bin/python -m http.server --bind 127.0.0.1 --directory build/site"
 
 ## make fuzz             random testing for 10 minutes, starting with earlier failures
 fuzz: environment
-	@.venv/bin/hammer2-cluster fuzz --minutes $(MINUTES) $(ARGS)
+	@minutes="$(MINUTES)"; $(HAMMER2_CLUSTER) fuzz $${minutes:+--minutes "$$minutes"} $(ARGS)
 
 ## make bench            run the benchmarks
 bench: environment
@@ -99,5 +98,4 @@ clean:
 ##   make fuzz MINUTES=60
 
 environment:
-	$(if $(shell $(enough)),,$(error hammer2-cluster needs Python 3.11 or newer, and "$(PYTHON)" is $(found): try make PYTHON=python3.12, or the path of one))
-	@$(PYTHON) tools/environment.py
+	@$(WITH_BYTECODE) sh tools/environment.sh $(PYTHON)

@@ -26,6 +26,7 @@ from hammer2_cluster.store.device import delays
 from hammer2_cluster.store.replication import soft
 from hammer2_cluster.store.runners import threaded
 from hammer2_oracle.selfcheck.claims import evidence, ledger
+from hammer2_proofs.support.options import usable_cores
 from tests.support.clock_kit import CLOCK
 
 
@@ -115,6 +116,12 @@ STARTED = time.time()
 OUTCOMES: dict[str, str] = {}
 REPLAYED = "An example that had failed was drawn again."
 """`make fuzz` counts a failure as fixed only if it sees this line."""
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers() -> int:
+    """Return the number of workers for ``-n auto``. xdist's own count ignores CPU affinity."""
+    return int(os.environ.get("PYTEST_XDIST_AUTO_NUM_WORKERS") or usable_cores())
 
 
 def seed_of(config: pytest.Config) -> str:

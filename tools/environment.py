@@ -61,7 +61,8 @@ def refresh() -> None:
         subprocess.run([base, "-m", "venv", "--clear", ENVIRONMENT], check=True)
     else:
         print("Updating .venv from requirements-dev.lock ...", file=sys.stderr)
-    pip_install("--require-hashes", "--only-binary=:all:", "--requirement", str(LOCK_FILE))
+    # pip builds a package that has no wheel for this system or this Python.
+    pip_install("--require-hashes", "--requirement", str(LOCK_FILE))
     pip_install("--no-build-isolation", "--no-deps", "--editable", ".")
     STAMP.write_text(f"{interpreter()}\n{contents()}\n")
 

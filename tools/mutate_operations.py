@@ -11,7 +11,6 @@ the decision has its own run (`hammer2-cluster prove --mutation`).
 """
 
 import lzma
-import os
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
@@ -42,7 +41,7 @@ from hammer2_proofs.original.operations.mutation import (
 )
 from hammer2_proofs.original.operations.probes import STATEMENT_KIND, Place, modules
 from hammer2_proofs.original.operations.properties import Properties
-from hammer2_proofs.support.options import sample_option, seed_option
+from hammer2_proofs.support.options import sample_option, seed_option, usable_cores
 from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_spec.original.semantics import REPAIRED_2, SEED, describe
 
@@ -131,7 +130,7 @@ def report_mutants(judge: Judge, results: Sequence[Trial]) -> MutationScore:
 @seed_option()
 @seconds_option
 @least_option
-@click.option("--processes", type=click.IntRange(1), default=os.cpu_count(), show_default=True)
+@click.option("--processes", type=click.IntRange(1), default=usable_cores, show_default="one per core")
 @click.option("--keep", "is_kept", is_flag=True, help="Add survivors to those that hunt_survivors injects.")
 def main(
     judges: Sequence[str],

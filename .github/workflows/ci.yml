@@ -24,7 +24,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: apt-get update
-      - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server
+      - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server bmake
       - run: make test ARGS='-m ""'
   verify:
     runs-on: ubuntu-latest
@@ -37,4 +37,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: make verify
-      - run: make fuzz MINUTES=0.3 ARGS=--seed=20150330
+      - run: make fuzz ARGS='--rounds=2 --seed=20150330 --kept=/dev/null'

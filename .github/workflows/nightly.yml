@@ -23,6 +23,22 @@ jobs:
           path: |
             verify.html
             build/evidence
+  newest:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.x"
+          check-latest: true
+      - run: make lock ARGS=--upgrade
+      - run: make environment
+      # Go beyond the upper bounds of pyproject.toml. If this job passes, they can be raised.
+      - run: .venv/bin/python -m pip install --upgrade crosshair-tool hypothesis icontract pycparser
+      - run: make verify
+      - if: ${{ !cancelled() }}
+        run: make test ARGS='-m ""'
   fuzz:
     runs-on: ubuntu-latest
     timeout-minutes: 240
@@ -38,7 +54,8 @@ jobs:
           key: fuzz-${{ github.run_id }}
           restore-keys: fuzz-
       - run: make fuzz MINUTES=40
-      - run: make fuzz MINUTES=180 ARGS=tests # undecided unless a whole round fits
+      - if: ${{ !cancelled() }} # a failure of the machines must not keep the tests from running
+        run: make fuzz MINUTES=180 ARGS=tests # undecided unless a whole round fits
       - if: always()
         uses: actions/cache/save@v4
         with:

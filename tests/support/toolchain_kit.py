@@ -14,6 +14,7 @@ PACKAGES: Final = {
     "clang": "clang",
     "chromium": "chromium",
     "etcd": "etcd-server",
+    "bmake": "bmake",
 }
 """Each tool and its Debian packages, which .ci/run installs."""
 
@@ -34,7 +35,7 @@ def here(tool: str) -> bool:
             return _works("perl", "-MJSON::PP", "-e", "1")
         case "a C compiler":
             return _works("cc", "--version")
-        case "clang" | "chromium" | "etcd":
+        case "clang" | "chromium" | "etcd" | "bmake":
             return shutil.which(tool) is not None
     raise ValueError(f"unknown tool {tool}; add it to PACKAGES and here()")
 

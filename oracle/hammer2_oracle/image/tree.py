@@ -11,8 +11,6 @@ from enum import Enum
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-import lz4.block
-
 from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.layout import (
     BLOCK_BYTES,
@@ -227,6 +225,8 @@ def _decompressed(method: int, stored: bytes, limit: int) -> bytes:
         case 0 | 1:
             return stored
         case 2:
+            import lz4.block  # not installed on every system
+
             length = int.from_bytes(stored[:4], "little")
             if length > len(stored) - 4:
                 raise ValueError("the lz4 data is longer than its block")

@@ -41,10 +41,15 @@ def scheduler_option(function: F) -> F:
     return click.option("--scheduler", metavar="ADDRESS", help="Run on the workers of this Dask scheduler.")(function)
 
 
+def usable_cores() -> int:
+    """Return the number of cores that this process may use. Every default number of jobs comes from here."""
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
 def worker_count(text: str) -> int:
     """Read a positive number, or ``auto`` for the cores that this process may use."""
     if text == "auto":
-        return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+        return usable_cores()
     if not str(text).isdecimal() or int(text) < 1:
         raise click.BadParameter(f"expected a positive number or auto, not {text!r}")
     return int(text)

@@ -17,6 +17,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import click
 
+from hammer2_proofs.support.options import usable_cores
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
@@ -81,7 +82,7 @@ def in_workers(check: Callable[[Item], Result], items: Iterable[Item], processes
     An item is taken only when a worker is free, so that a Draw can end the run.
     """
     gc.freeze()  # a collection in a worker would copy every page
-    processes = processes or os.cpu_count() or 1
+    processes = processes or usable_cores()
     free = Semaphore(processes - 1)
     pending = deque[AsyncResult[Result]]()
 

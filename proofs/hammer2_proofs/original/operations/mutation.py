@@ -7,6 +7,7 @@ first, until one fails.
 
 import ast
 import resource
+from contextlib import suppress
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
@@ -172,7 +173,8 @@ def run_mutant(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Trial:
     """Run the cases in a subprocess in which the mutant replaces the original."""
 
     def work() -> Trial:
-        resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
+        with suppress(ValueError, OSError):  # macOS refuses it, and so does a lower hard limit
+            resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
         modules_ = modules()
         replace(modules_[mutant.module.rpartition(".")[2]], vars(load(mutant)), outermost(mutant.function))
         began = resource.getrusage(resource.RUSAGE_SELF).ru_utime
