@@ -1,7 +1,10 @@
-"""Hatch build hook: add data/, the list of tests that check claims, and stubs for released module paths."""
+"""Hatch build hook: add data/, what `claims` needs to know of the checkout, and stubs for released module paths."""
 
 import json
+import os
 import runpy
+import subprocess
+import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -36,6 +39,13 @@ def stubs(root: Path) -> dict[str, str]:
     return found
 
 
+def source_hashes(root: Path) -> bytes:
+    """Return the hashes that tell an installed package which stored results are current."""
+    search_path = os.pathsep.join(str(root / home) for home in ("spec", "impl", "proofs", "oracle"))
+    command = [sys.executable, "-S", "-B", "-m", "hammer2_oracle.selfcheck.claims.sources"]
+    return subprocess.check_output(command, env=os.environ | {"PYTHONPATH": search_path})
+
+
 class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parameters differ between hatchling versions
     """Adds the files that an editable install does not need."""
 
@@ -50,6 +60,9 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
         index = Path(self._stubs.name, "marked_tests.json")
         index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")
         included[str(index)] = f"hammer2_proofs/data/{index.name}"
+        hashes = Path(self._stubs.name, "source_hashes.json")
+        hashes.write_bytes(source_hashes(Path(self.root)))
+        included[str(hashes)] = f"hammer2_proofs/data/{hashes.name}"
         for file, module in stubs(Path(self.root)).items():
             stub = Path(self._stubs.name, file.replace("/", "."))
             stub.write_text(f"from {module} import *\n", encoding="utf-8")

@@ -19,7 +19,7 @@ PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
 HEAD: Final = """# Claims and their checks
 
 A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
-given in parentheses. `hammer2-cluster claims` shows each check's latest result. `make pages` writes this page.
+given in parentheses. `hammer2-cluster claims --verbose` shows the latest results. `make pages` writes this page.
 A claim is implemented, except for a part that is marked in bold as only modelled, undefined or different.
 
 - *proved*: for all inputs, by z3, and in some cases also by cvc5

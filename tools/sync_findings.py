@@ -36,7 +36,8 @@ This is the catalogue of defects. To decide what to change, read [Fix clustering
 
 ## Who is affected
 
-**An ordinary installation, with one node, lost no file in any test.**
+**An ordinary installation, with one node, lost no file in our tests.** They had one CPU and one caller, and the Linux
+port reports [other defects on one node](../how-to/fix-clustering.md#one-node).
 These defects are in and around the thread that brings one member of a
 clustered PFS up to date. `hammer2_pfsalloc` starts it for every member except a lone master (`hammer2_vfsops.c`, lines
 569-591), so it runs as soon as a PFS has a second member. According to hammer2(8), these commands add a slave to the

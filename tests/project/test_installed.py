@@ -136,3 +136,29 @@ def test_the_other_commands_work_without_a_cache(python, line):
 
 def test_the_installed_ledger_knows_the_checks_of_every_claim(python):
     assert all(claim["checks"] for claim in json.loads(python("-m hammer2_oracle claims --json").stdout)["claims"])
+
+
+STORE_PASSES = """
+from hammer2_oracle.selfcheck.claims import evidence
+records = [*evidence.read(evidence.KEPT)]
+for record, sources in zip(records, evidence.sources_of_each([record.command for record in records])):
+    evidence.write(record._replace(sources=sources, outcome="passed"), evidence.KEPT)
+"""
+
+
+def test_results_that_are_current_in_the_checkout_are_current_in_its_wheel_until_that_is_edited(built, tmp_path):
+    shutil.unpack_archive(*built[0].glob("*.tar.gz"), tmp_path, filter="data")
+    [checkout] = tmp_path.glob("hammer2_cluster-*")
+
+    def run(search_path, *arguments):
+        environment = os.environ | {"PYTHONPATH": search_path, "HAMMER2_CACHE": str(tmp_path / "cache")}
+        command = [sys.executable, *arguments]
+        return subprocess.run(command, cwd=tmp_path, env=environment, stdout=subprocess.DEVNULL, check=False).returncode
+
+    homes = os.pathsep.join(str(checkout / home) for home in ("spec", "impl", "proofs", "oracle"))
+    assert run(homes, "-c", STORE_PASSES) == run(homes, "-m", "hammer2_oracle", "claims") == 0
+    install(checkout, tmp_path / "site")
+    assert run(str(tmp_path / "site"), "-m", "hammer2_oracle", "claims") == 0
+    with (tmp_path / "site/hammer2_cluster/original/resolve.py").open("a") as file:
+        file.write("EDITED = True\n")
+    assert run(str(tmp_path / "site"), "-m", "hammer2_oracle", "claims") == 3

@@ -14,7 +14,9 @@ import pytest
 import environment
 from hammer2_oracle.cli import COMMANDS
 from tests.support.paths import ROOT
+from tests.support.toolchain_kit import needs
 
+Make = Callable[..., subprocess.CompletedProcess[str]]
 TARGETS = ["verify", "verify-deep", "test", "lint", "format", "pages", "docs", "fuzz", "bench", "lock"]
 
 
@@ -29,20 +31,34 @@ def clone(tmp_path: Path) -> Path:
 
 def script(path: Path, text: str) -> Path:
     """Write an executable shell script."""
-    path.parent.mkdir(exist_ok=True)
+    path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(f"#!/bin/sh\n{text}\n")
     path.chmod(0o755)
     return path
 
 
-def make(directory: Path, *arguments: str, path: Path | None = None) -> subprocess.CompletedProcess[str]:
-    """Run make in a directory, as from a shell: the make that runs these tests is not its parent."""
-    inherited = {name: value for name, value in os.environ.items() if name not in {"MAKEFLAGS", "MAKELEVEL", "PYTHON"}}
-    search = f"{path}{os.pathsep}{inherited['PATH']}" if path else inherited["PATH"]
-    command = ["make", *arguments]
-    return subprocess.run(
-        command, cwd=directory, env=inherited | {"PATH": search}, capture_output=True, text=True, check=False
-    )
+@pytest.fixture(params=["make", "bmake"])
+def make(request: pytest.FixtureRequest) -> Make:
+    """Return a function that runs the system's make or BSD make, as from a shell and not as the child of a make."""
+    if request.param == "bmake":
+        needs("bmake")
+
+    def run(directory: Path, *arguments: str, path: Path | None = None) -> subprocess.CompletedProcess[str]:
+        of_parent = {"MAKEFLAGS", "MAKELEVEL", "PYTHON", "ARGS", "MINUTES"}
+        inherited = {name: value for name, value in os.environ.items() if name not in of_parent}
+        search = f"{path}{os.pathsep}{inherited['PATH']}" if path else inherited["PATH"]
+        command = [request.param, *arguments]
+        return subprocess.run(
+            command, cwd=directory, env=inherited | {"PATH": search}, capture_output=True, text=True, check=False
+        )
+
+    return run
+
+
+def own_lines(finished: subprocess.CompletedProcess[str]) -> list[str]:
+    """Return the output without the lines in which make says that it stops."""
+    lines = (finished.stdout + finished.stderr).splitlines()
+    return [line for line in lines if line and not re.match(r"\*\*\*|Stop\.|b?make(\[\d+\])?: ", line)]
 
 
 def python_with_version(version: str) -> str:
@@ -55,38 +71,53 @@ def python_with_version(version: str) -> str:
     return f'exec "{sys.executable}" -c "{pretend}" "$@"'
 
 
-def test_make_enables_bytecode_caching_despite_the_environment(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_make_enables_bytecode_caching_despite_the_environment(
+    make: Make, clone: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
     python = script(clone / "bin" / "python3", 'echo "told: <$PYTHONDONTWRITEBYTECODE>"')
-    assert "told: <>" in make(clone, "environment", f"PYTHON={python}").stdout
+    script(clone / ".venv" / "bin" / "python", 'echo "told pytest: <$PYTHONDONTWRITEBYTECODE>"')
+    assert {*make(clone, "test", f"PYTHON={python}").stdout.splitlines()} == {"told: <>", "told pytest: <>"}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["fuzz", "MINUTES=3"], "<fuzz><--minutes><3>"),
+        (["fuzz", "ARGS=--rounds=2"], "<fuzz><--rounds=2>"),
+        (["verify", 'ARGS=--json "a b"'], "<verify><--json><a b>"),
+    ],
+)
+def test_variables_reach_the_command(make: Make, clone: Path, arguments: list[str], expected: str) -> None:
+    script(clone / ".venv" / "bin" / "hammer2-cluster", 'printf "<%s>" "$@"')
+    assert make(clone, *arguments, "PYTHON=true").stdout == expected
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("target", TARGETS)
-def test_a_python_that_is_too_old_gets_one_clear_line(clone: Path, target: str) -> None:
+def test_a_python_that_is_too_old_gets_one_clear_line(make: Make, clone: Path, target: str) -> None:
     old = script(clone / "bin" / "python3.9", python_with_version("3.9.18"))
     finished = make(clone, target, f"PYTHON={old}")
-    assert finished.returncode == 2
-    assert finished.stdout == ""
-    assert finished.stderr.count("\n") == 1
+    assert finished.returncode != 0
+    assert len(own_lines(finished)) == 1
     assert f'needs Python 3.11 or newer, and "{old}" is Python 3.9.18: try make PYTHON=' in finished.stderr
     assert not (clone / ".venv").exists()
 
 
-def test_a_missing_python_gets_one_clear_line(clone: Path) -> None:
+def test_a_missing_python_gets_one_clear_line(make: Make, clone: Path) -> None:
     finished = make(clone, "test", "PYTHON=no-such-python")
-    assert (finished.returncode, finished.stdout) == (2, "")
-    assert finished.stderr.count("\n") == 1
+    assert finished.returncode != 0
+    assert len(own_lines(finished)) == 1
     assert 'needs Python 3.11 or newer, and "no-such-python" is not there' in finished.stderr
 
 
-def test_python3_is_the_default_interpreter(clone: Path) -> None:
+def test_python3_is_the_default_interpreter(make: Make, clone: Path) -> None:
     script(clone / "bin" / "python3", python_with_version("3.10.2"))
     finished = make(clone, "test", path=clone / "bin")
     assert 'and "python3" is Python 3.10.2' in finished.stderr
 
 
-def test_the_python_in_a_broken_environment_is_not_used(clone: Path) -> None:
+def test_the_python_in_a_broken_environment_is_not_used(make: Make, clone: Path) -> None:
     broken = clone / ".venv" / "bin" / "python"
     broken.parent.mkdir(parents=True)
     broken.symlink_to("/nonexistent/python3.11")
@@ -94,7 +125,7 @@ def test_the_python_in_a_broken_environment_is_not_used(clone: Path) -> None:
     assert 'and "python3" is Python 3.10.2' in make(clone, "test", path=clone / "bin").stderr
 
 
-def test_help_needs_no_python_and_names_every_target(clone: Path) -> None:
+def test_help_needs_no_python_and_names_every_target(make: Make, clone: Path) -> None:
     finished = make(clone, "PYTHON=no-such-python")
     assert finished.returncode == 0
     for target in TARGETS:
@@ -102,9 +133,9 @@ def test_help_needs_no_python_and_names_every_target(clone: Path) -> None:
 
 
 @pytest.mark.parametrize("target", TARGETS)
-def test_every_program_that_a_target_runs_exists(target: str) -> None:
-    dry = make(ROOT, "--dry-run", target, f"PYTHON={sys.executable}").stdout
-    steps = [line for line in dry.splitlines() if line.startswith(".venv/bin/")]
+def test_every_program_that_a_target_runs_exists(make: Make, target: str) -> None:
+    dry = make(ROOT, "-n", target, f"PYTHON={sys.executable}").stdout
+    steps = re.findall(r"(?m)(?:^|= )(\.venv/bin/.*)", dry)
     assert steps, f"make {target} runs nothing"
     for step in steps:
         program, *words = step.split()

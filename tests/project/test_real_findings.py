@@ -54,7 +54,13 @@ def test_each_finding_of_upstream_shows_its_evidence_and_calls_no_repair_safe():
 
 @pytest.mark.parametrize(
     ("number", "levels"),
-    [("R1", "model userland"), ("R10", "userland"), ("S02", "model userland kernel"), ("Q04", "model")],
+    [
+        ("R1", "model userland"),
+        ("R04", "userland kernel"),
+        ("R10", "userland"),
+        ("S02", "model userland kernel"),
+        ("Q04", "model"),
+    ],
 )
 def test_json_has_the_evidence(number, levels):
     evidence = json.loads(findings(number, "--json").stdout)["evidence"]

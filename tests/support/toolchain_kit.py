@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import sys
 from typing import Final
 
 import pytest
@@ -48,3 +49,9 @@ def needs(tool: str) -> None:
     if os.environ.get("REQUIRE_TOOLS"):
         pytest.fail(f"{message} (REQUIRE_TOOLS is set: nothing is skipped)")
     pytest.skip(message)
+
+
+def needs_a_memory_limit() -> None:
+    """Skip the test if the system refuses to limit the memory of a process, as macOS does."""
+    if not _works(sys.executable, "-c", "import resource; resource.setrlimit(resource.RLIMIT_AS, (2**30, 2**30))"):
+        pytest.skip("this system refuses a memory limit")

@@ -18,6 +18,8 @@ WIDTH: Final = 110
 EFFORT: Final = DATA / "findings" / "effort.json"
 """For each finding that has a page: the result, the search space and the CPU time of its latest reproduction."""
 NEEDS: Final = EFFORT.with_name("needs.json")
+LEVELS: Final = ("model", "userland", "kernel")
+"""The kinds of evidence, as Evidence names them."""
 
 
 class Section(NamedTuple):
@@ -43,7 +45,7 @@ class Evidence(NamedTuple):
     @property
     def levels(self) -> list[str]:
         """The names of the places in which the finding has shown."""
-        return [level for level in ("model", "userland", "kernel") if getattr(self, level)]
+        return [level for level in LEVELS if getattr(self, level)]
 
     def section(self) -> Section:
         """Describe the evidence."""

@@ -36,6 +36,7 @@ class _Observed(Entry):
         return Evidence(
             model="",
             userland=filled(f"{self.defect.observed} {self.defect.caveat}").strip(),
+            kernel=self.defect.linux_port,
             repair=f"Tried on the real code in userland. {filled(self.defect.repaired)}",
         )
 

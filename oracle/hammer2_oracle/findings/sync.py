@@ -57,7 +57,6 @@ def _repair_text(finding: Finding) -> str:
 
 class _InTheThread(Entry):
     decision = SYNC.name
-    heading = "The switch in parentheses names the repair in the model, and is not advice:"
 
     def __init__(self, number: str, finding: Finding) -> None:
         self.number = number

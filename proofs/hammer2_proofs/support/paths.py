@@ -4,8 +4,6 @@ import os
 from pathlib import Path
 from typing import Final
 
-import platformdirs
-
 _PACKAGE: Final = Path(__file__).resolve().parents[1]
 
 PACKAGES: Final = ("hammer2_spec", "hammer2_cluster", "hammer2_proofs", "hammer2_oracle")
@@ -19,4 +17,6 @@ RESULTS: Final = _PACKAGE / "results"
 
 def cache_home() -> Path:
     """Return $HAMMER2_CACHE or the user's cache directory. It may be missing or read-only."""
+    import platformdirs  # noqa: PLC0415 - the build hook imports this module without it
+
     return Path(os.environ.get("HAMMER2_CACHE") or platformdirs.user_cache_dir("hammer2-cluster"))

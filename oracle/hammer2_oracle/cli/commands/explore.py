@@ -7,7 +7,7 @@ whole graph of states, so it is checked only after a complete search without vio
 
 import json
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,6 +18,7 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.cli.reports import exploration as exploration_report
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.options import complain, json_option
+from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost, connected
 from hammer2_proofs.support.options import scheduler_option, worker_count
@@ -80,6 +81,7 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
 @click.option("--keep-going", is_flag=True, help="Continue beyond the depth of the first violation.")
 @click.option("--progress-property", "live", is_flag=True, help="Also check liveness, which is slower.")
 @click.option("--itf", type=click.Path(dir_okay=False, path_type=Path), help="Write the counterexample as ITF.")
+@click.option("--verbose", "-v", is_flag=True, help="Also show the actions, the witnesses and every counterexample.")
 @json_option
 @click.option("--list", "listing", is_flag=True, help="List the models, their bounds and switches.")
 def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own dictionary
@@ -145,6 +147,8 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
     result["progress"] = [failure.as_object() for failure in stuck]
     if unjudged:
         result |= {"complete": False, "stopped": unjudged}
+    restrictions = [*_restrictions(found, live=options["live"])]
+    result["restrictions"] = restrictions_json(restrictions)
     again = f"Reproduce with: {pasted('explore', *_arguments(model, options))}"
     if options["itf"]:
         from hammer2_proofs.engines.explorer.itf import export
@@ -158,12 +162,20 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
     if options["as_json"]:
         click.echo(json.dumps(result))
     else:
-        exploration_report.printed(found, broken, result, stuck if options["live"] and not unjudged else None)
-        if unjudged:
-            click.echo(f"undecided: {unjudged}")
+        judged = stuck if options["live"] and not unjudged else None
+        exploration_report.printed(found, broken, result, judged, verbose=options["verbose"])
+        click.echo(exploration_report.verdict(found, result, restrictions))
         if broken or result["never"] or result["progress"]:
             click.echo(again)
     return _status(broken, result)
+
+
+def _restrictions(found: "Found", *, live: bool) -> Iterator[Restriction]:
+    """Yield what a complete search leaves out, apart from all that its bounds exclude."""
+    if found.outside:
+        yield Restriction(f"{found.outside:,} successors beyond the bounds were left out")
+    if live and found.symmetry:
+        yield Restriction("fair cycles were not checked", "--symmetry")
 
 
 def _status(broken: dict[str, "Trace"], result: dict[str, Any]) -> ExitStatus:

@@ -19,12 +19,18 @@ from hammer2_oracle.terminal.status import ExitStatus
     is_flag=True,
     help="Also show which properties hold with and without the repairs. The list in JSON always has them.",
 )
+@click.option("--verbose", "-v", is_flag=True, help="List each finding with its repair.")
 @decision_filter_option
 @json_option
 def findings(
-    number: str | None, again: bool, decision: Decision | Vote, as_json: bool, matrices: bool = False
+    number: str | None,
+    again: bool,
+    decision: Decision | Vote,
+    as_json: bool,
+    matrices: bool = False,
+    verbose: bool = False,
 ) -> ExitStatus:
-    """List the defects that were found and their repairs, or show one in full.
+    """Sum up or list the defects that were found, or show one in full.
 
     S and Q findings concern the resynchronization and the vote of upstream HAMMER2 (July 2020).
     R findings were found by running its whole filesystem in userland.
@@ -43,9 +49,11 @@ def findings(
         raise click.UsageError(f"unknown finding {number!r}, expected {ranges(*kinds)}")
     report.warn_if_out_of_date()
     if number is None:
-        status = report.overview(decision, as_json)
+        status = report.overview(decision, as_json, verbose=verbose)
     else:
         status = (report.report if again else report.one)(number, decision, as_json)
     if not as_json and (matrices or (number is None and isinstance(decision, Vote))):
         report.matrices(decision, number)
+    if not as_json and number is None:
+        report.conclusion(decision, verbose=verbose)
     return status

@@ -16,11 +16,12 @@ import click
 
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
 from hammer2_oracle.terminal.files import require_writable
-from hammer2_oracle.terminal.options import FiniteRange, json_option
+from hammer2_oracle.terminal.options import FiniteRange, given_options, json_option
+from hammer2_oracle.terminal.restrictions import Gap, accept_option
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
-from hammer2_proofs.support.options import scheduler_option, seed_option
+from hammer2_proofs.support.options import scheduler_option, seed_option, usable_cores
 
 
 @click.command("fuzz", context_settings={"ignore_unknown_options": not paths.INSTALLED})
@@ -30,6 +31,11 @@ from hammer2_proofs.support.options import scheduler_option, seed_option
     default=10,
     show_default=True,
     help="How long to run; fractions are allowed.",
+)
+@click.option(
+    "--rounds",
+    type=click.IntRange(1),
+    help="Run this many rounds of a fixed size, with no time limit. A seed then gives the same programs everywhere.",
 )
 @seed_option(None, least=0)
 @click.option("--machine", "names", type=click.Choice([*MACHINES]), multiple=True, help="Run only this machine.")
@@ -41,11 +47,14 @@ from hammer2_proofs.support.options import scheduler_option, seed_option
     show_default=True,
     help="Where campaigns and their failures are recorded.",
 )
-@click.option("--jobs", type=click.IntRange(1, 1024), help="Processes that run the machines.  [default: one per core]")
+@click.option(
+    "--jobs", type=click.IntRange(1, 1024), help="Processes that run the machines.  [default: one per usable core]"
+)
+@accept_option(Gap.SKIPPED, text="Pass even if pytest skipped most of the selected tests.")
 @scheduler_option
 @json_option
 @click.argument("arguments", metavar="[PYTEST_ARGUMENT]...", nargs=-1)
-def fuzz(
+def fuzz(  # noqa: PLR0913 - one for each option
     minutes: float,
     seed: int | None,
     names: tuple[str, ...],
@@ -55,16 +64,22 @@ def fuzz(
     as_json: bool,
     arguments: tuple[str, ...],
     jobs: int | None = None,
+    rounds: int | None = None,
+    accept: tuple[str, ...] = (),
 ) -> ExitStatus:
-    """Run the state machines in turn, with contracts on, until the time is up or one fails.
+    """Run the state machines in turn, with contracts on, for a time or for a number of rounds.
 
-    Failures are kept and replayed first until they are fixed. In a checkout, pytest arguments select property-based
-    tests to run instead of the machines.
+    Failures are kept and replayed first until they are fixed. They do not stop the other machines. In a checkout,
+    pytest arguments select property-based tests to run instead of the machines.
     """
     if arguments and (paths.INSTALLED or names or scheduler):
         rule = "pytest arguments need a checkout, and no --machine or --scheduler"
         hint = f"; did you mean --machine {arguments[0]}?" if arguments[0] in MACHINES else ""
         raise click.UsageError(f"{arguments[0]!r}: {rule}{hint}")
+    if rounds is not None and (arguments or given_options("minutes")):
+        raise click.UsageError(
+            "--rounds fixes the number of the machines' runs: leave out --minutes and pytest arguments"
+        )
     if replay is not None and (len(names) != 1 or as_json):
         raise click.UsageError("--replay needs exactly one --machine, and no --json")
     os.environ["ICONTRACT_SLOW"] = "1"  # icontract reads it when it is first imported
@@ -88,7 +103,9 @@ def fuzz(
     require_writable(kept)
     this = record.Campaign(secrets.randbelow(2**32) if seed is None else seed, [*arguments], datetime.now(UTC))
     with connected(scheduler) as cluster, redirect_stdout(sys.stderr if as_json else sys.stdout):
-        status = campaign.fuzz(minutes, this, before, names, cluster, jobs or os.cpu_count() or 1)
+        status = campaign.fuzz(
+            minutes, this, before, names, cluster, jobs or usable_cores(), rounds=rounds, accepted=accept
+        )
     record.append(kept, this)
     if as_json:
         click.echo(msgspec.json.encode({"command": "fuzz", "status": status, **msgspec.structs.asdict(this)}))

@@ -8,13 +8,15 @@ is *stale* if the sources have changed since it was stored.
 import json
 import textwrap
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks, findings_of
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
@@ -25,6 +27,7 @@ WIDTH: Final = 110
 STYLES: Final = {Outcome.FAILED: "bold red", Outcome.NOT_RUN: "yellow", Outcome.STALE: "yellow", Outcome.PASSED: ""}
 """Ordered from the worst result to the best."""
 LABELS: Final = {outcome: outcome.value for outcome in Outcome} | {Outcome.STALE: "stale"}
+VERDICTS: Final = {ExitStatus.AGREE: "passed", ExitStatus.DIFFER: "failed", ExitStatus.UNDECIDED: "undecided"}
 METHODS: Final = {
     Means.PROOF: "proof for all inputs",
     Means.PATHS: "contract on all paths",
@@ -125,23 +128,37 @@ def claim_statuses() -> list[ClaimStatus]:
     ]
 
 
-def show(number: str | None, as_json: bool) -> ExitStatus:
+def show(number: str | None, as_json: bool, *, verbose: bool = False, accepted: Collection[str] = ()) -> ExitStatus:
     """Print the status of all claims, or one claim in full."""
-    known = claim_statuses()
-    if number is not None:
-        if number not in CLAIMS:
-            raise click.UsageError(f"unknown claim {number!r}, expected {min(CLAIMS)} to {max(CLAIMS)}")
-        known = [status for status in known if status.claim == number]
-    status = status_of(known)
+    if number is not None and number not in CLAIMS:
+        raise click.UsageError(f"unknown claim {number!r}, expected {min(CLAIMS)} to {max(CLAIMS)}")
+    known = [status for status in claim_statuses() if number in (None, status.claim)]
+    restrictions = [*_restrictions(known, number, accepted)]
+    status = restricted(status_of(known), restrictions)
     if as_json:
-        click.echo(
-            json.dumps({"command": "claims", "status": status, "claims": [_as_json(status) for status in known]})
-        )
-    elif number is not None:
-        _print_one(known[0], CLAIMS[number])
+        result = {"command": "claims", "status": status, "claims": [*map(_as_json, known)]}
+        click.echo(json.dumps(result | {"restrictions": restrictions_json(restrictions)}))
+        return status
+    screen = Screen()
+    if number is not None:
+        _print_one(screen, known[0], CLAIMS[number])
+    elif verbose:
+        _print_each(screen, known)
     else:
-        _print_all(known)
+        _print_sections(screen, known)
+    screen.line()
+    _print_open_checks(screen, known)
+    screen.line(_verdict(known, status, restrictions), "bold")
     return status
+
+
+def _restrictions(known: Sequence[ClaimStatus], number: str | None, accepted: Collection[str]) -> Iterator[Restriction]:
+    """Yield what a pass leaves out: the other claims, and the tests that the outcome of a claim ignores."""
+    if number is not None:
+        yield Restriction(f"only {number} of {len(CLAIMS)} claims")
+    outcomes = {check: outcome for status in known for check, outcome in status.checks}
+    unknown = sum(outcome in (Outcome.NOT_RUN, Outcome.STALE) for outcome in outcomes.values())
+    yield from left_out(unknown, len(outcomes), "checks have no current result", Gap.SKIPPED, accepted)
 
 
 def status_of(known: Sequence[ClaimStatus]) -> ExitStatus:
@@ -151,52 +168,77 @@ def status_of(known: Sequence[ClaimStatus]) -> ExitStatus:
     return ExitStatus.UNDECIDED if any(status.outcome is not Outcome.PASSED for status in known) else ExitStatus.AGREE
 
 
-def _print_all(known: Sequence[ClaimStatus]) -> None:
-    screen = Screen()
-    section = ""
-    for status in known:
-        claim = CLAIMS[status.claim]
-        if claim.section != section:
-            section = claim.section
-            screen.line(section, "bold")
-        screen.line(f"  {status.claim}  {textwrap.shorten(claim.promise, WIDTH - 7)}")
-        for line in status.lines():
-            screen.line(f"       {line}", STYLES[status.outcome] if status.is_checked else "bold yellow")
-        if gap := GAPS.get(status.claim):
-            screen.line(f"       one part is {gap.status}")
-    not_passed: dict[Outcome, dict[str, None]] = {Outcome.FAILED: {}, Outcome.STALE: {}, Outcome.NOT_RUN: {}}
-    for check, outcome in (one for claim_status in known for one in claim_status.checks if one[1] in not_passed):
-        not_passed[outcome]["tests" if check.means is Means.TEST else check.by] = None
-    counts = Counter(claim_status.outcome.value if claim_status.is_checked else "not checked" for claim_status in known)
-    screen.line()
-    screen.line(f"{len(known)} claims: {', '.join(f'{count} {what}' for what, count in counts.most_common())}", "bold")
-    for outcome, its in not_passed.items():
-        if its:
-            screen.line(f"{outcome.value}: {', '.join(its)}", STYLES[outcome])
-    screen.line(f"Show the checks of one claim with: {pasted('claims', known[0].claim)}")
+def _tally(known: Iterable[ClaimStatus]) -> str:
+    counts = Counter(LABELS[status.outcome] if status.is_checked else "not checked" for status in known)
+    return ", ".join(f"{count} {label}" for label, count in counts.most_common())
+
+
+def _verdict(known: Sequence[ClaimStatus], status: ExitStatus, restrictions: Sequence[Restriction]) -> str:
+    tally = f"{counted(len(known), 'claim')}, {_tally(known)}"
+    if status_of(known) is not ExitStatus.AGREE:  # accepting a restriction would not change it
+        return f"{VERDICTS[status]}: {tally}"
+    return "; ".join([f"{VERDICTS[status]}: {tally}", *map(str, restrictions)])
+
+
+def _by_section(known: Sequence[ClaimStatus]) -> Iterator[tuple[str, list[ClaimStatus]]]:
+    for section, statuses in groupby(known, key=lambda status: CLAIMS[status.claim].section):
+        yield section, [*statuses]
+
+
+def _print_sections(screen: Screen, known: Sequence[ClaimStatus]) -> None:
+    """Print one line for each section of the original."""
+    screen.line("The claims of the 2015 original, and the stored results of their checks:", "bold")
+    width = max(len(claim.section) for claim in CLAIMS.values())
+    for section, statuses in _by_section(known):
+        style = STYLES[_worst(status.outcome for status in statuses)]
+        screen.line(f"  {statuses[0].claim} to {statuses[-1].claim}  {section:{width}}  {_tally(statuses)}", style)
+    violated = sum(bool(status.findings) for status in known)
+    partial = sum(status.claim in GAPS for status in known)
+    screen.line(f"The original violates {violated} of them, so the checks apply to the repaired code.")
+    screen.line(f"Of {partial} claims, one part is only modelled, undefined or different.")
+    screen.line(f"--verbose shows each claim. Show the checks of one with: {pasted('claims', known[0].claim)}")
+
+
+def _print_each(screen: Screen, known: Sequence[ClaimStatus]) -> None:
+    for section, statuses in _by_section(known):
+        screen.line(section, "bold")
+        for status in statuses:
+            promise = f"  {status.claim}  {CLAIMS[status.claim].promise}"
+            for line in textwrap.wrap(promise, WIDTH, subsequent_indent=" " * 7):
+                screen.line(line)
+            for line in status.lines():
+                screen.line(f"       {line}", STYLES[status.outcome] if status.is_checked else "bold yellow")
+            if gap := GAPS.get(status.claim):
+                screen.line(f"       one part is {gap.status}")
     _print_step_summaries(screen, known)
-    _print_commands(screen, known)
 
 
-def _print_commands(screen: Screen, known: Sequence[ClaimStatus]) -> None:
-    """Print the commands that run the checks that have not passed on the current sources."""
-    pending = [check for status in known for check, outcome in status.checks if outcome is not Outcome.PASSED]
-    if steps := dict.fromkeys(check.by for check in pending if check.means is not Means.TEST):
+def _print_open_checks(screen: Screen, known: Sequence[ClaimStatus]) -> None:
+    """Name the checks that have not passed on the current sources, and the commands that run them."""
+    pending = [one for status in known for one in status.checks if one[1] is not Outcome.PASSED]
+    for outcome, style in STYLES.items():
+        runners = ("tests" if check.means is Means.TEST else check.by for check, its in pending if its is outcome)
+        if names := dict.fromkeys(runners):
+            screen.line(f"{outcome.value}: {', '.join(names)}", style)
+    if failed := [status.claim for status in known if status.outcome is Outcome.FAILED or not status.is_checked]:
+        screen.line(f"Claims with a failed check or with none: {', '.join(failed)}", STYLES[Outcome.FAILED])
+    if steps := dict.fromkeys(check.by for check, _ in pending if check.means is not Means.TEST):
         screen.line(f"Run the steps with: {pasted('verify', *steps)}")
-    if any(check.means is Means.TEST for check in pending):
+    if any(check.means is Means.TEST for check, _ in pending):
         screen.line("Run the tests in a checkout with: make test test-slow")
 
 
 def _print_step_summaries(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     """Print the summaries of the steps whose results are current."""
-    screen.line()
-    for step, summary in {step: summary for status in known for step, summary in status.said.items()}.items():
+    summaries = {step: summary for status in known for step, summary in status.said.items()}
+    if summaries:
+        screen.line()
+    for step, summary in summaries.items():
         for line in textwrap.wrap(f"{step}: {summary}", WIDTH, subsequent_indent="  "):
             screen.line(line)
 
 
-def _print_one(status: ClaimStatus, claim: Claim) -> None:
-    screen = Screen()
+def _print_one(screen: Screen, status: ClaimStatus, claim: Claim) -> None:
     where = f"lines {claim.lines}" if claim.lines else "derived"
     for line in textwrap.wrap(f"{status.claim} ({where}): {claim.promise}", WIDTH, subsequent_indent="  "):
         screen.line(line, "bold")
@@ -218,7 +260,6 @@ def _print_one(status: ClaimStatus, claim: Claim) -> None:
             for line in textwrap.wrap(text, WIDTH, initial_indent="  ", subsequent_indent="    "):
                 screen.line(line)
     _print_step_summaries(screen, [status])
-    _print_commands(screen, [status])
 
 
 def _as_json(status: ClaimStatus) -> dict[str, Any]:

@@ -1,16 +1,20 @@
 """The text output of ``hammer2-cluster explore``.
 
-It shows the size of the search, how often each action was taken, a verdict for each invariant, and the counterexamples.
+It shows the size of the search, the result of each invariant, and a counterexample. On request it adds the others, and
+how often each action was taken.
 An invariant "holds" only after a complete search. An action or witness that is never reached is reported too, because
 the invariants may then hold vacuously. ``Stuck`` is a violation of liveness.
 """
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from hammer2_oracle.terminal.restrictions import Restriction
+from hammer2_oracle.terminal.words import counted
 from hammer2_spec.transition_system import Model, for_display, stable_name
 
 if TYPE_CHECKING:
@@ -22,6 +26,7 @@ if TYPE_CHECKING:
 
 WIDE = 1000
 """The line width in a pipe, chosen so that no line wraps."""
+WITNESS = "A witness is a situation that the model must reach, so that no invariant holds vacuously."
 Name = TypeVar("Name")
 Way = TypeVar("Way")
 
@@ -39,7 +44,12 @@ def listing() -> None:
 
 
 def printed(
-    found: "Found", broken: Mapping[str, "Trace"], result: Mapping[str, Any], stuck: "Sequence[Stuck] | None"
+    found: "Found",
+    broken: Mapping[str, "Trace"],
+    result: Mapping[str, Any],
+    stuck: "Sequence[Stuck] | None",
+    *,
+    verbose: bool = False,
 ) -> None:
     """Print the results of a search.
 
@@ -48,6 +58,7 @@ def printed(
         broken: the shortest counterexample of each violated invariant.
         result: the JSON form of the results.
         stuck: the liveness violations, or None if liveness was not checked.
+        verbose: whether to print the counts of actions, the witnesses and every counterexample.
     """
     from rich.console import Console
 
@@ -57,23 +68,44 @@ def printed(
     console.print(f"{found.model.name}: {', '.join(parameters(found.model))}")
     console.print(
         f"{found.states:,} states{' up to symmetry' if found.symmetry else ''}, {found.transitions:,} transitions, "
-        f"depth {found.depth}, hash {result['hash']}, {found.seconds:.1f} s"
+        f"depth {found.depth}, {found.seconds:.1f} s"
     )
-    if found.outside:
-        console.print(f"{found.outside:,} successors beyond the bounds were left out")
-    _counts(console, found, result)
-    _verdicts(console, found, broken, stuck)
-    for names, trace in together(broken.items()):
-        _print_violation(console, found, names, trace)
-    for what, way in together((failure.what, (failure.trace, failure.cycle)) for failure in stuck or ()):
-        _print_stuck(console, found, what, *way)
+    if verbose:
+        _counts(console, found, result)
+    _verdicts(console, found, broken, stuck, verbose=verbose)
+    ways = together((failure.what, (failure.trace, failure.cycle)) for failure in stuck or ())
+    counterexamples = [
+        *(partial(_print_violation, console, found, names, trace) for names, trace in together(broken.items())),
+        *(partial(_print_stuck, console, found, what, *way) for what, way in ways),
+    ]
+    for print_counterexample in counterexamples if verbose else counterexamples[:1]:
+        print_counterexample()
+    if not verbose and counterexamples[1:]:
+        console.print(f"--verbose shows all {len(counterexamples)} counterexamples")
     for name in result["never"]:
         console.print(f"NEVER: {for_display(name)}")
     if result["never"]:
-        console.print("an action or witness was never reached: the bounds are too small, or the model is wrong")
-    if found.stopped:
+        console.print(WITNESS)
+
+
+def verdict(found: "Found", result: Mapping[str, Any], restrictions: Sequence[Restriction]) -> str:
+    """Return the line that sums up a search. A pass names its bounds."""
+    from hammer2_proofs.store.protocol.models import parameters
+
+    invariants = counted(len(_invariants(found)), "invariant")
+    if result["violations"]:
+        return f"failed: {invariants}, {len(result['violations'])} violated"
+    if result["progress"]:
+        return "failed: the goal may never be reached, even after faults stop"
+    if result["never"]:
+        return "failed: an action or witness was never reached: the bounds are too small, or the model is wrong"
+    if not found.complete:
         covered = f"all states within {found.depth} steps are found, the last {found.frontier:,} of them not checked"
-        console.print(f"{'stopped' if broken else 'undecided'}: {found.stopped}; {covered}")
+        return f"undecided: {found.stopped}; {covered}"
+    if not result["complete"]:
+        return f"undecided: {result['stopped']}"
+    passed = f"passed: {invariants}, none violated; checked only for {', '.join(parameters(found.model))}"
+    return "; ".join([passed, *map(str, restrictions)])
 
 
 def together(ways: Iterable[tuple[Name, Way]]) -> Iterator[tuple[list[Name], Way]]:
@@ -91,10 +123,12 @@ def together(ways: Iterable[tuple[Name, Way]]) -> Iterator[tuple[list[Name], Way
 def _counts(console: "Console", found: "Found", result: Mapping[str, Any]) -> None:
     from rich.table import Table
 
+    console.print(f"hash of the states: {result['hash']}")
     table = Table("action", "taken", box=None)
     for name, count in found.actions.items():
         table.add_row(name, f"{count:,}")
     console.print(table)
+    console.print(WITNESS)
     witnesses = Table("witness", "reached after", box=None)
     unreached = "never" if found.complete else "not so far"
     for name, steps in result["witnesses"].items():
@@ -103,19 +137,21 @@ def _counts(console: "Console", found: "Found", result: Mapping[str, Any]) -> No
 
 
 def _verdicts(
-    console: "Console", found: "Found", broken: Mapping[str, "Trace"], stuck: "Sequence[Stuck] | None"
+    console: "Console", found: "Found", broken: Mapping[str, "Trace"], stuck: "Sequence[Stuck] | None", *, verbose: bool
 ) -> None:
     for invariant in _invariants(found):
         name = stable_name(invariant)
-        console.print(f"{'BROKEN' if name in broken else 'holds' if found.complete else 'so far'}: {for_display(name)}")
+        if name in broken:
+            console.print(f"BROKEN: {for_display(name)}")
+        elif verbose or not (broken or stuck):
+            console.print(f"{'holds' if found.complete else 'so far'}: {for_display(name)}")
     for failure in stuck or ():
         console.print(f"NO PROGRESS: {for_display(failure.what)} ({failure.states:,} states)")
     if stuck == [] and found.complete and not broken and found.model.goal is not None:
         console.print(f"holds: once faults stop, this is reachable: {for_display(stable_name(found.model.goal))}")
         console.print("holds: there is no deadlock before it")
-        console.print(
-            "not checked, with --symmetry: fair cycles" if found.symmetry else "holds: no fair cycle avoids it"
-        )
+        if not found.symmetry:
+            console.print("holds: no fair cycle avoids it")
 
 
 def _invariants(found: "Found") -> list[Callable[..., bool]]:

@@ -6,20 +6,29 @@ properties that hold with and without repairs.
 """
 
 import json
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from itertools import groupby
-from typing import Any
+from typing import Any, Final
 
 import click
 
+from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.findings import advice, rendering
-from hammer2_oracle.findings.catalogue import KINDS, entries
-from hammer2_oracle.findings.entry import Entry, Kind
+from hammer2_oracle.findings.catalogue import KINDS, by_subject, entries, ranges_of
+from hammer2_oracle.findings.entry import LEVELS, Entry, Kind
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.transition_system import for_display
+
+LEGEND: Final = (
+    "A finding is a defect of HAMMER2's clustering. Upstream is DragonFly BSD of July 2020. The evidence is:",
+    "  model     a counterexample in our model",
+    "  userland  a run of the whole filesystem's real code",
+    "  kernel    a report of the Linux port",
+)
 
 
 def kinds_of(decision: Decision | Vote) -> Sequence[Kind]:
@@ -47,27 +56,65 @@ def _list_item(entry: Entry) -> str:
     return text
 
 
-def overview(decision: Decision | Vote, as_json: bool) -> ExitStatus:
-    """Print the id, title, repair and evidence of each finding."""
+def is_listed(decision: Decision | Vote, *, verbose: bool) -> bool:
+    """Return whether the overview has a line for each finding. Those of one function are few."""
+    return verbose or isinstance(decision, Vote)
+
+
+def overview(decision: Decision | Vote, as_json: bool, *, verbose: bool = False) -> ExitStatus:
+    """List or count the findings about each subject."""
     if as_json:
         parts = [kind.as_json(decision.name) for kind in KINDS if decision.name in kind.decisions]
         return _print_json({key: value for part in parts for key, value in part.items()})
     screen = Screen()
-    for index, kind in enumerate(kinds_of(decision)):
-        if index:
-            screen.line()
-        screen.line(f"Findings in {kind.subject}", "bold")
-        for heading, listed in groupby(kind.entries(), key=lambda entry: entry.heading):
+    groups = by_subject(*kinds_of(decision))
+    for line in LEGEND:
+        screen.line(line)
+    if is_listed(decision, verbose=verbose):
+        _print_list(screen, groups)
+    else:
+        _print_counts(screen, groups)
+    return ExitStatus.AGREE
+
+
+def _print_counts(screen: Screen, groups: Mapping[str, Sequence[Entry]]) -> None:
+    rows = [["ids", "findings in", "all", *LEVELS]]
+    for subject, listed in groups.items():
+        shown = Counter(level for entry in listed for level in entry.evidence().levels)
+        counts = [len(listed), *(shown[level] for level in LEVELS)]
+        rows.append([ranges_of(entry.number for entry in listed), subject, *map(str, counts)])
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    screen.line()
+    for row in rows:
+        screen.line("  ".join(map(str.ljust, row, widths)).rstrip(), "bold" if row is rows[0] else "")
+
+
+def _print_list(screen: Screen, groups: Mapping[str, Sequence[Entry]]) -> None:
+    screen.line("Brackets give the evidence, unless it is only the model. Parentheses name the repair in the model.")
+    for subject, listed in groups.items():
+        screen.line()
+        screen.line(f"Findings in {subject}", "bold")
+        for heading, below in groupby(listed, key=lambda entry: entry.heading):
             if heading:
                 screen.line(heading)
-            for entry in listed:
+            for entry in below:
                 screen.line(_list_item(entry))
+
+
+def conclusion(decision: Decision | Vote, *, verbose: bool) -> None:
+    """Print the lines that end an overview."""
+    screen = Screen()
+    selected = entries(*kinds_of(decision))
+    in_userland = sum(bool(entry.evidence().userland) for entry in selected.values())
+    number = f"{len(selected)} findings"
+    if isinstance(decision, Vote):
+        number = f"{len(selected)} of {len(entries())} findings (--decision {decision.name})"
     screen.line()
-    screen.line("Evidence: userland is the whole filesystem's real code, and kernel is a report of the Linux port.")
-    screen.line("A finding without brackets was shown in the model, and not tried on the whole filesystem.")
-    screen.line("`hammer2-cluster findings ID` shows a defect, its repair, and the evidence for both.")
+    if not is_listed(decision, verbose=verbose):
+        screen.line("--verbose lists each finding with its repair.")
+    screen.line(f"Show a defect, its repair and the evidence with: {pasted('findings', next(iter(selected)))}")
     screen.line(f"A single repair can do harm. For the sets that were tested as a whole, read {advice.PAGE}.")
-    return ExitStatus.AGREE
+    screen.line(f"{number}; {in_userland} of them showed on the whole filesystem in userland.", "bold")
 
 
 def matrices(decision: Decision | Vote, number: str | None) -> None:

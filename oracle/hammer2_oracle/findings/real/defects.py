@@ -20,6 +20,8 @@ class Defect(NamedTuple):
     repaired: str
     """The measured effect of its changes."""
     caveat: str = ""
+    linux_port: str = ""
+    """The report of the Linux port, which runs the code in a real kernel."""
 
 
 INDEPENDENT_OF_STAND_INS: Final = "By a reading of the kernel's source, only its rate depends on the stand-ins."
@@ -62,6 +64,11 @@ DEFECTS: Final = {
         repaired="With `keep_type` added, it happened in {became_master_after}. The slave set has `thread_only` "
         "instead, which keeps that request from a slave.",
         caveat=INDEPENDENT_OF_STAND_INS,
+        linux_port="It [found this independently](https://github.com/jdmanring/linux_hammer2/blob/"
+        "f7feae0e53a1e81e4634566dd4ec2e884eb8c379/doc/upstream/README-provenance.md) on 2026-10-18: the next mount "
+        "counted two masters without a quorum, and every read gave EIO. It read the same assignment at DragonFly's "
+        "head, but did not run it there. Its staged patch is close to `keep_type`: it also keeps `pfs_clid`, but not "
+        "`name_key` and `name_len`.",
     ),
     "R05": Defect(
         "A late node misses writes, and still gets their tid",

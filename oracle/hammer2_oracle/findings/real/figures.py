@@ -100,6 +100,7 @@ FIGURES: Final = {
     "torn_after": Figure(_CUT, SLAVE_SET, _TORN),
     # Two masters.
     "two_read_upstream": Figure(_TWO_READ, UPSTREAM),
+    "two_read_short": Figure(_TWO_READ, UPSTREAM, ("short listing",)),
     "two_read_vote": Figure(_TWO_READ, VOTE),
     "two_write_upstream": Figure(_TWO_WRITE, UPSTREAM),
     "two_write_vote": Figure(_TWO_WRITE, VOTE),

@@ -106,7 +106,10 @@ def _used_attributes(where: Path, *owners: str) -> set[str]:
     """Return the attributes of ``owners`` that modules under a path use. An unused invariant checks nothing."""
     found = set()
     for path in where.rglob("*.py"):
-        for node in ast.walk(ast.parse(path.read_text())):
+        text = path.read_text(encoding="utf-8")
+        if not any(f"{owner}." in text for owner in owners):
+            continue
+        for node in ast.walk(ast.parse(text)):
             match node:
                 case ast.Attribute(ast.Name(owner) | ast.Attribute(attr=owner), name) if owner in owners:
                     found.add(name)
@@ -260,7 +263,7 @@ def _claims_at_cited_lines(docstring: str) -> tuple[str, ...]:
 
 def digest() -> str:
     """Hash all sources, since a test may depend on any of them."""
-    return evidence.digest(evidence.every_source())
+    return evidence.sources_of(("python", "-m", "pytest"))
 
 
 def keep(record: Path, outcomes: Mapping[str, str], sources: str) -> None:

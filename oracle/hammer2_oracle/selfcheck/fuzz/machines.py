@@ -1,4 +1,4 @@
-"""Run a packaged state machine for a limited time, shrink its failure, and replay a kept one.
+"""Run a packaged state machine for a time or a number of runs, shrink its failure, and replay a kept one.
 
 Hypothesis stops after a number of examples, not after a time, so the factory of the machines raises ``_TurnOver`` when
 the time is up. A failure is first found without shrinking, and the same seed is then run again to shrink it. A *blob*
@@ -42,7 +42,7 @@ OWN_PROGRAM: Final = "\n# "
 """The start of a note in which a machine gives a plainer program than that of Hypothesis."""
 SETTINGS: Final = settings(
     settings.get_profile("default"),
-    max_examples=10**9,  # the clock ends a turn
+    max_examples=10**9,  # _TurnOver ends a turn
     stateful_step_count=100,
     database=None,
     deadline=None,
@@ -95,10 +95,16 @@ class Turn:
     def generate(self, seconds: float) -> None:
         """Generate runs until one fails or the time is up."""
         deadline = time.monotonic() + seconds
+        self._generate(lambda: self.passed >= LEAST_RUNS and time.monotonic() >= deadline)
 
+    def generate_runs(self, runs: int) -> None:
+        """Generate runs until one fails or so many have passed. They depend on the seed alone."""
+        self._generate(lambda: self.passed >= runs)
+
+    def _generate(self, is_enough: Callable[[], bool]) -> None:
         def is_over(passed: int) -> bool:
             self.passed = passed
-            return passed >= LEAST_RUNS and time.monotonic() >= deadline
+            return is_enough()
 
         self._search(is_over, self.counts, Phase.generate)
 

@@ -78,6 +78,7 @@ def run(command: Sequence[str], campaign: Campaign, seconds: float) -> Ending:
                 if report.exists():
                     for suite in JUnitXml.fromfile(str(report)):
                         campaign.failed += suite.failures + suite.errors
+                        campaign.skipped += suite.skipped
                         campaign.passed += suite.tests - suite.skipped - suite.failures - suite.errors
     failing = _reproducing(lines) or [shlex.join(command)] * (in_time and process.returncode != 0)
     return Ending(process.returncode if in_time else None, failing, REPLAYED in lines)

@@ -7,7 +7,7 @@ replayed.
 
 from datetime import datetime
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import click
 import msgspec
@@ -34,7 +34,7 @@ class Campaign(msgspec.Struct):
     """For pytest; empty if the packaged machines ran."""
     began: datetime
     outcome: str = "passed"
-    """passed, failed, stopped (by a signal) or undecided (a replay or the first round did not finish)."""
+    """passed, failed, stopped (by a signal) or undecided (something did not finish, or most tests were skipped)."""
     rounds: int = 0
     """Complete rounds without a failure."""
     seconds: float = 0.0
@@ -50,6 +50,10 @@ class Campaign(msgspec.Struct):
     """Steps per machine."""
     counts: dict[str, int] = {}
     """The calls of the simulated store, those that had to succeed, and the rare situations."""
+    skipped: int = 0
+    """Tests that pytest skipped."""
+    restrictions: list[dict[str, Any]] = []
+    """What the campaign left out, as every command writes it."""
 
 
 def read_campaigns(kept: Path) -> list[Campaign]:

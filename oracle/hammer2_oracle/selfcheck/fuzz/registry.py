@@ -12,3 +12,5 @@ MACHINES: Final = {
 }
 WEIGHTS: Final = dict.fromkeys(MACHINES, 1) | {"interleavings": 4, "cluster": 12}
 """The shares of a round's time. The store has the most code, and the least of it is proved."""
+RUNS: Final = {"vote": 4, "sync": 8, "resolve": 30, "operations": 12, "interleavings": 15, "cluster": 5}
+"""The runs of a round that has no time limit. They divide its time roughly as the weights do."""

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
+from typing import Final
 
 import msgspec
 
@@ -22,41 +23,48 @@ from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import Result, Step
 from hammer2_proofs.support.dask_cluster import DaskCluster
 
+UNTIMED_ROUND_SECONDS: Final = 30
+"""The CPU time that a round without a time limit is expected to take, at most."""
 
-def _round(names: Sequence[str], seed: int, seconds: float) -> Step:
+
+def _round(names: Sequence[str], seed: int, seconds: float | None) -> Step:
     """Return a round as a command, because contracts must be switched on before the first import."""
     options = [
-        f"--minutes={max(seconds, 0.001) / 60}",
+        "--rounds=1" if seconds is None else f"--minutes={max(seconds, 0.001) / 60}",
         f"--kept={os.devnull}",
         *(f"--machine={name}" for name in names),
     ]
-    return Step("fuzz", (NAME, "fuzz", "--json", "--jobs=1", f"--seed={seed}", *options), 60 + int(seconds))
+    cpu_budget = 60 + int(UNTIMED_ROUND_SECONDS if seconds is None else seconds)
+    return Step("fuzz", (NAME, "fuzz", "--json", "--jobs=1", f"--seed={seed}", *options), cpu_budget)
 
 
 @contextmanager
-def beside(names: Sequence[str], seeds: range, campaign: Campaign, seconds: float) -> Iterator[None]:
-    """Run rounds on this machine during the block. They are stopped if the block fails or finds a failure."""
+def beside(names: Sequence[str], seeds: range, campaign: Campaign, seconds: float | None) -> Iterator[None]:
+    """Run rounds on this machine during the block. They are stopped if the block raises an exception."""
     stopper = Stopper()
-    has_ended = False
     with ThreadPoolExecutor(len(seeds) or 1) as pool:
         rounds = [pool.submit(process.run, _round(names, seed, seconds), stopper, lambda _: None) for seed in seeds]
         try:
             yield
-            if not campaign.failing:
-                wait(rounds)
-                has_ended = True
-        finally:
-            if not has_ended:
-                stopper.interrupt(0, None)
-    if has_ended:
-        for round_ in rounds:
-            _add(round_.result(), campaign)
+            wait(rounds)
+        except BaseException:
+            stopper.interrupt(0, None)
+            raise
+    for round_ in rounds:
+        _add(round_.result(), campaign)
 
 
-def run_rounds(cluster: DaskCluster, names: Sequence[str], seed: int, campaign: Campaign, seconds: float) -> None:
-    """Run the rounds and add them to the campaign, which is undecided if one of them is lost."""
+def run_rounds(
+    cluster: DaskCluster,
+    names: Sequence[str],
+    seed: int,
+    campaign: Campaign,
+    seconds: float | None,
+    count: int | None = None,
+) -> None:
+    """Run rounds, by default one per worker thread, and add them to the campaign. It is undecided if one is lost."""
     stopper = Stopper()
-    count = sum(cluster.threads.values())
+    count = count or sum(cluster.threads.values())
 
     def run(seed: int) -> Result:
         return run_on(cluster, _round(names, seed, seconds), stopper, lambda _: None)

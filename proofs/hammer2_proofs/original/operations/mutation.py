@@ -7,8 +7,8 @@ first, until one fails.
 
 import ast
 import resource
-from contextlib import suppress
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from typing import Final, NamedTuple, Protocol

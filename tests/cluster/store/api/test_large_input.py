@@ -6,6 +6,7 @@ import sys
 import pytest
 
 import hammer2_cluster as h2
+from tests.support.toolchain_kit import needs_a_memory_limit
 
 LOOKUPS = {
     "get": lambda cluster, name: cluster.get(name),
@@ -71,4 +72,5 @@ def test_a_size_is_an_integer(cluster, tmp_path, size):
 
 @pytest.mark.slow
 def test_what_does_not_fit_in_memory_is_refused():
+    needs_a_memory_limit()
     subprocess.run([sys.executable, "-c", WITH_LITTLE_MEMORY], check=True)

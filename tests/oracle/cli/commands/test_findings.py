@@ -49,11 +49,19 @@ def in_one_line(text: str) -> str:
     return " ".join(text.split())
 
 
+def test_the_overview_fits_a_screen_and_ends_with_the_number_of_findings() -> None:
+    lines = printed().splitlines()
+    assert len(lines) <= 24
+    assert lines[-1].startswith(f"{len(entries())} findings")
+    selected = printed("--decision", "check").splitlines()
+    assert selected[-1].startswith(f"{len(vote.FINDINGS)} of {len(entries())} findings (--decision check)")
+
+
 def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -> None:
-    lines = [line for line in printed().splitlines() if line[1:3].isdigit()]
+    lines = [line for line in printed("--verbose").splitlines() if line[1:3].isdigit()]
     assert [line[:3] for line in lines] == [
-        *of_sync.FINDINGS,
-        *(f"R{number:02}" for number in range(2, 11)),
+        *(number for number in of_sync.FINDINGS if number != "R01"),
+        *(f"R{number:02}" for number in range(1, 11)),
         *reach.REACHED,
         *reach.NOT_REACHED,
         *FINDINGS,

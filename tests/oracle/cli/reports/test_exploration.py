@@ -229,5 +229,21 @@ def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
 
 @pytest.mark.slow
 def test_a_search_that_stopped_early_does_not_call_a_witness_unreachable() -> None:
-    output = run_explore("protocol", "--semantics", "seed").output
+    output = run_explore("protocol", "--semantics", "seed", "--verbose").output
     assert re.search(r"all writes are acknowledged +not so far", output)
+
+
+@pytest.mark.slow
+def test_a_pass_fits_a_screen_and_ends_with_its_bounds() -> None:
+    lines = run_explore("protocol", "--writes", "1").stdout.splitlines()
+    assert len(lines) <= 24
+    assert lines[-1].startswith("passed: ")
+    assert lines[-1].endswith(lines[0].removeprefix("protocol: "))
+
+
+@pytest.mark.slow
+def test_a_check_that_symmetry_leaves_out_is_named_in_the_last_line_and_in_json() -> None:
+    options = ["protocol", "--writes=1", "--elections=15", "--losses=0", "--progress-property", "--symmetry"]
+    shown = run_explore(*options)
+    assert (shown.exit_code, shown.stdout.endswith("fair cycles were not checked (--symmetry)\n")) == (0, True)
+    assert json.loads(run_explore(*options, "--json").stdout)["restrictions"][-1]["option"] == "--symmetry"

@@ -19,6 +19,7 @@ from hammer2_oracle.selfcheck.claims import evidence, ledger
 from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.selfcheck.claims.marked_tests import marked_tests
+from hammer2_oracle.selfcheck.claims.sources import HOMES
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.store.protocol import verification
 from hammer2_proofs.store.schedules.judge import Judge
@@ -41,7 +42,7 @@ def run(*arguments: str) -> Result:
 def no_stored_results(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(evidence, "LAST", tmp_path / "last")
     monkeypatch.setattr(evidence, "KEPT", tmp_path / "kept")
-    monkeypatch.setattr(evidence, "sources_of", lambda _: "these")
+    monkeypatch.setattr(evidence, "sources_of_each", lambda commands: ["these"] * len(commands))
     monkeypatch.setattr(ledger, "TESTED", tmp_path / "tests.json")
     monkeypatch.setattr(ledger, "digest", lambda: "these")
 
@@ -187,7 +188,7 @@ def test_step_inputs_include_every_loaded_module_but_not_all_sources(command: tu
     module = command[2] if command[0] == "python" else f"hammer2_oracle.cli.commands.{command[1]}"
     program = f"import sys, {module}; print(*(getattr(it, '__file__', '') for it in sys.modules.values()), sep='\\n')"
     loaded = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True).stdout
-    homes = tuple(str(ledger.ROOT / home) for home in evidence.HOMES)
+    homes = tuple(str(ledger.ROOT / home) for home in HOMES)
     ours = {Path(name) for name in loaded.splitlines() if name.startswith(homes)}
     assert len(ours) > 5
     all_checks = evidence.files_of(command)
@@ -273,11 +274,40 @@ def test_step_results_and_summaries_are_shown_before_the_tests_have_run() -> Non
     shown = run("C96")
     assert shown.exit_code == Status.AGREE
     assert shown.stdout.splitlines()[1:3] == ["passed: protocol (explored to bounds)", "not run: 1 test"]
-    assert shown.stdout.splitlines()[-2] == "protocol: 5 states"
-    assert "schedules: 5 states" in run().stdout.splitlines()
+    assert "protocol: 5 states" in shown.stdout.splitlines()
+    assert "schedules: 5 states" in run("--verbose").stdout.splitlines()
     [test] = [check for check in all_checks()["C96"] if check.means is Means.TEST]
     store_test_results({f"{test.by}::{test.name}": "failed"})
     assert run("C96").exit_code == Status.DIFFER
+
+
+@pytest.mark.slow
+def test_a_pass_without_most_checks_is_undecided_until_that_is_accepted() -> None:
+    for step in {check.by for check in all_checks()["C97"] if check.means is not Means.TEST}:
+        store_step_result(step)
+    undecided = run("C97")
+    assert undecided.exit_code == Status.UNDECIDED
+    assert undecided.stdout.endswith("to accept that, use --accept skipped\n")
+    accepted = run("C97", "--accept=skipped")
+    assert accepted.exit_code == Status.AGREE
+    assert accepted.stdout.endswith("checks have no current result (--accept skipped)\n")
+    restrictions = json.loads(run("C97", "--accept=skipped", "--json").stdout)["restrictions"]
+    assert [restriction["option"] for restriction in restrictions] == [None, "--accept skipped"]
+    store_step_result("protocol", sources="others")
+    assert run("C97", "--accept=skipped").exit_code == Status.UNDECIDED
+
+
+@pytest.mark.slow
+def test_the_summary_fits_a_screen_and_the_full_list_cuts_no_claim() -> None:
+    store_step_result("properties", "failed")
+    summary = run().stdout.splitlines()
+    assert len(summary) <= 24
+    assert summary[-1].startswith(f"failed: {len(CLAIMS)} claims")
+    assert any("C36" in line for line in summary)
+    full = run("--verbose").stdout
+    assert full.splitlines()[-1] == summary[-1]
+    without_spaces = "".join(full.split())
+    assert [number for number, claim in CLAIMS.items() if "".join(claim.promise.split()) not in without_spaces] == []
 
 
 @pytest.mark.slow
@@ -370,7 +400,7 @@ def test_a_check_that_has_not_run_is_not_called_proved() -> None:
     shown = run("C36").stdout
     assert "not run: properties" in shown.splitlines()
     assert "proved" not in shown
-    assert shown.splitlines()[-1] == f"Run the steps with: {pasted('verify', 'properties')}"
+    assert shown.splitlines()[-2] == f"Run the steps with: {pasted('verify', 'properties')}"
 
 
 def test_the_status_lists_every_step_under_its_own_result() -> None:

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.claims import evidence, sources
 from tests.support.paths import ROOT
 
 SCHEDULES = ("python", "-m", "hammer2_proofs.store.schedules")
@@ -15,7 +15,7 @@ CONTROL = "impl/hammer2_cluster/store/replication/state/control.py"
 
 @pytest.fixture
 def copy(tmp_path, monkeypatch):
-    for name in evidence.HOMES:
+    for name in sources.HOMES:
         shutil.copytree(ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
     monkeypatch.setattr(evidence, "ROOT", tmp_path)
     return tmp_path
@@ -52,6 +52,17 @@ def test_a_logic_edit_invalidates_only_the_results_that_depend_on_it(copy):
     edit(copy / CONTROL, " == ", " != ")
     assert evidence.sources_of(SCHEDULES) != schedules
     assert evidence.sources_of(MATRIX) == matrix
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", [b"", b"[1]", b"\xff"])
+def test_hashes_are_cached_and_a_damaged_cache_is_ignored(copy, monkeypatch, damage):
+    expected = evidence.sources_of(MATRIX)
+    [cache] = (copy / "build").iterdir()
+    cache.write_bytes(damage)
+    assert evidence.sources_of(MATRIX) == expected
+    monkeypatch.delattr(sources.Sources, "logic_of")
+    assert evidence.sources_of(MATRIX) == expected
 
 
 def test_moving_a_module_invalidates_nothing(copy):

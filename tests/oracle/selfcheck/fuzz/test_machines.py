@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import shlex
 import signal
 import subprocess
@@ -16,7 +17,7 @@ from hypothesis.stateful import RuleBasedStateMachine, rule
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.selfcheck.fuzz import machines, record
-from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
 
 KEPT = Path(".hypothesis/campaigns.jsonl")
 
@@ -46,6 +47,10 @@ class Counter(RuleBasedStateMachine):
         assert self.total <= 20 or self.fault not in ("teardown", "interrupt")
 
 
+class SoundCounter(Counter):
+    fault = ""
+
+
 @pytest.fixture(autouse=True)
 def counter(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -69,11 +74,72 @@ def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fa
     command = found.stdout.splitlines()[-1].removeprefix("Reproduce with: ")
     assert CliRunner().invoke(main, shlex.split(command)[1:]).exit_code == 1
     again = fuzz()
-    assert (again.exit_code, "round 1" in again.stdout, record.failing_before(KEPT)) == (1, False, [command])
+    assert (again.exit_code, "round 1" in again.stdout, record.failing_before(KEPT)) == (1, True, [command])
     monkeypatch.setattr(Counter, "fault", "")
     assert CliRunner().invoke(main, shlex.split(command)[1:]).exit_code == 0
     fixed = fuzz()
     assert (fixed.exit_code, f"fixed: {command}" in fixed.stdout, record.failing_before(KEPT)) == (0, True, [])
+
+
+def campaign_of(*options):
+    return json.loads(CliRunner().invoke(main, ["fuzz", "--jobs=1", "--seed=1", "--json", *options]).stdout)
+
+
+@pytest.mark.slow
+def test_a_kept_failure_is_reported_and_the_other_machines_run(monkeypatch):
+    monkeypatch.setitem(MACHINES, "vote", f"{__name__}:SoundCounter")
+    [command] = campaign_of("--machine=resolve", "--rounds=1")["failing"]
+    later = campaign_of("--machine=vote", "--rounds=2")
+    assert (later["status"], later["failing"], later["runs"]) == (1, [command], {"vote": 2 * RUNS["vote"]})
+
+
+@pytest.mark.slow
+def test_a_machine_that_fails_drops_out_and_the_others_use_the_time(monkeypatch):
+    monkeypatch.setitem(MACHINES, "vote", f"{__name__}:SoundCounter")
+    turns = []
+
+    def generate(turn, _seconds):
+        turns.append((turn.name, turn.seed))
+        turn.generate_runs(RUNS[turn.name])
+
+    monkeypatch.setattr(machines.Turn, "generate", generate)
+    monkeypatch.setattr("time.monotonic", lambda: 15 * len(turns) + next(ticks))
+    ticks = itertools.count(step=1e-9)
+    assert campaign_of("--machine=resolve", "--machine=vote", "--minutes=1")["status"] == 1
+    assert turns == [("resolve", 1), ("vote", 1), ("vote", 2), ("vote", 3)]
+
+
+def test_a_choice_of_machines_is_named_in_the_last_line_and_in_json(monkeypatch):
+    monkeypatch.setattr(Counter, "fault", "")
+    assert fuzz().stdout.endswith(f"only 1 of {len(MACHINES)} machines (--machine resolve)\n")
+    [restriction] = record.read_campaigns(KEPT)[0].restrictions
+    assert restriction["option"] == "--machine resolve"
+
+
+def test_the_default_number_of_jobs_follows_the_cpu_affinity(monkeypatch):
+    monkeypatch.setattr(Counter, "fault", "")
+    monkeypatch.setattr(os, "cpu_count", lambda: 3)
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {2}, raising=False)
+    done = CliRunner().invoke(main, ["fuzz", "--machine=resolve", "--minutes=1e-9", "--json"])
+    assert json.loads(done.stdout)["rounds"] == 1
+
+
+@pytest.mark.parametrize("other", ["--minutes=1", "tests"])
+def test_rounds_exclude_a_time_limit_and_tests(other):
+    assert CliRunner().invoke(main, ["fuzz", "--rounds=1", other]).exit_code == 2
+
+
+@pytest.mark.slow
+def test_counted_rounds_are_the_same_with_any_number_of_jobs():
+    def counts(jobs):
+        options = ["--rounds=3", "--seed=1", f"--jobs={jobs}", "--machine=operations", "--machine=resolve", "--json"]
+        command = [sys.executable, "-m", "hammer2_oracle", "fuzz", *options]
+        report = json.loads(subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": str(jobs)}))
+        return report["rounds"], report["runs"], report["steps"]
+
+    alone = counts(1)
+    assert alone[:2] == (3, {name: 3 * RUNS[name] for name in ("operations", "resolve")})
+    assert counts(2) == alone
 
 
 @pytest.mark.parametrize("fault", ["interrupt", "swallowed signal"])

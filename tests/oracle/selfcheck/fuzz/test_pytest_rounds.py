@@ -323,6 +323,7 @@ def test_rounds_follow_each_other_until_the_time_is_up(statuses: Endings, capsys
         "round 2, seed 8",
         "round 3, seed 9",
         "fuzz: tests passed: 30, whole rounds: 2, seeds from 7",
+        "passed with restrictions: only the selected tests (tests)",
     ]
 
 
@@ -330,6 +331,20 @@ def test_a_campaign_without_a_whole_round_is_undecided(statuses: Endings, capsys
     statuses += [None]
     assert campaigns.fuzz(0.1, campaign()) == 3
     assert capsys.readouterr().out.splitlines()[-1] == "fuzz: undecided; tests passed: 10, whole rounds: 0"
+
+
+@pytest.mark.parametrize(("skipped", "accepted", "status"), [(10, (), 0), (11, (), 3), (11, ["skipped"], 0)])
+def test_a_campaign_that_skips_most_tests_is_undecided_until_that_is_accepted(
+    statuses, capsys, skipped, accepted, status
+):
+    statuses += [0]
+    skipping = campaign()
+    skipping.skipped = skipped
+    assert campaigns.fuzz(0.1, skipping, accepted=accepted) == status
+    assert skipping.outcome == ("undecided" if status else "passed")
+    last = capsys.readouterr().out.splitlines()[-1]
+    assert f"{skipped} of {skipped + 10} tests were skipped" in last
+    assert ("--accept skipped" in last) == (skipped > 10)
 
 
 def test_replays_and_rounds_get_only_the_remaining_time(monkeypatch: pytest.MonkeyPatch) -> None:

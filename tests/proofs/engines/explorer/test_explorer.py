@@ -26,6 +26,7 @@ from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import Found, Progress, search
 from hammer2_proofs.store.protocol.models import build
 from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced
+from tests.support.toolchain_kit import needs_a_memory_limit
 
 SIX_STEPS = ["Lock", "Begin", "ModifyNode(0)", "Commit", "Unlock", "Disconnect(0)"]
 
@@ -573,6 +574,7 @@ def test_out_of_memory_reports_the_covered_depth() -> None:
 
 @pytest.mark.slow
 def test_unallocatable_memory_limit_is_a_usage_error() -> None:
+    needs_a_memory_limit()
     program = """
 import resource
 resource.setrlimit(resource.RLIMIT_AS, (2**31, 2**31))

@@ -6,6 +6,7 @@ import lzma
 import os
 from functools import cache
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -111,6 +112,13 @@ def test_only_a_failed_case_kills(case, outcome, monkeypatch):
     monkeypatch.setattr("hammer2_proofs.original.operations.mutation.CASE_SECONDS", 0.1)
     wrong = mutant("`cluster.refs += 1` became `cluster.refs -= 1`")
     assert run_mutant(SimpleNamespace(wrong_in=case), wrong, [0]).outcome is outcome
+
+
+@pytest.mark.slow
+def test_a_refused_memory_limit_is_no_crash(monkeypatch):
+    monkeypatch.setattr("resource.setrlimit", Mock(side_effect=ValueError("current limit exceeds maximum limit")))
+    wrong = mutant("`cluster.refs += 1` became `cluster.refs -= 1`")
+    assert run_mutant(SimpleNamespace(wrong_in=lambda _: None), wrong, [0]).outcome is Outcome.SURVIVED
 
 
 @pytest.mark.parametrize("misused", MISUSES, ids=lambda misused: str(misused.sentence))

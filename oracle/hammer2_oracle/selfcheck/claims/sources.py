@@ -1,0 +1,175 @@
+"""Find the inputs of a command among the source files, and hash them.
+
+The inputs are the modules that the command imports and the data files that they name or include. The build hook runs
+this module, so it needs only the standard library.
+"""
+
+import json
+import os
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from hashlib import sha256
+from itertools import groupby
+from pathlib import Path
+from typing import Final
+
+from hammer2_proofs.support import paths
+from hammer2_proofs.support.source_hash import Syntax, module_name, source_hash, syntax_of
+from hammer2_spec._compat import present_name
+
+HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
+"""Import roots of a checkout."""
+FOLDERS: Final = paths.PACKAGES if paths.INSTALLED else (*HOMES, "tests", "data")
+RESULTS: Final = paths.DATA / "evidence"
+BUILT_HASHES: Final = paths.DATA / "source_hashes.json"
+"""In a wheel: the hashes that the commands of the stored results had in the checkout that it was built from."""
+BUILT: Final = (BUILT_HASHES.name, "marked_tests.json")
+"""The files that the build hook adds."""
+DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
+"""Functions that load modules which no import statement names."""
+RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli")
+"""These load only aliases and the named command, which are both followed anyway."""
+FACADE = "hammer2_cluster"
+API = ("hammer2_cluster.store.api.", "hammer2_cluster.reference")
+"""The package loads its API on first use, so only modules that import names from the package depend on the API."""
+INCLUDE: Final = re.compile(r'#\s*include\s*["<](?:[^">]*/)?([^">]+)')
+THEN: Final = "&&"
+"""Separates the parts of a step's command. As in a shell, a part runs only if those before it have passed."""
+
+
+def parts_of(command: Sequence[str]) -> list[tuple[str, ...]]:
+    """Return the parts of a command."""
+    return [tuple(words) for is_separator, words in groupby(command, THEN.__eq__) if not is_separator]
+
+
+def digest(files: Iterable[Path]) -> str:
+    """Hash files, except the alias tables, which hold nothing but locations."""
+    return source_hash((file for file in files if file.name != "_aliases.py"), with_places=True)
+
+
+def text_hash(files: Mapping[str, Path]) -> str:
+    """Hash the exact bytes of files, and the names that they are given."""
+    hashes = sorted((name, sha256(path.read_bytes()).hexdigest()) for name, path in files.items())
+    return sha256(repr(hashes).encode()).hexdigest()
+
+
+class Sources:
+    """The files that a test or a step can depend on, as they are listed at one moment."""
+
+    def __init__(self, root: Path) -> None:
+        self.by_name: Final = {name: root / name for folder in FOLDERS for name in _names_below(root, folder)}
+        """The files by their paths relative to the root."""
+        self.files: Final = [*self.by_name.values()]
+        self._digests: dict[tuple[Path, ...], str] = {}
+
+    def logic_of(self, command: Sequence[str]) -> str:
+        """Hash the logic of the inputs of a command."""
+        inputs = tuple(self.inputs_of(command))
+        if inputs not in self._digests:
+            self._digests[inputs] = digest(inputs)
+        return self._digests[inputs]
+
+    def inputs_of(self, command: Sequence[str]) -> list[Path]:
+        """Return the inputs of a command, or all files if they cannot be determined."""
+        inputs = {file for part in parts_of(command) for file in self._inputs_of_part(part)}
+        return [file for file in self.files if file in inputs]
+
+    @cached_property
+    def _modules(self) -> dict[str, Path]:
+        files = (path for name, path in self.by_name.items() if name.endswith(".py") and not name.startswith("tests/"))
+        return {module_name(path): path for path in files}
+
+    @cached_property
+    def _data(self) -> list[Path]:
+        return [file for file in self.files if file.suffix != ".py"]
+
+    def _inputs_of_part(self, command: Sequence[str]) -> list[Path]:
+        match command:
+            case _ if any(word.startswith("tests/") for word in command):
+                return self.files
+            case ("hammer2-cluster", name, *_):
+                first = f"hammer2_oracle.cli.commands.{name}"
+            case ("python", "-m", name, *_):
+                first = name
+            case ("python", script, *_):
+                first = Path(script).stem
+            case _:
+                return self.files
+        imported = _imported_from(first, self._modules)
+        if not imported:
+            return self.files
+        strings = set(command).union(*(syntax.strings for syntax in imported.values()))
+        named = {text.rpartition("/")[2] for text in strings}
+        while more := _included_by(path for path in self._data if path.name in named) - named:
+            named |= more
+        return [*imported, *(file for file in self._data if file.name in named)]
+
+
+def _names_below(root: Path, folder: str) -> Iterator[str]:
+    """Yield the paths of a folder's source files, relative to the root."""
+    for directory, subdirectories, files in os.walk(root / folder):
+        subdirectories[:] = sorted({*subdirectories} - {"__pycache__", RESULTS.name})
+        prefix = Path(directory).relative_to(root)
+        for name in sorted(files):
+            is_ignored = name.startswith(".") or name.endswith((".md", ".pyi")) or name in BUILT
+            if not is_ignored and Path(directory, name).is_file():
+                yield f"{prefix}/{name}"
+
+
+def _included_by(files: Iterable[Path]) -> set[str]:
+    """Return the names of the headers that the C files among these include."""
+    texts = (path.read_text(encoding="utf-8", errors="replace") for path in files if path.suffix in (".c", ".h"))
+    return {name for text in texts for name in INCLUDE.findall(text)}
+
+
+def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax] | None:
+    """Return the modules that a module can load, or None if it can load any."""
+    found: dict[Path, Syntax] = {}
+    seen: set[str] = set()
+    waiting = {first, f"{first}.__main__"}
+    while waiting := waiting - seen:
+        name = waiting.pop()
+        seen.add(name)
+        if name == "pytest":
+            return None
+        waiting |= {name.rpartition(".")[0], present_name(name)}
+        if name not in modules:
+            continue
+        syntax = found[modules[name]] = syntax_of(modules[name].read_bytes())
+        imported = {dotted for dotted, _ in syntax.imports}
+        if name == FACADE:
+            waiting |= {name for name in imported if not name.startswith(API)}
+            continue
+        if any(name == FACADE or (name.rpartition(".")[0] == FACADE and name not in modules) for name in imported):
+            imported |= {name for name in modules if name.startswith(API)}
+        waiting |= imported
+        if syntax.names & DYNAMIC and name not in RESOLVED:
+            prefixes = tuple(text.partition(":")[0] for text in syntax.strings if text.startswith("hammer2_"))
+            loadable = {name for name in modules if name.startswith(prefixes)}
+            if not loadable:
+                return None
+            waiting |= loadable
+    return found
+
+
+def hashes_for_wheel() -> dict[str, dict[str, str]]:
+    """Return the contents of BUILT_HASHES: under the text of the wheel's files, the logic of each stored command.
+
+    A wheel has no tests or tools, so it could not compute the hash of a step that depends on them.
+    """
+    sources = Sources(paths.ROOT)
+    packaged = {}
+    for name, path in sources.by_name.items():
+        folder, _, below = name.partition("/")
+        if folder == "data":
+            packaged[f"hammer2_proofs/{name}"] = path
+        elif below.startswith(paths.PACKAGES):
+            packaged[below] = path
+    commands = [json.loads(path.read_bytes())["command"] for path in sorted(RESULTS.glob("*.json"))]
+    return {text_hash(packaged): {shlex.join(command): sources.logic_of(command) for command in commands}}
+
+
+if __name__ == "__main__":
+    print(json.dumps(hashes_for_wheel()))
