@@ -3,7 +3,6 @@
 import struct
 from pathlib import Path
 
-import lz4.block
 from xxhash import xxh64_intdigest
 
 from hammer2_oracle.image.layout import HEADER_SUMS, MAGIC, XXHASH_SEED, BlockType, crc32c, name_hash
@@ -13,6 +12,12 @@ FILES_PER_DIRECTORY = 1000
 
 Ref = tuple[int, bytes]
 """A key and its blockref."""
+
+
+def _compressed(content: bytes) -> bytes:
+    import lz4.block  # noqa: PLC0415 - not installed on every system
+
+    return bytes(lz4.block.compress(content, store_size=False))
 
 
 def write_volume(path: Path, files: int, snapshots: int = 0) -> None:
@@ -63,7 +68,7 @@ def write_volume(path: Path, files: int, snapshots: int = 0) -> None:
             for number in range(first, min(first + FILES_PER_DIRECTORY, files)):
                 inum = 1025 + directory + number
                 content = b"%d\n" % number * (300 if number % 2 else 1)
-                packed = lz4.block.compress(content, store_size=False)
+                packed = _compressed(content)
                 stored = struct.pack("<I", len(packed)) + packed
                 body = block(BlockType.DATA, 0, 16, stored, 2)[1] if number % 2 else content
                 top.append(inode(inum, inum, body, len(content)))

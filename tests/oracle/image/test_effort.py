@@ -7,6 +7,8 @@ from hammer2_oracle.image import Image, fsck
 from hammer2_oracle.image.layout import name_hash
 from tests.support.image_kit import Disk, Sample
 
+pytest.importorskip("lz4")
+
 
 def reads(path, action):
     sizes = []

@@ -116,7 +116,8 @@ def _run_tests(campaign: Campaign, left: Callable[[], float]) -> None:
         print(f"round {number + 1}, seed {campaign.seed + number}", flush=True)
         pytest_rounds.run_round(campaign.seed + number, campaign, left())
         if not left() or campaign.failing[known:]:
-            return
+            break
+    campaign.failing = pytest_rounds.one_for_each_test(campaign.failing)
 
 
 def _run_for_a_time(

@@ -99,6 +99,14 @@ def _reproducing(lines: Sequence[str]) -> list[str]:
     return list(dict.fromkeys(line.removeprefix(REPRODUCE) for line in lines if line.startswith(REPRODUCE)))
 
 
+def one_for_each_test(commands: Sequence[str]) -> list[str]:
+    """Keep the first of the commands that differ only in their seed. A saved example fails again with every seed."""
+    first: dict[str, str] = {}
+    for command in commands:
+        first.setdefault(re.sub(r" --hypothesis-seed=\d+", "", command), command)
+    return [*first.values()]
+
+
 def _end(process: subprocess.Popen[str]) -> None:
     """Interrupt the tests and their children, and kill them after the grace period."""
     _send(process, signal.SIGINT)

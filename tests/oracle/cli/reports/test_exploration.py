@@ -243,7 +243,7 @@ def test_a_pass_fits_a_screen_and_ends_with_its_bounds() -> None:
 
 @pytest.mark.slow
 def test_a_check_that_symmetry_leaves_out_is_named_in_the_last_line_and_in_json() -> None:
-    options = ["protocol", "--writes=1", "--elections=15", "--losses=0", "--progress-property", "--symmetry"]
+    options = ["protocol", "--writes=1", "--elections=15", "--with=stay-away", "--progress-property", "--symmetry"]
     shown = run_explore(*options)
     assert (shown.exit_code, shown.stdout.endswith("fair cycles were not checked (--symmetry)\n")) == (0, True)
     assert json.loads(run_explore(*options, "--json").stdout)["restrictions"][-1]["option"] == "--symmetry"

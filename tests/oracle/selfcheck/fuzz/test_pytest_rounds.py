@@ -144,6 +144,7 @@ def test_a_failure_is_reproduced_by_the_printed_command_and_the_next_campaign(su
     assert finished.returncode == 1, finished.stdout
     assert f"failed in an earlier campaign: {command}" in finished.stdout
     assert rounds.REPLAYED in finished.stdout
+    assert "round 1, seed 6" in finished.stdout
     first, second = recorded(kept)
     assert (first.seed, first.arguments, first.failed) == (5, ["-n0", str(suite)], 1)
     assert (first.outcome, first.failing) == ("failed", [command])
