@@ -58,7 +58,7 @@ def test_the_overview_fits_a_screen_and_ends_with_the_number_of_findings() -> No
 
 
 def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -> None:
-    lines = [line for line in printed("--verbose").splitlines() if line[1:3].isdigit()]
+    lines = [line for line in printed("--verbose").splitlines() if re.match(r"[A-Z]\d\d ", line)]
     assert [line[:3] for line in lines] == [
         *(number for number in of_sync.FINDINGS if number != "R01"),
         *(f"R{number:02}" for number in range(1, 11)),
@@ -204,7 +204,7 @@ def test_a_missing_matrix_says_how_to_make_it(monkeypatch: pytest.MonkeyPatch, t
 
 
 def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> None:
-    text = printed("--matrices")
+    text = printed("--verbose", "--matrices")
     for number, finding in PROTOCOL_FINDINGS.items():
         assert f"{number}  {finding.title}" in text
     assert "\nV01  An acknowledged write is on no disk\n" in text

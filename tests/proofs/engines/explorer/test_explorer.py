@@ -479,7 +479,7 @@ def test_liveness_report_says_what_holds_and_what_is_unchecked(tmp_path: Path) -
     assert "holds: no fair cycle avoids it" in held.stdout
     assert f"{itf} is not written: there is no counterexample" in held.stderr
     assert not itf.exists()
-    assert "not checked, with --symmetry: fair cycles" in CliRunner().invoke(explore, [*AWAY, "--symmetry"]).stdout
+    assert "fair cycles were not checked (--symmetry)" in CliRunner().invoke(explore, [*AWAY, "--symmetry"]).stdout
 
 
 @pytest.mark.slow
@@ -524,7 +524,7 @@ def test_ctrl_c_during_the_liveness_check_is_undecided(monkeypatch: pytest.Monke
 @pytest.mark.slow
 def test_liveness_violation_is_drawn_and_exported(tmp_path: Path) -> None:
     itf = tmp_path / "stuck.itf.json"
-    stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf)])
+    stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf), "-v"])
     assert stuck.exit_code == 1
     assert "NO PROGRESS: unreachable: " in stuck.stdout
     assert "may stop before: all connected nodes are synchronized: the trace that leads there" in " ".join(
