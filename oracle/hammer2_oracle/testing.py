@@ -111,9 +111,10 @@ class DecisionMachine(RuleBasedStateMachine):
 
     @initialize(configuration=configurations())
     def begins(self, configuration: Configuration) -> None:
-        """Start from an arbitrary cluster."""
+        """Start from an arbitrary cluster, and resolve it, so that no run passes without a comparison."""
         slots, self.pfs_nmasters, self.focus, self.flags = configuration
         self.slots = [*slots, *[ABSENT] * (MAXCLUSTER - len(slots))]
+        self.is_resolved()
 
     @rule(i=st.integers(0, MAXCLUSTER - 1), member=members(), resolved=st.booleans())
     def comes(self, i: int, member: Slot, resolved: bool) -> None:
@@ -162,7 +163,8 @@ class DecisionMachine(RuleBasedStateMachine):
         if expected.outcome != Outcome.OK and not self.where_it_asserts:
             return
         got = self.decide(configuration)
-        assert got == expected, differing(configuration, self.semantics, expected, got)  # noqa: S101 - a test
+        if got != expected:
+            raise AssertionError(differing(configuration, self.semantics, expected, got))
         if got.outcome == Outcome.OK:
             self.focus = got.focus
             self.flags = got.flags

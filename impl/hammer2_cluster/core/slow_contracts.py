@@ -9,6 +9,7 @@ always on, use ``compiled`` for the same reason.
 import copy
 import functools
 import inspect
+import os
 import sys
 from collections.abc import Callable
 from types import SimpleNamespace
@@ -17,6 +18,8 @@ from typing import Any, NoReturn, TypeVar, cast
 import icontract
 
 Function = TypeVar("Function", bound=Callable[..., Any])
+ENABLED = bool(os.environ.get("ICONTRACT_SLOW"))
+"""Unlike ``icontract.SLOW``, this also holds under ``python -O``."""
 
 
 def _violated(headline: str, contract: Any, values: dict[str, object]) -> NoReturn:  # noqa: ANN401 - icontract does not export its class
@@ -35,8 +38,6 @@ def _compiled(decorated: Function) -> Function:
     """
     function = inspect.unwrap(decorated)
     checker = cast("Any", icontract._checkers.find_checker(decorated))  # noqa: SLF001 - icontract documents it for tools
-    if checker is None:  # python -O switches contracts off
-        return decorated
     signature = inspect.signature(function)
     available = {*signature.parameters, "result", "OLD"}
     scope: dict[str, object] = {
@@ -96,7 +97,7 @@ def compiled(decorator: Callable[[Any], Any]) -> Callable[[Function], Function]:
 
 def _slow(kind: Callable[..., Callable[[Any], Any]]) -> Callable[..., Callable[[Function], Function]]:
     def declare(*arguments: object, **options: object) -> Callable[[Function], Function]:
-        if not icontract.SLOW:
+        if not ENABLED:
             return lambda function: function
         return compiled(kind(*arguments, **options, enabled=True))
 

@@ -40,7 +40,7 @@ class ReplayOutcome(Enum):
     FIXED = "FIXED"
     FAILS = "still failing"
     OPEN = "undecided"
-    """The case is now skipped, or an intermittent failure did not recur."""
+    """The case is now skipped, an intermittent failure did not recur, or a crash became another answer."""
 
     @property
     def status(self) -> ExitStatus:
@@ -89,6 +89,9 @@ def _replay_vote(
             if divergence.got is not None and port.fails(case, divergence.violates, divergence.only_here):
                 found = port.counterexample(case, divergence.violates, divergence.only_here)
                 return ReplayOutcome.FAILS, found, found.title
+            if divergence.got is None and port.fails(case):
+                # The record does not say whether this port may differ from the reference.
+                return ReplayOutcome.OPEN, None, "it answers now, but unlike the reference; run conform again"
         except NoAnswer as error:
             return (
                 ReplayOutcome.OPEN if isinstance(error.reply, Skipped) else ReplayOutcome.FAILS,

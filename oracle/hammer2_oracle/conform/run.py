@@ -23,6 +23,7 @@ from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, Introduction
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.resolve.shrinking import smallest as smallest_decision
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.semantics import Semantics, parse
@@ -61,11 +62,39 @@ class Plan(NamedTuple):
     fault_rounds: int = 7
     """The number of faults in the concurrent test. 0 leaves the test out."""
     concurrent_only: bool = False
+    accept: tuple[str, ...] = ()
+    """The restrictions that do not make the run undecided, such as ``skipped``."""
 
     @property
     def examples(self) -> int:
         """The number of random examples for each part."""
         return self.lives
+
+    def restrictions(self, port: Introduction) -> Iterator[Restriction]:
+        """Yield the options that test this port less than the defaults would."""
+        default = Plan()
+        parts = set() if self.concurrent_only else set(port.parts)
+        if self.concurrent_only:
+            yield Restriction("only the concurrent test", "--concurrent-only")
+        if self.infer:
+            yield Restriction("the expected repairs are inferred from the answers", "--semantics auto")
+        if self.slots < default.slots and parts & {"resolve", "check", "collect"}:
+            yield Restriction(f"all clusters only up to {counted(self.slots, 'member')}", f"--slots {self.slots}")
+        if self.examples < default.examples and parts:
+            yield Restriction(f"{_fewer(self.examples)} random examples", f"--examples {self.examples}")
+        if self.programs < default.programs and "operations" in parts:
+            yield Restriction(f"at most {counted(self.programs, 'operation sequence')}", f"--programs {self.programs}")
+        if self.recovery_window > default.recovery_window and "scenarios" in port.parts and not self.strict:
+            yield Restriction("a longer time to recover", f"--recovery-window {self.recovery_window:g}")
+        if self.fault_rounds < default.fault_rounds and _is_concurrent(port):
+            what = f"{_fewer(self.fault_rounds)} rounds of the concurrent test"
+            yield Restriction(what, f"--fault-rounds {self.fault_rounds}")
+        if self.clients < default.clients and _is_concurrent(port):
+            yield Restriction("fewer concurrent clients", f"--clients {self.clients}")
+
+
+def _fewer(count: int) -> str:
+    return "fewer" if count else "no"
 
 
 def run_conformance(
@@ -93,6 +122,8 @@ def run_conformance(
         if plan.concurrent_only and not _is_concurrent(examination.introduction):
             raise ValueError("it lacks the capability concurrent; declare it, or leave out --concurrent-only")
         report = Report(examination.introduction, plan.semantics or parse(examination.introduction.semantics))
+        report.chosen = [*plan.restrictions(report.introduction)]
+        report.accepted = plan.accept
         with _stopping(report):
             _test_all_parts(examination, report, plan, tell)
             _repeat_failures(examination, report)

@@ -68,6 +68,11 @@ class Operation(NamedTuple):
         return self.f != "read" and self.outcome in {"ok", "info"}
 
     @property
+    def observes(self) -> bool:
+        """Whether the operation's answer says something about the value."""
+        return self.certain and self.f in {"read", "cas"}
+
+    @property
     def certain(self) -> bool:
         """Whether every linearization must contain the operation."""
         return self.outcome in {"ok", "mismatch"}

@@ -94,4 +94,5 @@ KIND: Final = RecordKind(
     judge=judge,
     draw=draw,
     identify=lambda trace: str(trace.id),
+    has_answer=lambda trace: any(event.action or event.seen for event in trace.events),
 )

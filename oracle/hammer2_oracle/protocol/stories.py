@@ -31,7 +31,8 @@ class Story(NamedTuple):
         for name, numbers in re.findall(r"(\w+)(?:\(([0-9,]+)\))?", self.actions):
             index = tuple(map(int, numbers.split(","))) if numbers else ()
             after = rules.take(state, name, index)
-            assert after is not None, f"{name}{index} cannot happen"  # noqa: S101 - the specification has changed
+            if after is None:
+                raise AssertionError(f"{name}{index} cannot happen")
             state = after
             yield name, index, state
 

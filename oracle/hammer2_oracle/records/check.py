@@ -6,7 +6,7 @@ file need not fit into memory. A malformed record is noted, and the check contin
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, cast
 
@@ -14,6 +14,7 @@ from hammer2_cluster.decisions import SYNC, VOTES, Decision, Vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_spec.original.semantics import SEED, Semantics, is_repaired
 from hammer2_spec.upstream.sync import repairs as of_sync
@@ -76,6 +77,7 @@ class Tally:
     """The functions that the records belong to."""
     options: tuple[str, ...] = ()
     """Further options that a command needs to repeat this check."""
+    restrictions: list[Restriction] = field(default_factory=list)
 
     @property
     def skipped(self) -> int:
@@ -86,6 +88,7 @@ class Tally:
     def status(self) -> ExitStatus:
         """The exit status."""
         return worst(
+            restricted(ExitStatus.AGREE, self.restrictions),
             ExitStatus.BAD_INPUT if self.unreadable else ExitStatus.AGREE,
             ExitStatus.DIFFER if self.diverged else ExitStatus.AGREE,
             ExitStatus.UNDECIDED if self.interrupted or self.undecided else ExitStatus.AGREE,
@@ -119,6 +122,7 @@ def check(
     divert: Callable[[Lines], bool] | None = None,
     *,
     only: RecordKind | None = None,
+    accept: Sequence[str] = (),
 ) -> Tally:
     """Check every record of some files. After Ctrl-C, return the results so far.
 
@@ -130,12 +134,15 @@ def check(
         watcher: receives progress after each batch.
         divert: is offered each open file, and returns whether it consumed it.
         only: the kind of all records. By default it is recognised from their keys.
+        accept: the values of ``--accept``.
 
     Raises:
         Contradiction: the compiled and the interpreted reference disagree.
     """
     tally = Tally()
     kept = 0
+    records = Counter[str]()
+    unanswered = Counter[str]()
     try:
         with rare_garbage_collection():
             for batch, bytes_read in _batches(files, tally, divert, only):
@@ -148,6 +155,7 @@ def check(
                 tally.decisions.add(batch[0].kind.decision)
                 tally.records += len(batch)
                 judged = 0
+                agreeing = dict(enumerate(batch))
                 for i, differences in batch[0].kind.judge([row.record for row in batch], decision, applied):
                     # A kind need not yield the records that agree, so the skipped indices count as agreed.
                     tally.agreed += i - judged
@@ -155,6 +163,7 @@ def check(
                     if not differences:
                         tally.agreed += 1
                         continue
+                    del agreeing[i]
                     if isinstance(differences, Undecided):
                         tally.undecided.append((batch[i], differences))
                         continue
@@ -163,10 +172,27 @@ def check(
                         kept += len(differences)
                         tally.divergences.append(Divergence(batch[i], differences))
                 tally.agreed += len(batch) - judged
+                records[batch[0].file] += len(batch)
+                unanswered[batch[0].file] += _count_unanswered(batch)
+                tally.restrictions += _restrictions_of(batch[0].kind, agreeing.values(), accept)
                 watcher.advance(bytes_read, len(batch))
     except KeyboardInterrupt:
         tally.interrupted = True
+    for file, count in unanswered.items():
+        what = f"records of {file} hold no answer to check"
+        tally.restrictions += left_out(count, records[file], what, Gap.UNANSWERED, accept)
     return tally
+
+
+def _count_unanswered(batch: Sequence[Row]) -> int:
+    has_answer = batch[0].kind.has_answer
+    return sum(not has_answer(row.record) for row in batch) if has_answer else 0
+
+
+def _restrictions_of(kind: RecordKind, agreeing: Iterable[Row], accept: Sequence[str]) -> Iterator[Restriction]:
+    if kind.restrictions:
+        for row in agreeing:
+            yield from kind.restrictions(row.record, accept)
 
 
 def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Semantics | Repairs) -> Semantics | Repairs:

@@ -5,7 +5,7 @@ Each kind is an entry of KINDS whose module is imported when its first record ap
 
 import json
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cache
 from importlib import import_module
 from typing import Any, Final, NamedTuple
@@ -15,6 +15,7 @@ import msgspec
 from hammer2_cluster.decisions import SEED_DECISION
 from hammer2_oracle.records.framing import LOG_LINE, json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable, key_twice
+from hammer2_oracle.terminal.restrictions import Restriction
 
 
 class Difference(NamedTuple):
@@ -58,6 +59,10 @@ class RecordKind(NamedTuple):
     """Returns the record's id."""
     decision: str = SEED_DECISION
     """The function that the records belong to. ``judge`` takes Semantics for resolve, and Repairs otherwise."""
+    has_answer: Callable[[Any], bool] | None = None
+    """Returns whether a record holds anything to compare. None if the format ensures that."""
+    restrictions: Callable[[Any, Collection[str]], Iterable[Restriction]] | None = None
+    """Yields what a record that agrees has left out, given the values of ``--accept``."""
 
 
 class Contradiction(AssertionError):

@@ -123,4 +123,5 @@ KIND: Final = RecordKind(
     draw=draw,
     identify=lambda record: None if record.id is msgspec.UNSET else str(record.id),
     decision=SYNC.name,
+    has_answer=lambda record: record.passes != 0,
 )

@@ -5,6 +5,7 @@ be accepted or rejected. The *receipt* counts the right and wrong results per fi
 """
 
 import hashlib
+from collections.abc import Sequence
 from importlib.metadata import version
 from pathlib import Path
 
@@ -15,13 +16,14 @@ from hammer2_cluster.core.program import NAME, from_here, pasted
 from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.records.check import check
 from hammer2_oracle.terminal.progress import Silent
+from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.original.semantics import Semantics, parse
 
 
-def run(directory: Path, receipt_file: Path, decision: Decision | Vote) -> ExitStatus:
+def run(directory: Path, receipt_file: Path, decision: Decision | Vote, accept: Sequence[str] = ()) -> ExitStatus:
     """Check the files of a manifest, then write and print the receipt.
 
     Raise click.ClickException if a file is unreadable or does not match the manifest.
@@ -38,7 +40,8 @@ def run(directory: Path, receipt_file: Path, decision: Decision | Vote) -> ExitS
     place = from_here(str((directory / FILE).resolve()))
     checker = f"{NAME} {version(NAME)}"
     receipt = Receipt(checker, place, hashlib.sha256(text).hexdigest(), executed)
-    return handed_over(receipt, receipt_file, pasted("check", "--vectors", from_here(str(directory))))
+    again = pasted("check", "--vectors", from_here(str(directory)), *accept_words(accept))
+    return handed_over(receipt, receipt_file, again, accept, [file.kind for file in made.files])
 
 
 def _executed(directory: Path, file: Entry, decision: Decision, semantics: Semantics) -> Executed:

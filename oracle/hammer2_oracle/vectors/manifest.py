@@ -6,7 +6,7 @@ manifest. Every record must be right, or skipped with a reason, so a runner cann
 """
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
@@ -16,10 +16,13 @@ from msgspec import Meta, Struct
 
 from hammer2_oracle.protocol.scenarios import Size
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out
 from hammer2_oracle.vectors.sets import Kind, Part
 from hammer2_spec.original.semantics import Semantics, describe
 
 FILE: Final = "manifest.json"
+UNDEFINED: Final = "undefined in the original, and done otherwise"
+"""The reason for skipping a record to which any answer is right."""
 Count = Annotated[int, Meta(ge=0)]
 Digest = Annotated[str, Meta(pattern="^[0-9a-f]{64}$(?!\n)")]
 
@@ -137,6 +140,23 @@ def differences(receipt: Receipt) -> list[Difference]:
     return found + [Difference(f"executed.{name}", "a file of the manifest", name) for name in strange]
 
 
+def restrictions(receipt: Receipt, accepted: Collection[str], offered: Collection[str] = ()) -> Iterator[Restriction]:
+    """Yield what a receipt without differences left out.
+
+    A runner that skips all records of a kind has chosen to, unless that kind is among the ``offered`` ones.
+    """
+    made = msgspec.json.decode(Path(receipt.manifest).read_bytes(), type=Manifest)
+    tested = {*offered, *(file.kind for file in made.files if receipt.executed[file.name].right)}
+    if untested := dict.fromkeys(file.kind for file in made.files if file.kind not in tested):
+        yield Restriction(f"no {' or '.join(untested)} was run")
+    for file in made.files:
+        if file.kind in tested:
+            done = receipt.executed[file.name]
+            skipped = sum(count for reason, count in done.skipped.items() if reason != UNDEFINED)
+            what = f"records of {file.name} were skipped"
+            yield from left_out(skipped, skipped + done.right, what, Gap.SKIPPED, accepted)
+
+
 KIND: Final = RecordKind(
     name="receipt",
     decode=msgspec.json.Decoder(Receipt).decode,
@@ -146,4 +166,5 @@ KIND: Final = RecordKind(
         f"{difference.field}: expected {difference.expected}, got {difference.got}" for difference in found
     ],
     identify=lambda receipt: str(receipt.implementation),
+    restrictions=restrictions,
 )

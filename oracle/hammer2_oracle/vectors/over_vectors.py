@@ -27,19 +27,21 @@ from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.terminal.options import complain
+from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, text_as_named
+from hammer2_oracle.vectors.manifest import FILE, UNDEFINED, Entry, Executed, Manifest, Receipt, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.original.decision.configuration import Outcome, Verdict
 from hammer2_spec.original.semantics import Semantics, parse
 
-UNDEFINED: Final = "undefined in the original, and done otherwise"
 PARTS: Final = {"resolve vector": "resolve", "operation trace": "operations"}
 EXAMPLES: Final = 5
 """The number of failing records to show for each file."""
 
 
-def run(command: Sequence[str], directory: Path, receipt_file: Path, timeout: float) -> ExitStatus:
+def run(
+    command: Sequence[str], directory: Path, receipt_file: Path, timeout: float, accept: Sequence[str] = ()
+) -> ExitStatus:
     """Run all vectors, then write and print the receipt.
 
     Raise click.ClickException if the implementation does not start or a file does not match the manifest.
@@ -50,8 +52,14 @@ def run(command: Sequence[str], directory: Path, receipt_file: Path, timeout: fl
         raise click.ClickException(f"{shlex.join(command)}: {reason}") from None
     except (msgspec.DecodeError, ValueError) as error:
         raise click.ClickException(f"{directory}: {error}") from None
-    again = pasted("conform", "--vectors", from_here(str(directory)), "--", *command)
-    return handed_over(receipt, receipt_file, again)
+    again = pasted("conform", "--vectors", from_here(str(directory)), *accept_words(accept), "--", *command)
+    reasons = {reason for done in receipt.executed.values() for reason in done.skipped}
+    offered = [kind for kind, part in PARTS.items() if _not_offered(part) not in reasons]
+    return handed_over(receipt, receipt_file, again, accept, offered)
+
+
+def _not_offered(part: str) -> str:
+    return f"the implementation does not offer {part}"
 
 
 def receipt_of(command: Sequence[str], directory: Path, timeout: float) -> Receipt:
@@ -107,7 +115,7 @@ def _executed(
     if part is None:
         return Executed(0, 0, {f"a {file.kind} is for trace checkers, not for ports": len(lines)})
     if part not in examination.introduction.parts:
-        return Executed(0, 0, {f"the implementation does not offer {part}": len(lines)})
+        return Executed(0, 0, {_not_offered(part): len(lines)})
     ask = partial(_decisions, semantics=semantics) if part == "resolve" else _operations
     right = 0
     wrong = 0

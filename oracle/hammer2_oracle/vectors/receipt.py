@@ -1,17 +1,24 @@
 """Write and print a receipt."""
 
+from collections.abc import Collection
 from pathlib import Path
 
 import msgspec
 
 from hammer2_cluster.core.program import from_here
+from hammer2_oracle.terminal.restrictions import restricted, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_oracle.vectors.manifest import Receipt, differences
+from hammer2_oracle.vectors.manifest import Receipt, differences, restrictions
 
 
-def handed_over(receipt: Receipt, file: Path, again: str) -> ExitStatus:
-    """Write and print a receipt. ``again`` is the command that repeats the run."""
+def handed_over(
+    receipt: Receipt, file: Path, again: str, accepted: Collection[str] = (), offered: Collection[str] = ()
+) -> ExitStatus:
+    """Write and print a receipt. ``again`` is the command that repeats the run.
+
+    ``accepted`` has the values of ``--accept``, and ``offered`` the kinds of record that should have been run.
+    """
     file.write_bytes(msgspec.json.encode(receipt) + b"\n")
     screen = Screen()
     for name, done in receipt.executed.items():
@@ -22,7 +29,10 @@ def handed_over(receipt: Receipt, file: Path, again: str) -> ExitStatus:
     found = differences(receipt)
     for difference in found:
         screen.line(f"{difference.field}: expected {difference.expected}, got {difference.got}", "red")
-    screen.line(f"{from_here(str(file))}: the receipt", "bold red" if found else "bold green")
-    if found:
+    left_out = [] if found else [*restrictions(receipt, accepted, offered)]
+    status = restricted(ExitStatus.DIFFER if found else ExitStatus.AGREE, left_out)
+    screen.line(f"{from_here(str(file))}: the receipt", "bold red" if status else "bold green")
+    show_restrictions(status, left_out)
+    if status:
         screen.line(f"Reproduce with: {again}")
-    return ExitStatus.DIFFER if found else ExitStatus.AGREE
+    return status

@@ -17,9 +17,16 @@ from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Answers, Case, a
 from hammer2_spec.original.decision.notation import format_focus, type_name
 from hammer2_spec.upstream.vote.calls import Call, Collected, Run, Slot
 from hammer2_spec.upstream.vote.check import finished, holds, pending
-from hammer2_spec.upstream.vote.constants import EDEADLK, EINPROGRESS, ENOENT, ESRCH, FEMOD, INVALID, OK, TOP, VOTERS
+from hammer2_spec.upstream.vote.constants import EDEADLK, EINPROGRESS, ENOENT, ESRCH, OK, TOP, VOTERS
 from hammer2_spec.upstream.vote.findings import FINDINGS
-from hammer2_spec.upstream.vote.notation import arguments, code_name, format_event, format_slot
+from hammer2_spec.upstream.vote.notation import (
+    arguments,
+    code_name,
+    format_event,
+    format_flags,
+    format_slot,
+    format_slot_flags,
+)
 from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs, describe
 
 MEANINGS: Final = {
@@ -53,7 +60,8 @@ def _role(call: Call, slot: Slot, repairs: Repairs) -> str:
     return "is ignored: largest tid" if slot.chain.tid == TOP and not repairs.top_tid else "is ignored: error"
 
 
-def _quorum(case: Case, repairs: Repairs) -> str:
+def quorum_in_words(case: Case, repairs: Repairs) -> str:
+    """Say how many votes decide a case."""
     if case.nmasters is None:
         return "no PFS"
     voters = sum(
@@ -61,12 +69,19 @@ def _quorum(case: Case, repairs: Repairs) -> str:
     )
     if repairs.counted_masters and voters > case.nmasters:
         return f"quorum {voters // 2 + 1} of {voters}, although nmasters is {case.nmasters}"
+    if case.nmasters == 0:
+        return "quorum 1, because nmasters is 0"
     return f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
 
 
-def draw(case: Case, answers: Answers | None, repairs: Repairs, *, numbered: bool = True) -> Iterator[str]:
-    """Draw the slots or events of a case, with the answers if there are any. Differences refer to the numbers."""
-    quorum = _quorum(case, repairs)
+def draw(
+    case: Case, answers: Answers | None, repairs: Repairs, *, numbered: bool = True, whose: str = ""
+) -> Iterator[str]:
+    """Draw the slots or events of a case, with the answers if there are any. Differences refer to the numbers.
+
+    ``whose`` names the source of the answers, if that is not the reference.
+    """
+    quorum = quorum_in_words(case, repairs) + (f"; answers of {whose}" if whose else "")
     if isinstance(case, Run):
         yield f"scan on {', '.join(map(type_name, case.types)) or 'no nodes'}; {quorum}"
         for i, line in enumerate(
@@ -77,17 +92,13 @@ def draw(case: Case, answers: Answers | None, repairs: Repairs, *, numbered: boo
     yield f"vote on {'the end of the scan' if case.end else f'key {case.key}'}; {quorum}"
     words = [format_slot(slot, case.key) for slot in case.slots]
     for i, slot in enumerate(case.slots):
-        marks = "".join(f" -> {_marks(answer.slot_flags[i])}" for answer in answers or ())
+        marks = "".join(f" -> {format_slot_flags(answer.slot_flags[i])}" for answer in answers or ())
         yield f"slot {i}  {words[i]:{max(map(len, words))}}  {_role(case, slot, repairs)}{marks}"
     for result in answers or ():
         yield (
             f"returns {_code(result.code)}; focus {format_focus(result.focus)}, error {code_name(result.error)}, "
-            f"flags {result.flags:#x}"
+            f"flags {format_flags(result.flags)}"
         )
-
-
-def _marks(flags: int) -> str:
-    return ("INVALID" if flags & INVALID else "valid") + (" FEMOD" if flags & FEMOD else "")
 
 
 def _draw_events(run: Run, answers: list[Collected]) -> Iterator[str]:
@@ -165,9 +176,18 @@ def differences_by_field(case: Case, expected: Answers, got: Answers) -> list[Di
     return [first[name] for name in expected[0]._fields if name in first] if first else []
 
 
+def _flags_of_slots(flags: Sequence[int]) -> str:
+    return f"[{', '.join(map(format_slot_flags, flags))}]"
+
+
 def shown(field: str, value: object) -> str:
     """Write the value of an answer's field."""
-    formats: dict[str, Any] = {"code": code_name, "error": code_name, "flags": hex, "slot_flags": list}
+    formats: dict[str, Any] = {
+        "code": code_name,
+        "error": code_name,
+        "flags": format_flags,
+        "slot_flags": _flags_of_slots,
+    }
     return str(formats.get(field, str)(value))
 
 

@@ -40,7 +40,7 @@ def _drawn(record: CheckRecord | CollectRecord, found: Sequence[Difference]) -> 
     case = record.case()
     events = []
     if (step := found[0].step) is not None:
-        heading, *events = draw(case, record.answers(), UPSTREAM)
+        heading, *events = draw(case, record.answers(), UPSTREAM, whose="the record")
         events = [heading, *events[: step + 1][-CONTEXT:]]
     return [*events, *draw_differences(found), f"$ {command_line(case, UPSTREAM)}"]
 
@@ -77,4 +77,5 @@ COLLECT: Final = CHECK._replace(
     name="collect record",
     decode=_decoder(CollectRecord, "ev", FeedRow | EndRow | DoneRow | CollectedRow),
     decision="collect",
+    has_answer=lambda record: any(isinstance(row, CollectedRow) for row in record.ev),
 )

@@ -132,7 +132,11 @@ class Profile(NamedTuple):
 
     def violated_upstream(self, case: Case) -> set[str]:
         """Name the properties that upstream violates on any reading of a case."""
-        return {name for reading in self._readings(case) for name in violated(reading, UPSTREAM)}
+        return self._replace(repairs=UPSTREAM).violated_by_the_reference(case)
+
+    def violated_by_the_reference(self, case: Case) -> set[str]:
+        """Name the properties that are violated with the expected repairs, on any reading of a case."""
+        return {name for reading in self._readings(case) for name in violated(reading, self.repairs)}
 
     # ------------------------------------------------------------ comparison
 

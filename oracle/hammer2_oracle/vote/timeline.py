@@ -43,7 +43,7 @@ def _event(event: Event) -> str:
     chain, error = event.entry
     if event.kind == "done":
         return "leaves"
-    text = "end mark" if chain.key is None else f"key {_number(chain.key)}, tid {_number(chain.tid)}"
+    text = "end mark" if chain.key is None else f"key {_number(chain.key)}, tid {chain.tid}"
     return f"{text}, {code_name(error or chain.error)}" if error or chain.error else text
 
 

@@ -9,7 +9,7 @@ from hammer2_cluster.core.waiting import at_once
 
 @pytest.fixture(autouse=True)
 def enabled(monkeypatch):
-    monkeypatch.setattr(icontract, "SLOW", True)
+    monkeypatch.setattr(slow_contracts, "ENABLED", True)
 
 
 def test_every_kind_of_contract_is_checked_however_the_arguments_are_passed():

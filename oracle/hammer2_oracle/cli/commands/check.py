@@ -21,6 +21,7 @@ from hammer2_oracle.terminal.options import (
     json_option,
     semantics_option,
 )
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_option, accept_words
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.original.semantics import SEED, Semantics
 
@@ -91,6 +92,11 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
     callback=_initial_value,
     help="The value of every key at the start of a history, such as 0.  [default: absent]",
 )
+@accept_option(
+    Gap.SKIPPED,
+    Gap.UNANSWERED,
+    text="Pass although a receipt skipped most records, or a history or most records hold no answer.",
+)
 @json_option
 def check(  # noqa: PLR0913 - one for each option
     files: tuple[str, ...],
@@ -107,6 +113,7 @@ def check(  # noqa: PLR0913 - one for each option
     failed_cas: str | None = None,
     initial: int | str | None = None,
     properties_only: bool = False,
+    accept: tuple[str, ...] = (),
 ) -> ExitStatus:
     """Check the records in FILE... (JSON or JSON Lines, optionally compressed; - for standard input).
 
@@ -116,7 +123,7 @@ def check(  # noqa: PLR0913 - one for each option
     if bool(files) == (vectors is not None):
         raise click.UsageError("expected FILE... or --vectors DIR")
     if properties_only:
-        return _check_results(files, decision, max_divergences, records, as_json)
+        return _check_results(files, decision, max_divergences, records, as_json, accept)
     if html and html.exists() and any(Path(file).exists() and html.samefile(file) for file in files):
         raise click.UsageError(f"--html would overwrite the input {html}; choose another name")
     if html and vectors:
@@ -128,15 +135,18 @@ def check(  # noqa: PLR0913 - one for each option
             raise click.UsageError("--vectors writes its JSON to the receipt; leave out --json")
         from hammer2_oracle.vectors.checking import run
 
-        return run(vectors, receipt, decision)
+        return run(vectors, receipt, decision, accept)
     from hammer2_oracle.cli.reports.check import report
     from hammer2_oracle.cli.reports.histories import Histories
     from hammer2_oracle.records import check as judge
     from hammer2_oracle.terminal.progress import reading_progress
 
-    histories = Histories(time_limit, memory_limit, failed_cas, max_divergences, html, initial=initial)
+    histories = Histories(time_limit, memory_limit, failed_cas, max_divergences, html, initial=initial, accept=accept)
     with reading_progress(files) as watcher:
-        tally = judge.check(files, decision, semantics, max_divergences, watcher, partial(histories.take, watcher))
+        tally = judge.check(
+            files, decision, semantics, max_divergences, watcher, partial(histories.take, watcher), accept=accept
+        )
+    tally.options = tuple(accept_words(accept))
     tally.expect(records, files, others=len(histories.reports))
     if histories.found:
         return histories.report(tally, files, decision, semantics, records, as_json)
@@ -149,7 +159,12 @@ def check(  # noqa: PLR0913 - one for each option
 
 
 def _check_results(
-    files: tuple[str, ...], decision: Decision, max_divergences: int, records: int | None, as_json: bool
+    files: tuple[str, ...],
+    decision: Decision,
+    max_divergences: int,
+    records: int | None,
+    as_json: bool,
+    accept: tuple[str, ...],
 ) -> ExitStatus:
     """Check sync records against the properties alone."""
     for option in given_options("semantics", "vectors", "html", "initial", "failed_cas"):
@@ -162,8 +177,9 @@ def _check_results(
     from hammer2_oracle.terminal.progress import reading_progress
 
     with reading_progress(files) as watcher:
-        tally = judge.check(files, SYNC, SEED, max_divergences, watcher, only=KIND)
-    tally.options = ("--properties-only",)
+        tally = judge.check(files, SYNC, SEED, max_divergences, watcher, only=KIND, accept=accept)
+    tally.options = ("--properties-only", *accept_words(accept))
+    tally.restrictions.append(Restriction("properties only", "--properties-only"))
     tally.expect(records, files)
     report(tally, files, SYNC, SEED, max_divergences, records, as_json)
     return tally.status

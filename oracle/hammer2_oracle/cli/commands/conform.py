@@ -24,6 +24,7 @@ from hammer2_oracle.terminal.options import (
     save_option,
     timeout_option,
 )
+from hammer2_oracle.terminal.restrictions import Gap, accept_option, accept_words
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
 from hammer2_spec.original.semantics import parse
@@ -127,6 +128,11 @@ def _reject_options_with_vectors() -> None:
 )
 @click.option("--baseline", type=FILE, metavar="FILE", help="Test the properties; fail only on violations not in FILE.")
 @click.option("--update-baseline", is_flag=True, help="Write the violations found to the baseline.")
+@accept_option(
+    Gap.SKIPPED,
+    Gap.STALE_BASELINE,
+    text="Pass although the implementation skipped most cases, or is better than its baseline.",
+)
 @json_option
 def conform(  # noqa: PLR0913 - one for each option
     command: tuple[str, ...],
@@ -151,6 +157,7 @@ def conform(  # noqa: PLR0913 - one for each option
     clients: int = 8,
     fault_rounds: int = 7,
     concurrent_only: bool = False,
+    accept: tuple[str, ...] = (),
 ) -> ExitStatus:
     """Test the implementation that COMMAND starts, and shrink each failure.
 
@@ -161,7 +168,7 @@ def conform(  # noqa: PLR0913 - one for each option
         _reject_options_with_vectors()
         from hammer2_oracle.vectors import over_vectors
 
-        return over_vectors.run(command, vectors, receipt, timeout)
+        return over_vectors.run(command, vectors, receipt, timeout, accept)
     if concurrent_only and not fault_rounds:
         raise click.UsageError("--concurrent-only with --fault-rounds 0 tests nothing; leave out one of them")
     if update_baseline and not baseline:
@@ -185,6 +192,7 @@ def conform(  # noqa: PLR0913 - one for each option
         clients,
         fault_rounds,
         concurrent_only,
+        accept,
     )
     outputs = conform_run.Outputs(directory, junit, html)
     with closing(conform_run.start(command, timeout)) as examination:
@@ -198,7 +206,7 @@ def conform(  # noqa: PLR0913 - one for each option
                 by_properties,
                 baseline,
                 update_baseline,
-                _as_typed(command),
+                _as_typed(command, accept),
                 synchronous=profile == "synchronous",
             )
             return conform_votes.run(examination, plan, options, outputs, as_json)
@@ -220,10 +228,10 @@ def _selected_votes(decision: str | None, parts: Sequence[str]) -> list[str]:
     return [name for name in offered if name in VOTES and decision in (None, name)]
 
 
-def _as_typed(command: Sequence[str]) -> str:
+def _as_typed(command: Sequence[str], accept: Sequence[str]) -> str:
     """Rebuild the command line from the options that affect the verdict."""
     words = []
     for option in given_options("decision", "semantics", "slots", "lives", "seed", "timeout", "profile", *OF_VOTES):
         value = click.get_current_context().params[option.name]
         words += [option.opts[0]] if value is True else [option.opts[0], str(value)]
-    return pasted("conform", *words, "--", *command)
+    return pasted("conform", *words, *accept_words(accept), "--", *command)

@@ -18,6 +18,15 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.options import complain, json_option
+from hammer2_oracle.terminal.restrictions import (
+    Gap,
+    Restriction,
+    accept_option,
+    restricted,
+    restrictions_json,
+    show_restrictions,
+    unless_accepted,
+)
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.progress import progress_display
@@ -108,8 +117,16 @@ def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) 
 
 
 def _finish(
-    result: dict[str, Any], text: Callable[[Any], Iterable[str]], status: ExitStatus, as_json: bool
+    result: dict[str, Any],
+    text: Callable[[Any], Iterable[str]],
+    status: ExitStatus,
+    as_json: bool,
+    restrictions: Sequence[Restriction] | None = None,
 ) -> ExitStatus:
+    """Print a result. Only a command that gives a verdict has ``restrictions``."""
+    if restrictions is not None:
+        status = restricted(status, restrictions)
+        result = result | {"restrictions": restrictions_json(restrictions)}
     if as_json:
         click.echo(
             json.dumps({"command": f"image {click.get_current_context().info_name}", **result, "status": status})
@@ -118,9 +135,15 @@ def _finish(
         screen = Screen()
         for line in text(result):
             screen.line(line)
+        show_restrictions(status, restrictions or ())
     if result.get("interrupted"):
         complain("stopped before everything was read")
     return status
+
+
+def _chosen_headers(headers: Sequence[int]) -> list[Restriction]:
+    options = " ".join(f"--header {header}" for header in headers)
+    return [Restriction("only the tree of the chosen header", options)] if headers else []
 
 
 @click.group("image")
@@ -207,7 +230,7 @@ def fsck(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequ
     with _opened([file], partitions, headers, warn=False) as (opened,):
         report = integrity.fsck(opened)
     status = {True: ExitStatus.AGREE, False: ExitStatus.DIFFER, None: ExitStatus.UNDECIDED}[report.clean]
-    return _finish(fsck_json(file, report), fsck_text, status, as_json)
+    return _finish(fsck_json(file, report), fsck_text, status, as_json, _chosen_headers(headers))
 
 
 @image.command()
@@ -218,6 +241,7 @@ def fsck(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequ
 )
 @partition_option
 @header_option
+@accept_option(Gap.SAME_IMAGE, text="Pass although an image is given more than once.")
 @json_option
 def compare(
     files: tuple[str, ...],
@@ -226,6 +250,7 @@ def compare(
     as_json: bool,
     partitions: Sequence[str] = (),
     headers: Sequence[int] = (),
+    accept: Sequence[str] = (),
 ) -> ExitStatus:
     """Compare replicas, and show the quorum for each path that differs. Exit 0 if they agree, else 1."""
     from hammer2_oracle.cli.reports.image import compare_json, compare_text
@@ -241,8 +266,9 @@ def compare(
         )
         for image in images
     }
+    restrictions = _chosen_headers(headers)
     if len(sources) < len(files):
+        restrictions.append(unless_accepted("an image was compared with itself", Gap.SAME_IMAGE, accept))
         complain("warning: an image is given more than once, and votes each time")
-    return _finish(
-        compare_json(files, result), compare_text, _status(images, result.agree is False, result.interrupted), as_json
-    )
+    status = _status(images, result.agree is False, result.interrupted)
+    return _finish(compare_json(files, result), compare_text, status, as_json, restrictions)

@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from hammer2_oracle.terminal.options import json_option, timeout_option
+from hammer2_oracle.terminal.restrictions import Gap, accept_option
 from hammer2_oracle.terminal.status import ExitStatus
 
 
@@ -12,8 +13,11 @@ from hammer2_oracle.terminal.status import ExitStatus
 @click.argument("place", metavar="FILE|DIR", type=click.Path(path_type=Path, exists=True))
 @click.argument("command", metavar="[-- COMMAND...]", nargs=-1, type=click.UNPROCESSED)
 @timeout_option
+@accept_option(Gap.SKIPPED, text="Pass although DIR also holds a history, which cannot be replayed.")
 @json_option
-def replay(place: Path, command: tuple[str, ...], timeout: float, as_json: bool) -> ExitStatus:
+def replay(
+    place: Path, command: tuple[str, ...], timeout: float, as_json: bool, accept: tuple[str, ...] = ()
+) -> ExitStatus:
     """Rerun the divergences that `conform` saved in FILE or DIR, to test a fix.
 
     COMMAND defaults to the implementation in which each divergence was found. For the history of a concurrent test,
@@ -21,4 +25,4 @@ def replay(place: Path, command: tuple[str, ...], timeout: float, as_json: bool)
     """
     from hammer2_oracle.cli.reports.replay import run
 
-    return run(place, command, timeout, as_json)
+    return run(place, command, timeout, as_json, accept)

@@ -22,6 +22,7 @@ from hammer2_oracle.terminal.options import (
     reject_options,
     semantics_option,
 )
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_option, closing_lines, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
 from hammer2_spec.original.semantics import Semantics
@@ -62,6 +63,7 @@ from hammer2_spec.upstream.vote.repairs import Repairs
 @click.option("--itf", is_flag=True, help="Also write each legal scenario as ITF, for Apalache's and Quint's tools.")
 @decision_option
 @profile_option
+@accept_option(Gap.SKIPPED, text="With --mutation: pass although most mutants timed out or crashed.")
 @json_option
 def vectors(  # noqa: PLR0913 - one for each option
     out: Path,
@@ -75,6 +77,7 @@ def vectors(  # noqa: PLR0913 - one for each option
     as_json: bool,
     decision: Decision | Vote = DECISIONS[SEED_DECISION],
     profile: str = "cluster",
+    accept: Sequence[str] = (),
 ) -> ExitStatus:
     """Write test vectors and traces: valid ones to accept, and invalid ones to reject.
 
@@ -90,6 +93,8 @@ def vectors(  # noqa: PLR0913 - one for each option
         _write_files(out, files(decision.name, port, size == "full", seed), as_json)
         return ExitStatus.AGREE
     reject_options(decision.name, "profile")
+    if least and not measured:
+        raise click.UsageError("--min-score needs --mutation")
     from hammer2_oracle.vectors.manifest import FILE, manifest, text_of
     from hammer2_oracle.vectors.sets import parts
 
@@ -117,7 +122,14 @@ def vectors(  # noqa: PLR0913 - one for each option
     (out / "strength.json").write_text(json.dumps(result, indent=1) + "\n")
     click.echo("; ".join(f"{name}: {score.summary}" for name, score in found.items()), err=as_json)
     weak = any(100 * score.killed < least * (score.mutants - len(score.inconclusive)) for score in found.values())
-    return ExitStatus.DIFFER if weak else ExitStatus.AGREE
+    restrictions = [Restriction(f"one mutant in {every}", f"--every {every}")] if every > 1 else []
+    for name, score in found.items():
+        what = f"mutants of {name} timed out or crashed"
+        restrictions += left_out(len(score.inconclusive), score.mutants, what, Gap.SKIPPED, accept)
+    status = restricted(ExitStatus.DIFFER if weak else ExitStatus.AGREE, restrictions)
+    for line in closing_lines(status, restrictions):
+        click.echo(line, err=as_json)
+    return status
 
 
 def _write_files(directory: Path, files: dict[str, bytes], as_json: bool) -> None:

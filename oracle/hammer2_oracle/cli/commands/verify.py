@@ -16,6 +16,7 @@ from hammer2_cluster.core.program import NAME
 from hammer2_oracle.selfcheck.verify.step import Step
 from hammer2_oracle.selfcheck.verify.steps import level, named, selected
 from hammer2_oracle.terminal.files import require_writable, write_whole
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
@@ -105,7 +106,13 @@ def verify(  # noqa: PLR0913 - one parameter per option
     with connected(scheduler) as cluster:
         jobs = jobs or (sum(cluster.threads.values()) if cluster else 2)
         run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed)
-    run = replace(run, left_out=[step for step in asked if step not in steps])
+    chosen = []
+    if not set(tier) <= set(steps):
+        selection = "--quick" if quick else " ".join(names)
+        chosen.append(Restriction(f"only {len(steps)} of {len({*tier, *steps})} steps", selection))
+    if reused := sum(bool(result.reused) for result in run.results):
+        chosen.append(Restriction(f"{reused} of {len(steps)} results are from earlier runs", "--changed"))
+    run = replace(run, left_out=[step for step in asked if step not in steps], chosen=chosen)
     if report == "-":
         click.echo(outputs.as_json(run), nl=False)
     else:

@@ -26,6 +26,7 @@ from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain
+from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.support.progress import progress_display
@@ -136,6 +137,8 @@ def _show(results: Results, last: Sequence[str]) -> None:
         for line in part.lines:
             screen.line(line)
         screen.line(part.summary, "bold red" if part.status else "bold green")
+    for line in results.closing_lines:
+        screen.line(line, "bold yellow")
     for line in (*results.commands, *last):
         screen.line(line)
 
@@ -156,4 +159,5 @@ def _options(plan: Plan, *, with_seed: bool) -> list[str]:
     for name in ("slots", "examples", "programs", "seed", "timeout", "recovery_window", "clients", "fault_rounds"):
         if (value := getattr(plan, name)) != getattr(default, name) or (with_seed and name == "seed"):
             words += [f"--{name.replace('_', '-')}", f"{value:g}" if isinstance(value, float) else str(value)]
+    words += accept_words(plan.accept)
     return words + ["--profile", "strict"] * plan.strict + ["--concurrent-only"] * plan.concurrent_only

@@ -1,11 +1,11 @@
 """Run ``hammer2-cluster conform`` on a port of check or collect, and print the results.
 
 By default, the port's answers must equal the reference's. With ``--properties-only``, they are checked against the
-properties, and violations that upstream shares are allowed. A *baseline* is a file that lists the allowed violations
-instead. After a failure, the port is probed to see whether another ``--profile`` would suit it.
+properties, and violations that upstream shares are allowed until they are repaired. A *baseline* is a file that lists
+the allowed violations instead. After a failure, the port is probed to see whether another ``--profile`` would suit it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -21,14 +21,16 @@ from hammer2_oracle.conform.run import Plan
 from hammer2_oracle.conform.vote import baseline
 from hammer2_oracle.conform.vote import checker as votes
 from hammer2_oracle.conform.vote.checker import (
-    AS_UPSTREAM,
+    HOLDS,
     ONLY_HERE,
     NoAnswer,
     Port,
     VoteReport,
 )
 from hammer2_oracle.records.reading import Unreadable
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, restricted, restrictions_json, unless_accepted
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.upstream.vote.repairs import parse
@@ -59,15 +61,15 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         raise click.ClickException(str(error)) from None
     growing_queues = "growing_queues" in examination.introduction.capabilities
     profile = Profile(repairs, options.one_node, options.synchronous, growing_queues)
-    allowed = known
-    if options.update_baseline or not options.baseline:
-        allowed = dict.fromkeys(baseline.NAMES, ONLY_HERE if options.update_baseline else AS_UPSTREAM)
+    allowed = known if options.baseline else None
+    if options.update_baseline:
+        allowed = dict.fromkeys(baseline.NAMES, ONLY_HERE)
     reports = [VoteReport(decision, profile) for decision in options.decisions]
     kept: list[VoteDivergence] = []
     status = ExitStatus.AGREE
     try:
         for report in reports:
-            _test(Port(examination, profile), report, plan, allowed if options.properties_only else None)
+            _test(Port(examination, profile), report, plan, options.properties_only, allowed)
             for counterexample in report.counterexamples:
                 kept.append(vote_report.record(counterexample, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
             if report.counterexamples and not profile.one_node:
@@ -78,19 +80,53 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         reports[-1].stopped = str(error) or "interrupted"
         reports[-1].misbehaved = isinstance(error, ProtocolError)
         status = ExitStatus.DIFFER if isinstance(error, ProtocolError) else ExitStatus.UNDECIDED
-    status = worst(status, *map(vote_report.status_of, reports))
+    verdicts = {name: verdict for report in reports for name, verdict in report.properties.items()}
+    restrictions = [
+        *_restrictions_of_the_cases(options, examination.introduction.parts),
+        *_restrictions_of_the_verdicts(options, verdicts, known, plan.accept),
+        *plan.restrictions(examination.introduction),
+    ]
+    status = restricted(worst(status, *map(vote_report.status_of, reports)), restrictions)
 
     writers = []
     if options.baseline and options.update_baseline and not status:
-        verdicts = known | {name: verdict for report in reports for name, verdict in report.properties.items()}
-        writers.append(partial(baseline.write, options.baseline, verdicts))
+        writers.append(partial(baseline.write, options.baseline, known | verdicts))
     summary = vote_report.as_json(examination, reports, kept) | {"status": status, "reproduce": options.reproduce}
-    describe = partial(vote_report.results, examination.introduction, reports, kept)
+    summary["restrictions"] = restrictions_json(restrictions)
+    describe = partial(vote_report.results, examination.introduction, reports, kept, restrictions=restrictions)
     return deliver(kept, describe, (lambda: summary) if as_json else None, status, options.reproduce, outputs, writers)
 
 
-def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | None) -> None:
-    draw = port.profile.cases if allowed is None else port.profile.judged_cases
+def _restrictions_of_the_cases(options: VoteOptions, offered: Sequence[str]) -> Iterator[Restriction]:
+    if set(offered) != set(options.decisions):
+        yield Restriction(f"only {options.decisions[0]}", f"--decision {options.decisions[0]}")
+    if options.one_node:
+        yield Restriction("one master and no flags, so no quorum is tested", "--profile one-node")
+    if options.synchronous:
+        yield Restriction("only scans whose nodes finish first", "--profile synchronous")
+
+
+def _restrictions_of_the_verdicts(
+    options: VoteOptions, verdicts: dict[str, str], known: dict[str, str], accepted: Sequence[str]
+) -> Iterator[Restriction]:
+    violations = sum(verdict != HOLDS for verdict in verdicts.values())
+    what = f"properties only, of which {violations} may be violated" if violations else "properties only"
+    if options.update_baseline:
+        yield Restriction("properties only, and no violation fails the test", "--update-baseline")
+    elif options.baseline:
+        yield Restriction(what, f"--baseline {options.baseline}")
+        if better := baseline.outdated(known, verdicts):
+            stale = (
+                f"the baseline allows {counted(len(better), 'violation')} that the port no longer has, "
+                "so their return would pass until --update-baseline renews it"
+            )
+            yield unless_accepted(stale, Gap.STALE_BASELINE, accepted)
+    elif options.properties_only:
+        yield Restriction(what, "--properties-only")
+
+
+def _test(port: Port, report: VoteReport, plan: Plan, by_properties: bool, allowed: dict[str, str] | None) -> None:
+    draw = port.profile.judged_cases if by_properties else port.profile.cases
     cases = [*draw(report.decision, plan.slots, plan.examples * CASES_PER_EXAMPLE[report.decision], plan.seed)]
     try:
         with progress_display(report.decision, len(cases)) as update:
@@ -98,10 +134,10 @@ def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | 
                 inferred = votes.infer(port, cases)
                 report.matches = inferred is not None
                 report.profile = port.profile = inferred or votes.nearest(port, cases)
-            if allowed is None:
-                votes.compare(port, cases, report, update)
-            else:
+            if by_properties:
                 votes.judge_properties(port, cases, report, update, allowed)
+            else:
+                votes.compare(port, cases, report, update)
     except NoAnswer as error:
         report.stopped = str(error)
         if not isinstance(error.reply, Skipped):

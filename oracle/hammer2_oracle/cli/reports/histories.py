@@ -27,6 +27,7 @@ from hammer2_oracle.records.check import Tally, Watcher
 from hammer2_oracle.records.reading import Lines
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain, reproduce
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_words, show_restrictions, unless_accepted
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
@@ -48,6 +49,8 @@ class Histories:
     initial: Value = None
     found: bool = False
     """Whether some file is a history, even a malformed one."""
+    accept: Sequence[str] = ()
+    restrictions: list[Restriction] = field(default_factory=list)
 
     def take(self, watcher: Watcher, lines: Lines) -> bool:
         """Check a file if it is a history, and return whether it is. Ctrl-C keeps the verdict so far."""
@@ -56,6 +59,9 @@ class Histories:
         self.found = True
         compared = None if self.failed_cas is None else self.failed_cas == "compared"
         history = read_history(lines, compared=compared, initial=self.initial)
+        if not any(operation.observes for operation in history.operations):
+            what = f"no read or cas in {lines.file} was answered, so any order would fit"
+            self.restrictions.append(unless_accepted(what, Gap.UNANSWERED, self.accept))
         verdict = Verdict(None)
         shown = 0
         fitting = list[Value]()
@@ -93,6 +99,9 @@ class Histories:
         as_json: bool,
     ) -> ExitStatus:
         """Print the results together with those of other records, write the page, and return the exit status."""
+        tally.restrictions += self.restrictions
+        if self.failed_cas == "ignored":
+            tally.restrictions.append(Restriction("a failed cas is not checked", "--failed-cas ignored"))
         status = worst(tally.status, *(report.verdict.status for report in self.reports))
         arguments = self._arguments(files, records)
         again = reproduce("check", decision, semantics, arguments) if tally.records else pasted("check", *arguments)
@@ -107,9 +116,11 @@ class Histories:
         else:
             self._show()
             if tally.records:
-                show(tally, command, again)
-            elif status and self.reports:
-                Screen().line(f"Reproduce with: {command or f'... | {again}'}")
+                show(tally, status, command, again)
+            elif self.reports:
+                show_restrictions(status, tally.restrictions)
+                if status:
+                    Screen().line(f"Reproduce with: {command or f'... | {again}'}")
         for file in tally.unreadable_places:
             complain(str(next(unreadable for unreadable in tally.unreadable if unreadable.file == file)))
         if tally.interrupted:
@@ -126,7 +137,7 @@ class Histories:
             "--records": records,
         }
         names = [f"./{file}" if file.startswith("-") and file != "-" else file for file in files]
-        return [*(f"{name}={value}" for name, value in options.items() if value), *names]
+        return [*(f"{name}={value}" for name, value in options.items() if value), *accept_words(self.accept), *names]
 
     def _show(self) -> None:
         """Print each verdict with its explanation, and the totals."""

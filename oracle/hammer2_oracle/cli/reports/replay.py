@@ -25,13 +25,22 @@ from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.conform.replaying import Replayed, ReplayOutcome, replay
 from hammer2_oracle.conform.vote.checker import Counterexample
 from hammer2_oracle.records.reading import Unreadable
+from hammer2_oracle.terminal.restrictions import (
+    Gap,
+    Restriction,
+    accept_words,
+    restricted,
+    restrictions_json,
+    show_restrictions,
+    unless_accepted,
+)
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
 
 
-def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> ExitStatus:
+def run(place: Path, command: Sequence[str], timeout: float, as_json: bool, accept: Sequence[str] = ()) -> ExitStatus:
     """Replay divergences and print the results. Raise click.ClickException if they cannot be read or run."""
     try:
         if history := saved_history.find(place):
@@ -48,17 +57,27 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> E
         raise click.ClickException(str(unreadable)) from None
     except ProtocolError as misbehaved:
         raise click.ClickException(f"{shlex.join(command) or place}: {misbehaved}") from None
-    status = worst(*(replayed_case.fate.status for replayed_case in replayed))
+    not_replayed = "the saved history of a failed concurrent test was not replayed"
+    restrictions = [unless_accepted(not_replayed, Gap.SKIPPED, accept)] if history else []
+    status = restricted(worst(*(replayed_case.fate.status for replayed_case in replayed)), restrictions)
     options = [] if timeout == 10.0 else ["--timeout", f"{timeout:g}"]
-    reproduce = pasted("replay", *options, from_here(str(place)), *(["--", *command] if command else []))
+    reproduce = pasted(
+        "replay", *options, *accept_words(accept), from_here(str(place)), *(["--", *command] if command else [])
+    )
     if as_json:
-        click.echo(json.dumps(_as_json(replayed, command, status, reproduce)))
+        click.echo(
+            json.dumps(
+                _as_json(replayed, command, status, reproduce) | {"restrictions": restrictions_json(restrictions)}
+            )
+        )
     else:
-        _show(replayed, status, reproduce)
+        _show(replayed, status, restrictions, reproduce)
     return status
 
 
-def _show(replayed: Sequence[Replayed], status: ExitStatus, reproduce: str) -> None:
+def _show(
+    replayed: Sequence[Replayed], status: ExitStatus, restrictions: Sequence[Restriction], reproduce: str
+) -> None:
     screen = Screen()
     for path, divergence, outcome, judgement, why in replayed:
         style = {ReplayOutcome.FIXED: "green", ReplayOutcome.FAILS: "red", ReplayOutcome.OPEN: "yellow"}[outcome]
@@ -70,6 +89,7 @@ def _show(replayed: Sequence[Replayed], status: ExitStatus, reproduce: str) -> N
     counts = Counter(replayed_case.fate for replayed_case in replayed)
     parts = ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in ReplayOutcome if counts[outcome])
     screen.line(f"{counted(len(replayed), 'divergence')}: {parts}", "bold red" if status else "bold green")
+    show_restrictions(status, restrictions)
     if status:
         screen.line(f"Reproduce with: {reproduce}")
 

@@ -5,16 +5,17 @@ from io import BytesIO
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from hammer2_oracle.conform.output.results import Results, Row, Verdict
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.words import escaped
 
 
 def xml(results: Results) -> bytes:
-    """Return a test suite with a test case for each row."""
+    """Return a test suite with a test case for each row and each restriction."""
     port = results.introduction
     suite = TestSuite(printable(f"conform {port.name} {port.version}"))
     for name, value in (("semantics", results.semantics), ("language", port.language)):
         suite.add_property(name, printable(value))
-    suite.add_testcases([*map(_test_case, results.rows)])
+    suite.add_testcases([*map(_test_case, results.rows), *map(restriction_case, results.restrictions)])
     document = JUnitXml("hammer2-cluster conform")
     text = BytesIO()
     document.add_testsuite(suite)
@@ -34,6 +35,14 @@ def _test_case(row: Row) -> TestCase:
         case.result = [result]
     if text and not row.divergence:
         case.system_out = text
+    return case
+
+
+def restriction_case(restriction: Restriction) -> TestCase:
+    """Return a skipped test case, or an error if the restriction leaves the run undecided."""
+    case = TestCase(printable(restriction.what), "restrictions")
+    message = printable(str(restriction))
+    case.result = [Skipped(message) if restriction.accepted else Error(message, "undecided")]
     return case
 
 

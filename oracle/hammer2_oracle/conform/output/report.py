@@ -38,6 +38,7 @@ from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.operations.picture import draw as draw_world
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted, restrictions_json
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.decision.notation import arguments, draw, format_flags, format_nmasters
@@ -57,6 +58,7 @@ CAMPAIGN_TITLES: Final = {
     "told to stop": "shutdown",
 }
 """Replacements that turn the names of campaigns, which are released JSON keys, into titles."""
+CLUSTER_CAPABILITIES: Final = ("clients", "replace", "concurrent", "partition", "pause")
 
 
 @dataclass
@@ -79,6 +81,35 @@ class Report:
     """Repairs that could not be inferred from any operation."""
     cluster: ClusterReport | None = None
     """The verdicts on a whole cluster, if the implementation runs one."""
+    chosen: Sequence[Restriction] = ()
+    """The restrictions that the options impose."""
+    accepted: Sequence[str] = ()
+    """The values of ``--accept``."""
+
+    @property
+    def restrictions(self) -> list[Restriction]:
+        """What the test left out. Each part counts alone, so that many calls of resolve cannot hide a skipped part."""
+        return [*self.chosen, *self._skipped("resolve"), *self._skipped("operations"), *self._of_the_cluster()]
+
+    def _skipped(self, part: str) -> Iterator[Restriction]:
+        campaigns = self.tally.campaigns.items()
+        counts = sum((counts for name, counts in campaigns if _part_of(name) == part), Counter[CaseResult]())
+        defined = counts.total() - counts[CaseResult.UNDEFINED]
+        what = f"{'calls of resolve' if part == 'resolve' else part} were skipped"
+        return left_out(counts[CaseResult.SKIPPED], defined, what, Gap.SKIPPED, self.accepted)
+
+    def _of_the_cluster(self) -> Iterator[Restriction]:
+        if self.cluster is None:
+            return
+        missing = [name for name in CLUSTER_CAPABILITIES if name not in self.introduction.capabilities]
+        declares_capabilities = len(missing) < len(CLUSTER_CAPABILITIES)
+        for restriction in self._skipped("scenarios"):
+            # An adapter that declares what it can do has chosen to leave out the rest.
+            yield Restriction(restriction.what) if declares_capabilities else restriction
+        if self.cluster.concurrent and (skipped := self.cluster.concurrent.skipped):
+            yield Restriction(f"the concurrent test skipped {counted(len(skipped), 'step')}")
+        if missing:
+            yield Restriction(f"capabilities that the adapter does not declare: {', '.join(missing)}")
 
     @property
     def guarantees(self) -> Guarantees:
@@ -90,14 +121,16 @@ class Report:
         """The exit status."""
         if self.tally.bad or FAILED in self.verdicts.values():
             return ExitStatus.DIFFER
-        return ExitStatus.UNDECIDED if self.stopped or not self.tally.counts[CaseResult.AGREES] else ExitStatus.AGREE
+        if self.stopped or not self.tally.counts[CaseResult.AGREES]:
+            return ExitStatus.UNDECIDED
+        return restricted(ExitStatus.AGREE, self.restrictions)
 
     @property
     def matches(self) -> bool | None:
         """Whether the inferred semantics explains all answers, including later ones. None without inference."""
         if self.unexplained is None:
             return None
-        compared = (counts for name, counts in self.tally.campaigns.items() if not name.startswith("scenarios"))
+        compared = (counts for name, counts in self.tally.campaigns.items() if _part_of(name) != "scenarios")
         return not self.unexplained and not any(counts[CaseResult.DIFFERS] for counts in compared)
 
     @property
@@ -112,7 +145,7 @@ class Report:
         parts = [in_counts(counts)] if counts else []
         if self.tally.not_asked:
             parts.append(f"{self.tally.not_asked:,} not run, because the original asserts on them")
-        others = any(name.startswith(("operations", "scenarios")) for name in self.tally.campaigns)
+        others = any(_part_of(name) != "resolve" for name in self.tally.campaigns)
         noun = "test case" if others else "decision"
         cases = f"{counted(counts.total(), noun)}: {', '.join(parts) or 'nothing was run'}"
         if self.cluster is None:
@@ -126,7 +159,12 @@ class Report:
     def verdicts(self) -> dict[str, str]:
         """The verdicts on the safety and the availability of a cluster."""
         errors = self.tally.counts[CaseResult.MISBEHAVED] + self.tally.counts[CaseResult.FAILED]
-        return self.cluster.verdicts(complete=not (self.stopped or errors)) if self.cluster else {}
+        is_founded = all(restriction.accepted for restriction in self._of_the_cluster())
+        return self.cluster.verdicts(complete=is_founded and not (self.stopped or errors)) if self.cluster else {}
+
+
+def _part_of(campaign: str) -> str:
+    return next((part for part in ("operations", "scenarios") if campaign.startswith(part)), "resolve")
 
 
 def campaign_title(name: str) -> str:
@@ -164,7 +202,7 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
     notes = [comparison(report.introduction, report.described, report.matches)]
     notes += [f"{count} skipped: {reason}" for reason, count in report.tally.reasons.most_common()]
     part = Part([*lines(report, kept)][1:], report.summary, report.status)
-    return Results(report.introduction, report.described, [part], rows, notes, details, commands)
+    return Results(report.introduction, report.described, [part], rows, notes, details, commands, report.restrictions)
 
 
 def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
@@ -180,6 +218,8 @@ def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
         yield row._replace(lines=[in_counts(counts) or "no test cases"])
     if report.stopped:
         yield Row("campaigns", "the test is complete", Verdict.STOPPED, report.stopped, category="stopped")
+    elif not report.tally.bad and not report.tally.counts[CaseResult.AGREES]:
+        yield Row("campaigns", "the test is complete", Verdict.STOPPED, "no test case agreed", category="stopped")
 
 
 def _failure_message(divergence: AnyDivergence) -> str:
@@ -300,6 +340,7 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
         "skipped_because": dict(report.tally.reasons),
         "like": dict(report.tally.like),
         "stopped": report.stopped or None,
+        "restrictions": restrictions_json(report.restrictions),
         "cluster": report.verdicts | report.cluster.as_json() if report.cluster else None,
         "divergences": msgspec.to_builtins(records(report, command, reproduce)),
         "reproduce": reproduce,

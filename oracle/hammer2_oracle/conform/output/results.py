@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from hammer2_oracle.conform.output.divergence import Stored
 from hammer2_oracle.conform.port.messages import Introduction
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.restrictions import Restriction, closing_lines, restricted
+from hammer2_oracle.terminal.status import ExitStatus, worst
 
 
 class Verdict(Enum):
@@ -61,6 +62,13 @@ class Results(NamedTuple):
     """Preformatted lines for the page."""
     commands: Sequence[str] = ()
     """The last lines of the text, with commands to run next."""
+    restrictions: Sequence[Restriction] = ()
+
+    @property
+    def closing_lines(self) -> list[str]:
+        """The lines that qualify the verdict."""
+        status = restricted(worst(*(part.status for part in self.parts)), self.restrictions)
+        return closing_lines(status, self.restrictions)
 
 
 def heading(port: Introduction) -> str:

@@ -9,13 +9,12 @@ from pathlib import Path
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.output.pictures import Picture, Step, Value
-from hammer2_oracle.vote.explanation import command_line, shown, statement
+from hammer2_oracle.vote.explanation import command_line, quorum_in_words, shown, statement
 from hammer2_oracle.vote.timeline import timeline
 from hammer2_proofs.upstream.vote.evaluation import Answers, decision_of
 from hammer2_spec.original.decision.notation import type_name
 from hammer2_spec.upstream.vote.calls import Call, Run
-from hammer2_spec.upstream.vote.constants import FEMOD, INVALID
-from hammer2_spec.upstream.vote.notation import code_name, format_slot
+from hammer2_spec.upstream.vote.notation import code_name, format_slot, format_slot_flags
 
 
 def picture(divergence: VoteDivergence, path: str) -> Picture:
@@ -30,15 +29,16 @@ def picture(divergence: VoteDivergence, path: str) -> Picture:
     ]
     if isinstance(case, Run):
         columns, rows = timeline(case, got)
+        if got is not None:
+            columns[-1] = "caller, with the port's answers"
         marked = {turn.step for turn in found}
         steps = [Step(str(i), cells, "got" * (i in marked), "", len(case.types)) for i, cells in enumerate(rows)]
     else:
         columns = [f"{type_name(slot.type)} {i}" for i, slot in enumerate(case.slots)]
         steps = _of_a_call(case, got)
-    quorum = "no PFS" if case.nmasters is None else f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
     rules = [statement(case, divergence.violates)] if divergence.violates else []
     commands = [command_line(case, profile.repairs), *([pasted("replay", from_here(path))] if path else [])]
-    title = f"{decision_of(case)}, {quorum}"
+    title = f"{decision_of(case)}, {quorum_in_words(case, profile.repairs)}"
     return Picture(title, Path(path).name, divergence.detail or "", columns, steps, values, rules, [], commands)
 
 
@@ -46,10 +46,10 @@ def _of_a_call(call: Call, got: Answers | None) -> list[Step]:
     states = [format_slot(slot, call.key).partition(":")[2] for slot in call.slots]
     steps = [Step("tid or state", states, remark=f"vote on {'the end' if call.end else f'key {call.key}'}")]
     for result in got or ():
-        marks = [
-            ("INVALID" if flags & INVALID else "valid") + (" FEMOD" if flags & FEMOD else "")
-            for flags in result.slot_flags
-        ]
+        marks = [*map(format_slot_flags, result.slot_flags)]
         focus = ["●" if i == result.focus else "" for i in range(len(call.slots))]
-        steps += [Step("flags after", marks), Step("focus", focus, remark=f"returns {code_name(result.code)}")]
+        steps += [
+            Step("the port's flags", marks),
+            Step("the port's focus", focus, remark=f"the port returns {code_name(result.code)}"),
+        ]
     return steps

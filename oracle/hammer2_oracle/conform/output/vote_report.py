@@ -6,7 +6,7 @@ from upstream, is shown as skipped. The *writers* produce text, JUnit and HTML f
 """
 
 from collections.abc import Iterator, Sequence
-from itertools import zip_longest
+from itertools import count, zip_longest
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +27,7 @@ from hammer2_oracle.conform.vote.checker import (
     Port,
     VoteReport,
 )
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import references
@@ -36,34 +37,44 @@ from hammer2_spec.upstream.vote.repairs import describe
 
 
 def results(
-    port: Introduction, reports: Sequence[VoteReport], divergences: Sequence[VoteDivergence], kept: Sequence[Path]
+    port: Introduction,
+    reports: Sequence[VoteReport],
+    divergences: Sequence[VoteDivergence],
+    kept: Sequence[Path],
+    restrictions: Sequence[Restriction] = (),
 ) -> Results:
     """Prepare the reports for the writers. The divergences and their files are in the order of the counterexamples."""
     saved = zip_longest(divergences, kept)
+    numbers = count(1)
     parts = []
     rows = []
     for report in reports:
         *lines, summary = _lines(report)
         parts.append(Part(lines, summary, status_of(report)))
-        failures = [(counterexample, *next(saved, (None, None))) for counterexample in report.counterexamples]
+        failures = [
+            (counterexample, next(numbers), next(saved, (None, None))) for counterexample in report.counterexamples
+        ]
         for name in (None, *report.properties):
             row = _row(report, name)
             rows += [
                 row._replace(
+                    name=name or f"{row.name}, counterexample {number}",
                     verdict=Verdict.FAILED,
                     message=counterexample.title,
                     lines=counterexample.lines,
                     divergence=one,
                     file=str(path or ""),
                 )
-                for counterexample, one, path in failures
+                for counterexample, number, (one, path) in failures
                 if counterexample.violates == name
             ] or [row]
     notes = dict.fromkeys(comparison(port, describe(report.profile.repairs), report.matches) for report in reports)
     semantics = " and ".join(dict.fromkeys(describe(report.profile.repairs) for report in reports))
     commands = [f"Test a fix with: {pasted('replay', from_here(str(path.parent)))}" for path in kept[:1]]
     hints = _hints(reports)
-    return Results(port, semantics, parts, rows, [*notes, *hints], commands=[*hints, *commands])
+    return Results(
+        port, semantics, parts, rows, [*notes, *hints], commands=[*hints, *commands], restrictions=restrictions
+    )
 
 
 def _hints(reports: Sequence[VoteReport]) -> list[str]:
@@ -81,9 +92,10 @@ def _row(report: VoteReport, name: str | None) -> Row:
     if name:
         word = report.properties[name]
         return Row(report.decision, name, Verdict.PASSED if word == HOLDS else Verdict.SKIPPED, word)
-    if report.stopped:
-        return Row(report.decision, "answers", Verdict.STOPPED, report.stopped, category="stopped")
-    return Row(report.decision, "answers", Verdict.PASSED, f"{report.cases:,} cases of {report.decision}")
+    answers = f"answers of {report.decision}"
+    if report.stopped or not report.cases:
+        return Row(report.decision, answers, Verdict.STOPPED, report.stopped or "no case was run", category="stopped")
+    return Row(report.decision, answers, Verdict.PASSED, counted(report.cases, "case"))
 
 
 def status_of(report: VoteReport) -> ExitStatus:

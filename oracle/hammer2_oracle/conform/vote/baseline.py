@@ -35,6 +35,12 @@ def read(path: Path) -> dict[str, str]:
     return known
 
 
+def outdated(known: dict[str, str], verdicts: dict[str, str]) -> list[str]:
+    """Name the tested properties whose verdict is better than the baseline's."""
+    rank = VERDICTS.index
+    return [name for name, verdict in verdicts.items() if rank(verdict) < rank(known.get(name, HOLDS))]
+
+
 def write(path: Path, verdicts: dict[str, str]) -> None:
     """Write the violations among the verdicts. Raise OSError."""
     violations = {name: verdict for name, verdict in sorted(verdicts.items()) if verdict != HOLDS}

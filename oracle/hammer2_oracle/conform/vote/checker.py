@@ -137,7 +137,11 @@ class Port:
         reason = [statement(case, name)] if name else draw_differences(found)
         if isinstance(case, Run) and name in references.PROPERTIES:
             reason = [*reason, *draw_differences([references.violations(case, got)[name]])]
-        lines = [*draw(case, got, self.profile.repairs), *reason, f"$ {command_line(case, self.profile.repairs)}"]
+        lines = [
+            *draw(case, got, self.profile.repairs, whose="the port"),
+            *reason,
+            f"$ {command_line(case, self.profile.repairs)}",
+        ]
         return Counterexample(case, title, lines, got, name, only_here)
 
     def unanswered(self, case: Case, error: NoAnswer) -> Counterexample:
@@ -282,9 +286,17 @@ def _if_judged(profile: Profile, fails: Callable[[Case], bool], case: Case) -> b
 
 
 def judge_properties(
-    port: Port, cases: Sequence[Case], report: VoteReport, progress: Callable[[int], None], allowed: dict[str, str]
+    port: Port,
+    cases: Sequence[Case],
+    report: VoteReport,
+    progress: Callable[[int], None],
+    allowed: dict[str, str] | None,
 ) -> None:
-    """Give each property a verdict, and shrink a counterexample for each that is worse than allowed."""
+    """Give each property a verdict, and shrink a counterexample for each that is worse than allowed.
+
+    Without ``allowed``, a violation that upstream shares is allowed, unless the expected repairs remove it.
+    """
+    unrepaired: set[str] = set()
     first: dict[tuple[str, str], Case] = {}
     counted = False
     for case in _fetched(port, cases, progress, reorder=True):
@@ -292,8 +304,12 @@ def judge_properties(
         counted = counted or any(isinstance(answer, references.Counted) for answer in port.ask(case))
         if names := port.profile.violated_by(case, port.ask):
             upstream = port.profile.violated_upstream(case)
+            if allowed is None and not unrepaired.issuperset(names):
+                unrepaired |= port.profile.violated_by_the_reference(case)
             for name in names:
                 first.setdefault((name, AS_UPSTREAM if name in upstream else ONLY_HERE), case)
+    if allowed is None:
+        allowed = dict.fromkeys(unrepaired, AS_UPSTREAM)
     for name in (*port.profile.properties(report.decision), *(references.PROPERTIES if counted else ())):
         verdict = report.properties[name] = next(
             (verdict for verdict in reversed(VERDICTS) if (name, verdict) in first), HOLDS

@@ -11,10 +11,11 @@ from io import BytesIO
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
-from hammer2_oracle.conform.output.junit import printable
+from hammer2_oracle.conform.output.junit import printable, restriction_case
 from hammer2_oracle.selfcheck.verify import results, summary
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import WORDS, Kind, Step
+from hammer2_oracle.terminal.restrictions import closing_lines, restrictions_json
 from hammer2_oracle.terminal.status import ExitStatus
 
 
@@ -52,6 +53,7 @@ def as_json(run: Run) -> bytes:
         "steps": steps,
         "not_run": [*reasons],
         "not_run_reasons": reasons,
+        "restrictions": restrictions_json(run.restrictions),
     }
     return json.dumps(document, indent=2).encode() + b"\n"
 
@@ -75,6 +77,7 @@ def as_junit(run: Run) -> bytes:
         case = TestCase(step.name, "verify")
         case.result = [Skipped(reason)]
         suite.add_testcase(case)
+    suite.add_testcases([*map(restriction_case, run.restrictions)])
     xml = JUnitXml()
     text = BytesIO()
     xml.add_testsuite(suite)
@@ -92,6 +95,7 @@ def as_html(run: Run) -> bytes:
         run=run,
         kinds=Kind,
         summary=summary,
+        closing_lines=closing_lines(run.status, run.restrictions),
         skipped=_skipped(run),
         tables=[*results.property_tables(run)],
         counterexamples=[*results.counterexamples(run)],

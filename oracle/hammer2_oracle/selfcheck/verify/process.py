@@ -138,7 +138,8 @@ def _run_part(step: Step, stopper: Stopper, say: Callable[[str], object], killed
     process = subprocess.Popen(  # noqa: S603 - our own commands
         [*GUARDED, *LIMITED, str(limit), *step.argv],
         cwd=step.directory,
-        env=os.environ | {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1"},  # a skipped test must not pass
+        # Neither a skipped test nor a disabled assertion may pass.
+        env=os.environ | {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1", "PYTHONOPTIMIZE": ""},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

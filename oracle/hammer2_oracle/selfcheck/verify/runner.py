@@ -22,6 +22,7 @@ from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify import process
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
+from hammer2_oracle.terminal.restrictions import Restriction, is_most, restricted
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
@@ -37,14 +38,25 @@ class Run:
     seconds: float
     left_out: Sequence[Step] = ()
     """Steps that ``--quick`` excluded."""
+    chosen: Sequence[Restriction] = ()
+    """The restrictions that the arguments impose."""
+
+    @property
+    def restrictions(self) -> list[Restriction]:
+        """What the run left out, apart from the steps that make it undecided in any case."""
+        missing = sum(reason == NEEDS_CHECKOUT for reason in self.not_run.values())
+        requested = len(self.results) + len(self.not_run)
+        what = f"{missing} of {requested} steps need a checkout"
+        if is_most(missing, requested):
+            return [*self.chosen, Restriction(what, "the names of the other steps", accepted=False)]
+        return [*self.chosen, Restriction(what)] if missing else [*self.chosen]
 
     @property
     def status(self) -> ExitStatus:
         """The worst status. A missing step makes the run undecided, unless no installed package has that step."""
         complete = self.results and set(self.not_run.values()) <= {NEEDS_CHECKOUT}
-        return worst(
-            *(result.status for result in self.results), ExitStatus.AGREE if complete else ExitStatus.UNDECIDED
-        )
+        status = restricted(ExitStatus.AGREE if complete else ExitStatus.UNDECIDED, self.restrictions)
+        return worst(*(result.status for result in self.results), status)
 
     @property
     def cpu_seconds(self) -> float:

@@ -13,6 +13,7 @@ from typing import Final
 from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import Kind, Result
+from hammer2_oracle.terminal.restrictions import closing_lines
 from hammer2_oracle.terminal.status import ExitStatus
 
 WIDTH: Final = 100
@@ -39,7 +40,7 @@ def described(result: Result) -> str:
 
 
 def conclusion(run: Run) -> str:
-    """Return the last line of the summary."""
+    """Return the counts and the time of a run."""
     counts = Counter(
         result.word for result in sorted(run.results, key=lambda result: (result.status, bool(result.reused)))
     )
@@ -75,6 +76,7 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
             "dim",
         )
     yield conclusion(run), "bold red" if run.status else "bold green"
+    yield from ((line, "bold yellow") for line in closing_lines(run.status, run.restrictions))
     yield from ((f"Reproduce with: {result.reproduction}", "") for result in failed)
 
 

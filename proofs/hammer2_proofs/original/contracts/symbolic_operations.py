@@ -111,8 +111,8 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
         on = Sequential(cast("ChainLayer", nodes), REPAIRED_2)
         return dict(zip(parameters, (on, nodes.cluster, nodes.flags), strict=False))
 
-    @icontract.require(meets_preconditions)
-    @icontract.ensure(lambda result: result == "")
+    @icontract.require(meets_preconditions, enabled=True)
+    @icontract.ensure(lambda result: result == "", enabled=True)
     def broken_postcondition(nodes: Nodes) -> str:
         arguments = arguments_for(nodes)
         old = {

@@ -5,7 +5,7 @@ Preconditions keep the calls within the operations' contracts. The *chain layer*
 model of it draws its answers, errors included. ``Client`` makes and checks the calls, so the rules only choose them. At
 the end, no reference or lock may remain.
 """
-# ruff: noqa: D102, S101 - rules are named for what they do, and a state machine asserts
+# ruff: noqa: D102, S101 - rules are named for what they do, and the assertions are for the type checker
 
 import random
 from collections.abc import Sequence
@@ -231,5 +231,6 @@ class OperationsMachine(RuleBasedStateMachine):
                 self._close_parent()
             for cluster in [*self.copies, self.older, self.top]:
                 self.client.drop(cluster)
-            assert not self.client.model.clusters
-            assert all(chain.refs == 0 and chain.locks == 0 for chain in self.client.model.chains)
+            self.client.demand(not self.client.model.clusters, "no cluster remains at the end")
+            is_released = all(chain.refs == 0 and chain.locks == 0 for chain in self.client.model.chains)
+            self.client.demand(is_released, "no reference or lock remains at the end")

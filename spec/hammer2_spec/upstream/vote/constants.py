@@ -38,6 +38,7 @@ NULL: Final = 4
 LOCKED: Final = 0x4
 HARD: Final = 0x300
 """WRHARD and RDHARD."""
+WRHARD: Final = 0x100
 RDHARD: Final = 0x200
 WRSOFT: Final = 0x1000
 RDSOFT: Final = 0x2000

@@ -5,13 +5,14 @@ and ``waitall``. STATE is a tid, ``ended`` or ``pending``, then optionally ``/ER
 """
 
 from collections.abc import Mapping, Sequence
+from enum import IntEnum
 from typing import Any, Final
 
 from hammer2_spec.original.decision.notation import TYPE_NUMBERS, read_integer, type_name
 from hammer2_spec.upstream.vote import constants
 from hammer2_spec.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Entry, Event, Run, Slot
-from hammer2_spec.upstream.vote.constants import NOWAIT, NULL, TOP, WAITALL
-from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.upstream.vote.constants import INVALID, NOWAIT, NULL, TOP, WAITALL
+from hammer2_spec.vocabulary import MAXCLUSTER, names_of
 
 CODES: Final = {name: getattr(constants, name) for name in ("OK", "EIO", "ENOENT", "EINPROGRESS", "EDEADLK", "ESRCH")}
 CODE_NAMES: Final = {code: name for name, code in CODES.items()} | {None: "KKASSERT"}
@@ -23,6 +24,33 @@ RANGES: Final = {
     **dict.fromkeys(("error", "focus_index", "ddflag"), (-(2**31), 2**31 - 1)),
     "end": (0, 1),
 }
+
+
+class _ClusterFlag(IntEnum):
+    LOCKED = constants.LOCKED
+    WRHARD = constants.WRHARD
+    RDHARD = constants.RDHARD
+    WRSOFT = constants.WRSOFT
+    RDSOFT = constants.RDSOFT
+    NOSOFT = constants.NOSOFT
+    MSYNCED = constants.MSYNCED
+    SSYNCED = constants.SSYNCED
+
+
+class _SlotFlag(IntEnum):
+    INVALID = constants.INVALID
+    FEMOD = constants.FEMOD
+    NULL = constants.NULL
+
+
+def format_flags(flags: int) -> str:
+    """Write a cluster's flag word as a number and the names of its bits."""
+    return " ".join([f"{flags:#x}", *names_of(flags, _ClusterFlag)])
+
+
+def format_slot_flags(flags: int) -> str:
+    """Write the flags of a slot by name. A slot without INVALID is called valid."""
+    return " ".join([*([] if flags & INVALID else ["valid"]), *names_of(flags, _SlotFlag)])
 
 
 def code_name(code: int | None) -> str:
@@ -46,7 +74,7 @@ def _number(field: str, text: str) -> int:
 def _text(field: str, value: int) -> str:
     if field == "error":
         return CODE_NAMES.get(value, str(value))
-    if value == TOP:
+    if value == TOP and field != "tid":
         return "max"
     return hex(value) if "flags" in field else str(int(value))
 
