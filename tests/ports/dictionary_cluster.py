@@ -4,7 +4,7 @@
 
 election: the first put after a fault times out. late: it then takes effect after the next acknowledged change.
 reordered: two puts time out, and take effect in the opposite order. These three are linearizable.
-The other behaviours are correct, skips-faults, stays-down, hangs and raises.
+The other behaviours are correct, skips-faults, skips-delayed-faults, stays-down, hangs and raises.
 """
 
 import sys
@@ -53,7 +53,9 @@ class Cluster:
             self.files.update([self.delayed.pop()])
         return content
 
-    def crash(self, node, at="now"):  # noqa: ARG002 - passed by keyword
+    def crash(self, node, at="now"):
+        if BEHAVIOUR == "skips-delayed-faults" and at != "now":
+            raise NotImplementedError("no delayed faults")
         if BEHAVIOUR == "skips-faults":
             raise NotImplementedError("a dictionary has no nodes")
         self.down.add(node)

@@ -1,13 +1,33 @@
 """Draw clusters and chains as text, one per line. A star marks the focus."""
 
 from collections.abc import Iterable
+from enum import IntEnum
+from typing import Final
 
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, PfsType, names_of
+from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, Lookup, Modify, PfsType, Resolve, names_of
+
+FLAGS_OF: Final[dict[str, type[IntEnum]]] = {
+    "clusters": ClusterFlag,
+    "chains": ChainFlag,
+    "lookup": Lookup,
+    "next": Lookup,
+    "modify": Modify,
+}
+"""The flags of a call, an operation or a part of the state, by a word in its name."""
 
 
-def name_of(number: int, vocabulary: type[BrefType] | type[PfsType]) -> str:
+def flag_names(owner: str, field: str, value: int) -> list[str]:
+    """Name the bits of a field of ``owner``, if it is a word of known flags."""
+    if field == "how":
+        mode = value & Resolve.MASK
+        return [name_of(mode, Resolve).upper(), *names_of(value & ~Resolve.MASK, Resolve)]
+    vocabulary = next((flags for word, flags in FLAGS_OF.items() if word in owner), None)
+    return names_of(value, vocabulary) if field == "flags" and vocabulary else []
+
+
+def name_of(number: int, vocabulary: type[IntEnum]) -> str:
     """Return a constant's name in lower case, or the number if it has none."""
     return vocabulary(number).name.lower() if number in set(vocabulary) else str(number)
 

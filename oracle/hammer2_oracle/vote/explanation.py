@@ -110,7 +110,7 @@ def _draw_events(run: Run, answers: list[Collected]) -> Iterator[str]:
         elif event.kind == "collect":
             collected = answers.pop(0)
             entry = f", key {collected.key} from slot {collected.focus}" if collected.code == OK else ""
-            text = f"-> {_code(collected.code)}{entry}, cursor {'max' if collected.cursor == TOP else collected.cursor}"
+            text = f"-> {_code(collected.code)}{entry}, cursor {_cursor(collected.cursor)}"
         elif chain.key is None:
             text = f"node {event.slot} {'leaves' if event.kind == 'done' else 'ends its feed'}"
         else:
@@ -176,6 +176,10 @@ def differences_by_field(case: Case, expected: Answers, got: Answers) -> list[Di
     return [first[name] for name in expected[0]._fields if name in first] if first else []
 
 
+def _cursor(cursor: int) -> str:
+    return "max" if cursor == TOP else str(cursor)
+
+
 def _flags_of_slots(flags: Sequence[int]) -> str:
     return f"[{', '.join(map(format_slot_flags, flags))}]"
 
@@ -187,8 +191,9 @@ def shown(field: str, value: object) -> str:
         "error": code_name,
         "flags": format_flags,
         "slot_flags": _flags_of_slots,
+        "cursor": _cursor,
     }
-    return str(formats.get(field, str)(value))
+    return "none" if value is None and field != "code" else str(formats.get(field, str)(value))
 
 
 def draw_differences(found: Sequence[Difference]) -> Iterator[str]:

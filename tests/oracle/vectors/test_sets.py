@@ -35,6 +35,7 @@ from hammer2_oracle.vectors import checking, sets
 from hammer2_oracle.vectors.branches import decision_branches, every_way, reasons
 from hammer2_oracle.vectors.covering_traces import covering_operations
 from hammer2_oracle.vectors.manifest import Executed, Receipt, differences
+from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.original.decision import resolve as resolve_specification
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, parse
@@ -277,6 +278,26 @@ def test_a_receipt_with_missing_wrong_or_unexplained_results_fails(directory: Pa
     extra = receipt_of(directory)
     extra.executed["more.jsonl"] = Executed(1, 0, {})
     assert differing_fields(extra, tmp_path) == ["executed.more.jsonl"]
+
+
+@pytest.mark.slow
+def test_a_receipt_may_skip_a_kind_of_record_but_not_most_of_a_file(directory: Path, tmp_path: Path) -> None:
+    file = tmp_path / "receipt.jsonl"
+    for names, status in ((FILES[:1], Status.UNDECIDED), (FILES[2:], Status.AGREE)):
+        receipt = receipt_of(directory)
+        for name in names:
+            receipt.executed[name] = Executed(0, 0, {"no time": receipt.executed[name].right + 3})
+        assert differing_fields(receipt, tmp_path) == []
+        assert check_report(file)["status"] == status
+        assert check_report(file, "--accept", "skipped")["status"] == Status.AGREE
+
+
+@pytest.mark.slow
+def test_a_port_that_skips_a_part_that_it_offers_gets_no_passing_status(directory: Path, tmp_path: Path) -> None:
+    receipt = receipt_of(directory)
+    for name in FILES[2:4]:
+        receipt.executed[name] = Executed(0, 0, {"not ported yet": receipt.executed[name].right + 3})
+    assert handed_over(receipt, tmp_path / "receipt.jsonl", "", [], ["operation trace"]) == Status.UNDECIDED
 
 
 @pytest.mark.slow

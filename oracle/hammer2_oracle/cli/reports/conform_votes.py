@@ -116,10 +116,7 @@ def _restrictions_of_the_verdicts(
     elif options.baseline:
         yield Restriction(what, f"--baseline {options.baseline}")
         if better := baseline.outdated(known, verdicts):
-            stale = (
-                f"the baseline allows {counted(len(better), 'violation')} that the port no longer has, "
-                "so their return would pass until --update-baseline renews it"
-            )
+            stale = f"the baseline needs --update-baseline: it allows {counted(len(better), 'repaired violation')}"
             yield unless_accepted(stale, Gap.STALE_BASELINE, accepted)
     elif options.properties_only:
         yield Restriction(what, "--properties-only")

@@ -35,12 +35,14 @@ class ClusterReport:
     unavailable: bool = False
     concurrent: ConcurrentResult | None = None
     history_file: Path | None = None
+    delayed_a_fault: bool = False
 
     def note(self, judgement: ScenarioJudgement) -> None:
         """Count a scenario."""
         self.scenarios += 1
         self.faults_applied += judgement.faults_applied
         self.acknowledged += judgement.acknowledged
+        self.delayed_a_fault |= judgement.delays_a_fault
         self.stored |= judgement.keeps_something
         self.unavailable |= judgement.unavailable
         self.unsafe |= judgement.breach is not None and not judgement.unavailable

@@ -79,6 +79,15 @@ class ScenarioJudgement(NamedTuple):
         return self._count((Fail, Crash, Replace), "done")
 
     @property
+    def delays_a_fault(self) -> bool:
+        """Whether the cluster agreed to fail a node in the middle of a flush or a resync."""
+        replies = zip(self.program.steps, self.replies, strict=False)
+        return any(
+            isinstance(step, Fail | Crash) and step.at != "now" and isinstance(reply, StepResult)
+            for step, reply in replies
+        )
+
+    @property
     def unavailable(self) -> bool:
         """Whether the cluster failed to serve when it had to."""
         return self.breach is not None and self.breach.unavailable

@@ -23,6 +23,7 @@ from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
 from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.operations.replay import compare_result, compare_state
 
@@ -94,7 +95,20 @@ def _allocates(call: records.AnyCall) -> bool:
 
 def call_of(question: OperationQuestion) -> str:
     """Format an operation with its arguments."""
-    return f"{question.op}({', '.join(f'{name} {in_json(value)}' for name, value in question.args.items())})"
+    arguments = (f"{name} {_with_flag_names(question.op, name, value)}" for name, value in question.args.items())
+    return f"{question.op}({', '.join(arguments)})"
+
+
+def value_of(path: str, value: object, calls: Sequence[records.AnyCall]) -> str:
+    """Format the value of a differing field, such as ``calls[0].how``. ``calls`` are the expected calls."""
+    owner, _, field = path.rpartition(".")
+    names = {f"calls[{n}]": wire_format(call)["f"] for n, call in enumerate(calls)}
+    return _with_flag_names(names.get(owner, owner), field, value)
+
+
+def _with_flag_names(owner: str, field: str, value: object) -> str:
+    names = flag_names(owner, field, value) if isinstance(value, int) and value > 0 else []
+    return " ".join([in_json(value), *names])
 
 
 def in_json(value: object) -> str:

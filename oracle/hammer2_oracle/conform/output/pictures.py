@@ -14,7 +14,7 @@ from hammer2_oracle.conform.cluster.scenarios import Program, rows, step_in_word
 from hammer2_oracle.conform.cluster.scenarios import in_words as scenario_in_words
 from hammer2_oracle.conform.judging import described
 from hammer2_oracle.conform.operation.case import world_of
-from hammer2_oracle.conform.operation.checker import call_of, in_json, wire_format
+from hammer2_oracle.conform.operation.checker import call_of, in_json, value_of, wire_format
 from hammer2_oracle.conform.output.divergence import AnyDivergence, Divergence, OperationDivergence, ScenarioDivergence
 from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.decision.explanation import explain
@@ -110,13 +110,20 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
         cells = ["●" if i == home else "" for i in range(count)]
         steps.append(Step(f"{n} {name}", cells, "expected" if wrong else "", in_json(message)))
     if divergence.field.startswith("calls["):
-        field = divergence.field.rpartition(".")[2]
+        call_name, _, field = divergence.field.partition(".")
+        number = int(call_name.removeprefix("calls[").removesuffix("]"))
         got = divergence.got
-        message = got if isinstance(got, dict) else {field: got}
+        message = got if isinstance(got, dict) else {}
+        if field and number < len(divergence.calls):  # the same call, with another argument
+            message = wire_format(divergence.calls[number]) | {field: got}
+            del message["f"]
         at = {home for chain, home in homes.items() if chain == message.get("chain", message.get("parent"))}
         cells = ["●" if i in at else "" for i in range(count)]
-        steps.append(Step("got", cells, "got", in_json(divergence.got)))
-    value = Value(divergence.field or "answer", "", in_json(divergence.right), in_json(divergence.got), True)
+        steps.insert(number + 1, Step("the port's call", cells, "got", in_json(message or got)))
+    right, wrong_value = (
+        value_of(divergence.field, value, divergence.calls) for value in (divergence.right, divergence.got)
+    )
+    value = Value(divergence.field or "answer", "", right, wrong_value, True)
     drawn_world = draw_world(world_of(world).clusters.values())
     what = (divergence.detail or f"differs first at {divergence.field}") + _remarks(divergence)
     columns = [f"node {i}" for i in range(count)]
@@ -161,7 +168,7 @@ def _decision(divergence: Divergence, path: str, replay: list[str]) -> Picture:
         Path(path).name,
         f"{wrong}{like}{_remarks(divergence)}",
         [f"node {i}" for i in range(len(configuration.slots))],
-        list(_steps(divergence, configuration, [part.counted for part in parts])),
+        list(_steps(divergence, configuration, [part.counted for part in parts])) if configuration.slots else [],
         list(_values(divergence, configuration)),
         divergence.rules,
         [f"node {i}: {part.why}" for i, part in enumerate(parts) if configuration.slots[i].present],

@@ -20,7 +20,7 @@ from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, drawn_scenario
 from hammer2_oracle.conform.judging import NOBODY, CaseResult, Judgement, Tally, bad, described
 from hammer2_oracle.conform.operation.case import world_of
-from hammer2_oracle.conform.operation.checker import OperationJudgement, call_of, in_json, wire_format
+from hammer2_oracle.conform.operation.checker import OperationJudgement, call_of, in_json, value_of, wire_format
 from hammer2_oracle.conform.operation.rules import rules
 from hammer2_oracle.conform.output.divergence import (
     AnyDivergence,
@@ -38,7 +38,14 @@ from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.operations.picture import draw as draw_world
-from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted, restrictions_json
+from hammer2_oracle.terminal.restrictions import (
+    Gap,
+    Restriction,
+    left_out,
+    restricted,
+    restrictions_json,
+    unless_accepted,
+)
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.decision.notation import arguments, draw, format_flags, format_nmasters
@@ -103,7 +110,11 @@ class Report:
             return
         missing = [name for name in CLUSTER_CAPABILITIES if name not in self.introduction.capabilities]
         declares_capabilities = len(missing) < len(CLUSTER_CAPABILITIES)
-        for restriction in self._skipped("scenarios"):
+        skips = [*self._skipped("scenarios")]
+        if skips and not self.cluster.delayed_a_fault:
+            # Only such a fault shows a change that is acknowledged too early.
+            skips.append(unless_accepted("no node failed during a flush or resync", Gap.SKIPPED, self.accepted))
+        for restriction in skips:
             # An adapter that declares what it can do has chosen to leave out the rest.
             yield Restriction(restriction.what) if declares_capabilities else restriction
         if self.cluster.concurrent and (skipped := self.cluster.concurrent.skipped):
@@ -183,14 +194,15 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
     """Prepare a report for the writers. ``kept`` has the files of the divergences, or is empty."""
     details, commands = ([*report.cluster.lines()], [*report.cluster.commands()]) if report.cluster else ([], [])
     rows = [*_rows(report, details + commands)]
-    for judgement, divergence, path in zip_longest(report.tally.first[: len(divergences)], divergences, kept):
+    failures = zip_longest(report.tally.first[: len(divergences)], divergences, kept)
+    for number, (judgement, divergence, path) in enumerate(failures, 1):
         drawing = [*drawn(judgement, report.semantics)] if judgement else []
         message = divergence.detail or _failure_message(divergence)
         file = str(path or "")
         rows.append(
             Row(
                 "divergences",
-                title(divergence),
+                f"counterexample {number}: {title(divergence)}",
                 Verdict.FAILED,
                 message,
                 drawing,
@@ -199,10 +211,15 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
                 file,
             )
         )
-    notes = [comparison(report.introduction, report.described, report.matches)]
+    notes = [comparison(report.introduction, report.described, report.matches)] if _is_compared(report) else []
     notes += [f"{count} skipped: {reason}" for reason, count in report.tally.reasons.most_common()]
     part = Part([*lines(report, kept)][1:], report.summary, report.status)
     return Results(report.introduction, report.described, [part], rows, notes, details, commands, report.restrictions)
+
+
+def _is_compared(report: Report) -> bool:
+    """Return whether answers are compared with the reference. Those of a cluster are not."""
+    return not {"resolve", "operations"}.isdisjoint(report.introduction.parts)
 
 
 def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
@@ -240,7 +257,7 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
         yield f"it matches none of the known semantics; the closest is {report.described}"
     if report.untold:
         yield f"not observable, so assumed as claimed: {', '.join(report.untold)}"
-    if {"resolve", "operations"} & {*who.parts}:
+    if _is_compared(report):
         yield f"compared with {report.described}"
     for judgement, path in zip_longest(report.tally.first, kept):
         yield ""
@@ -284,7 +301,9 @@ def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
         wrong = judgement.field.startswith(f"calls[{n}]")
         yield f"    {'>' if wrong else ' '} calls[{n}]: {in_json(wire_format(call))}"
     if judgement.field:
-        yield f"    {judgement.field}: expected {in_json(judgement.expected)}, got {in_json(judgement.got)}"
+        expected = value_of(judgement.field, judgement.expected, performance.calls)
+        got = value_of(judgement.field, judgement.got, performance.calls)
+        yield f"    {judgement.field}: expected {expected}, got {got}"
         if judgement.like:
             yield f"    this matches {' and '.join(judgement.like)}"
         yield from (f"    claim: {rule}" for rule in rules(question.op))

@@ -68,7 +68,8 @@ def results(
                 for counterexample, number, (one, path) in failures
                 if counterexample.violates == name
             ] or [row]
-    notes = dict.fromkeys(comparison(port, describe(report.profile.repairs), report.matches) for report in reports)
+    compared = [report for report in reports if not report.properties or report.matches is not None]
+    notes = dict.fromkeys(comparison(port, describe(report.profile.repairs), report.matches) for report in compared)
     semantics = " and ".join(dict.fromkeys(describe(report.profile.repairs) for report in reports))
     commands = [f"Test a fix with: {pasted('replay', from_here(str(path.parent)))}" for path in kept[:1]]
     hints = _hints(reports)
