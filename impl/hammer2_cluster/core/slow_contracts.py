@@ -38,6 +38,8 @@ def _compiled(decorated: Function) -> Function:
     """
     function = inspect.unwrap(decorated)
     checker = cast("Any", icontract._checkers.find_checker(decorated))  # noqa: SLF001 - icontract documents it for tools
+    if checker is None:  # the contract is switched off
+        return decorated
     signature = inspect.signature(function)
     available = {*signature.parameters, "result", "OLD"}
     scope: dict[str, object] = {

@@ -96,6 +96,7 @@ def test_a_malformed_history_gets_its_line_and_cause(cause):
 
 def test_a_failed_cas_follows_the_convention_of_the_format():
     events = [*STALE[:2], event(0, "invoke", "cas", [1, 2]), event(0, "fail", "cas", [1, 2])]
+    events += [event(0, kind, "read", 1) for kind in ("invoke", "ok")]
     edn = re.sub(r'"(\w+)":?', r":\1", lines(*events))
     assert (run(lines(*events)).exit_code, run(lines(*events), "--failed-cas=ignored").exit_code) == (1, 0)
     assert (run(edn).exit_code, run(edn, "--failed-cas=compared").exit_code) == (0, 1)

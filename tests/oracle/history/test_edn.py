@@ -159,7 +159,8 @@ def test_a_refusal_is_one_line_and_nothing_else(cause):
 
 
 def test_values_at_the_limits_are_accepted():
-    assert run(operation("write", f"{'9' * 4300} :deep {'#{[' * 127}{']}' * 127}")).exit_code == 0
+    value = f"{'9' * 4300} :deep {'#{[' * 127}{']}' * 127}"
+    assert run(operation("write", value) + operation("read", value)).exit_code == 0
 
 
 def test_an_endless_map_or_string_is_refused(parse, monkeypatch):

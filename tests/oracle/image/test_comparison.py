@@ -126,4 +126,5 @@ def test_a_snapshot_on_one_node_does_not_take_away_the_default_pfs(tmp_path):
 
 def test_an_image_that_is_given_twice_is_pointed_out(unpack):
     (sample,) = unpack("mx3")
-    assert "more than once" in run("compare", sample.path, sample.path).stderr
+    twice = run("compare", sample.path, sample.path)
+    assert (twice.exit_code, "more than once" in twice.stderr, "--accept same-image" in twice.stdout) == (3, True, True)

@@ -85,7 +85,7 @@ def assert_reported(path, cause):
     assert (checked.exit_code, cause in checked.stdout) == (1, True), checked.output
     assert f"{path}, partition 1: damaged; 62 blockrefs, 0 bad blocks, " in checked.stdout
     assert cause in run("info", path).stdout
-    for command in ("ls", path), ("cat", path, "/home/big.log"), ("compare", path, path):
+    for command in ("ls", path), ("cat", path, "/home/big.log"), ("compare", "--accept=same-image", path, path):
         done = run(*command)
         assert (done.exit_code, cause in done.stderr, "reading partition 1" in done.stderr) == (0, True, True)
     with Image(path, partition="1") as image:

@@ -102,4 +102,5 @@ def test_a_snapshot_does_not_take_away_the_default_pfs(tmp_path):
 def test_holes_cost_nothing(tmp_path):
     sample = Sample("mx1", tmp_path)
     sample.edit_block(sample.place("/d1/t5000"), 0x60, number(2**60))
-    assert run("fsck", sample.path).exit_code == run("compare", sample.path, sample.path).exit_code == 0
+    assert run("fsck", sample.path).exit_code == 0
+    assert run("compare", "--accept=same-image", sample.path, sample.path).exit_code == 0

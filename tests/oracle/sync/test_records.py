@@ -121,7 +121,8 @@ def file(*blocks):
 
 
 def test_a_right_result_passes_with_or_without_its_log(check):
-    assert check([result(), example()], "--properties-only")[:2] == (0, "2 records: 2 agreed, 0 diverged\n")
+    text = "2 records: 2 agreed, 0 diverged\npassed with restrictions: properties only (--properties-only)\n"
+    assert check([result(), example()], "--properties-only")[:2] == (0, text)
     assert "--properties-only" in check([result()])[2]
 
 

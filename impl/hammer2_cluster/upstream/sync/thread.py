@@ -6,8 +6,9 @@ The thread asks the other nodes for an inode and its children, and changes its o
 from dataclasses import dataclass
 from typing import Final
 
+import icontract
+
 from hammer2_cluster.core import slow_contracts
-from hammer2_cluster.core.contracts import ensure, require
 from hammer2_cluster.upstream.sync.chains import Chain, child_after, child_at, link, lookup, resize, save, unlink
 from hammer2_cluster.upstream.sync.host import Halt, Host
 from hammer2_spec.upstream.sync.repairs import UPSTREAM, Repairs
@@ -334,11 +335,13 @@ def _is_unchanged(case: Case, outcome: Outcome) -> bool:
     return outcome.tree == case.nodes[case.own]
 
 
-@require(_is_well_formed)
-@ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit)
-@ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes))
-@ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest)
-@ensure(lambda case, result: _is_unchanged(case, result) or bool(case.events) or _count(result, "scan") > 0)
+@icontract.require(_is_well_formed, enabled=True)
+@icontract.ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit, enabled=True)
+@icontract.ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes), enabled=True)
+@icontract.ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest, enabled=True)
+@icontract.ensure(
+    lambda case, result: _is_unchanged(case, result) or bool(case.events) or _count(result, "scan") > 0, enabled=True
+)
 def synchronize(case: Case, repairs: Repairs = UPSTREAM, host: type[Host] = Host) -> Outcome:
     """Run the thread of a case."""
     return Thread(host(case, repairs)).run()

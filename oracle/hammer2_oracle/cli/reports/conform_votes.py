@@ -31,6 +31,7 @@ from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, restricted, restrictions_json, unless_accepted
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.vote import references
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.upstream.vote.repairs import parse
@@ -120,6 +121,8 @@ def _restrictions_of_the_verdicts(
             yield unless_accepted(stale, Gap.STALE_BASELINE, accepted)
     elif options.properties_only:
         yield Restriction(what, "--properties-only")
+    if verdicts and "collect" in options.decisions and references.HELD not in verdicts:
+        yield Restriction("the port reports no reference counts")
 
 
 def _test(port: Port, report: VoteReport, plan: Plan, by_properties: bool, allowed: dict[str, str] | None) -> None:

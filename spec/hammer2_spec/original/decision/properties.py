@@ -67,7 +67,7 @@ def sentence_of(function: Callable[..., object]) -> str:
     """Return the first paragraph of a docstring. Raise ValueError if there is none."""
     text = " ".join((function.__doc__ or "").partition("\n\n")[0].split())
     if not text:
-        raise ValueError(f"{function.__name__} has no docstring; add one that states the property, or leave out -OO")
+        raise ValueError(f"{function.__name__} has no docstring; add one that states the property")
     return text
 
 

@@ -400,7 +400,7 @@ def test_the_command_line_draws_the_call(tmp_path: Path) -> None:
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert finished.returncode == Status.DIFFER
     assert '    > calls[0]: {"f":"chain_lock"' in finished.stdout
-    assert "    calls[0].how: expected 3, got 2" in finished.stdout
+    assert "    calls[0].how: expected 3 ALWAYS, got 2 MAYBE" in finished.stdout
     assert "    claim: C30: lock: references and locks the cluster" in finished.stdout
 
 

@@ -54,11 +54,12 @@ def suite_of(path: Path, *fake: str) -> ET.Element:
 
 def test_a_correct_port_passes_all_junit_cases(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "seed")
-    assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("0", "0", "0")
+    assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("0", "0", "2")
     names = [case.get("name") for case in suite.findall("testcase")]
     assert names == [
         "handshake", "smoke", "all clusters of at most 1 member", "boundary values",
         "ties between members", "5 random call sequences", "shutdown",
+        "all clusters only up to 1 member", "fewer random examples",
     ]  # fmt: skip
     outputs = [case.findtext("system-out", "") for case in suite.findall("testcase")]
     assert (
@@ -81,7 +82,9 @@ def test_every_divergence_is_a_failed_junit_case(tmp_path: Path) -> None:
 
 def test_skipped_cases_keep_their_reason(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "seed", "seed", "skip-all")
-    assert [element.get("message") for element in suite.iter("skipped")] == ["not written yet"] * 5
+    assert [element.get("message") for element in suite.findall("*[@classname='conform.campaigns']/skipped")] == [
+        "not written yet"
+    ] * 5
 
 
 @pytest.mark.slow
@@ -129,7 +132,9 @@ def test_a_picture_has_a_column_for_each_node_and_shows_what_differs() -> None:
         assert len(drawn.columns) == len(configuration.slots)
         assert all(len(step.cells) == len(drawn.columns) for step in drawn.steps)
         steps = {step.name: step for step in drawn.steps}
-        for name, focus in (("expected", divergence.expected.F), ("got", divergence.got and divergence.got.F)):
+        assert bool(steps) == bool(configuration.slots)
+        foci = {"expected": divergence.expected.F, "got": divergence.got and divergence.got.F} if steps else {}
+        for name, focus in foci.items():
             marked = [i for i, cell in enumerate(steps[f"focus {name}"].cells) if cell]
             assert marked == ([focus] if isinstance(focus, int) else [])
             assert (steps[f"focus {name}"].remark == "none") == (focus is None)

@@ -167,7 +167,7 @@ def test_the_page_draws_a_timeline_for_each_node():
     build(ROUNDING, LEAK)
     conform(*QUICK, "--html", "page.html")
     page = Path("page.html").read_text()
-    assert '<th scope="col">master 0</th><th scope="col">caller</th>' in page
+    assert '<th scope="col">master 0</th><th scope="col">caller, with the port&#39;s answers</th>' in page
     assert "<td>key 1, tid 1</td>" in page
     assert "0 on the chain of event 0" in page
     assert "<pre" not in page

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from dataclasses import replace
 from importlib.metadata import version
 from itertools import pairwise
 from pathlib import Path
@@ -26,7 +27,7 @@ from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify import outputs, process, runner, summary
 from hammer2_oracle.selfcheck.verify import steps as known
 from hammer2_oracle.selfcheck.verify.process import Stopper
-from hammer2_oracle.selfcheck.verify.step import Result, Step
+from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, Result, Step
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support import paths
 from tests.support.paths import ROOT
@@ -467,6 +468,13 @@ def test_a_step_that_cannot_run_here_is_listed_and_never_passed(monkeypatch):
     assert (status, row(screen, "refuted")) == (UNDECIDED, "refuted: not run (needs absent_package, not installed)")
 
 
+def test_a_run_in_which_most_steps_need_a_checkout_is_undecided():
+    run = passing_run("")
+    for missing, status in ((len(run.results), Status.AGREE), (len(run.results) + 1, Status.UNDECIDED)):
+        not_run = {HOLDS._replace(name=f"step {n}"): NEEDS_CHECKOUT for n in range(missing)}
+        assert replace(run, not_run=not_run).status is status
+
+
 def test_quick_runs_a_subset_and_every_report_names_the_rest(monkeypatch, tmp_path):
     monkeypatch.setattr(known, "STEPS", (HOLDS._replace(quick=True), GAVE_UP))
     monkeypatch.setattr(known, "LEDGER", REFUTED._replace(quick=True))
@@ -476,7 +484,8 @@ def test_quick_runs_a_subset_and_every_report_names_the_rest(monkeypatch, tmp_pa
     assert "working" not in result.output
     assert json.loads((tmp_path / "r.json").read_text())["not_run"] == ["gave up"]
     [suite] = JUnitXml.fromfile(str(tmp_path / "r.xml"))
-    assert (suite.tests, suite.failures, suite.skipped) == (3, 1, 1)
+    assert (suite.tests, suite.failures, suite.skipped) == (4, 1, 2)
+    assert [case.name for case in suite if case.classname == "restrictions"] == ["only 2 of 3 steps"]
     verbose = command("--verbose", "--json", "holds")
     assert "holds| working" in verbose.stderr
     assert [step["name"] for step in json.loads(verbose.stdout)["steps"]] == ["holds"]
@@ -543,7 +552,7 @@ def test_changed_reruns_only_the_steps_that_have_not_passed_on_their_inputs(monk
     result = command("--changed", "--junit", tmp_path / "r.xml")
     assert (result.exit_code, row(result.stdout, "holds").split()[0]) == (UNDECIDED, "reused")
     assert "verify: 1 passed, 1 reused, 1 undecided in " in result.stdout
-    assert [suite.skipped for suite in JUnitXml.fromfile(str(tmp_path / "r.xml"))] == [1]
+    assert [suite.skipped for suite in JUnitXml.fromfile(str(tmp_path / "r.xml"))] == [2], "the step and --changed"
     for module, name, value in (
         (evidence, "text_of", lambda _: "the same logic with another comment"),
         (evidence, "environment", lambda: "another z3"),
