@@ -11,9 +11,11 @@ from click.testing import CliRunner
 from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.conform.cluster import saved_history
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.output.report import Report
 from hammer2_oracle.conform.port.messages import Introduction
+from hammer2_oracle.history import History
 from hammer2_oracle.terminal.restrictions import Gap, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec import SEED
@@ -133,6 +135,13 @@ def test_a_crash_that_became_a_wrong_answer_is_not_fixed():
     file.write_text(json.dumps(json.loads(file.read_text()) | {"standing": "misbehaved", "got": None}))
     assert run("replay", str(file), *port("vote_port.py", "repaired")).exit_code == ExitStatus.UNDECIDED
     assert run("replay", str(file), *port("vote_port.py", "upstream")).exit_code == ExitStatus.AGREE
+
+
+@pytest.mark.slow
+def test_fixed_divergences_do_not_hide_a_failed_concurrent_test():
+    assert run("conform", *VOTES, "--save", "saved", *port("vote_port.py", "repaired")).exit_code == ExitStatus.DIFFER
+    saved_history.save(History(), saved_history.Rerun([], ["adapter"]), Path("saved"))
+    assert_needs_accept("skipped", "replay", "saved", *port("vote_port.py", "upstream"))
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from hammer2_oracle.records.check import Repairs, Row, Tally
 from hammer2_oracle.terminal.options import complain, reproduce, semantics_name
 from hammer2_oracle.terminal.restrictions import restrictions_json, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted, listed
 from hammer2_spec.original.semantics import SEED, Semantics
 
@@ -38,7 +38,7 @@ def report(
     if as_json:
         click.echo(json.dumps(summary(tally, decision, semantics, max_divergences) | {"reproduce": command}))
     else:
-        show(tally, tally.status, command, again)
+        show(tally, command, again)
     for file, places in tally.unreadable_places.items():
         first = next(place for place in tally.unreadable if place.file == file)
         complain(f"{first} (and {counted(places - 1, 'more line')} of this file)" if places > 1 else str(first))
@@ -46,7 +46,7 @@ def report(
         complain("stopped before all records were checked")
 
 
-def show(tally: Tally, status: ExitStatus, command: str | None, again: str) -> None:
+def show(tally: Tally, command: str | None, again: str, of_histories: ExitStatus = ExitStatus.AGREE) -> None:
     """Print the results as text, ending with a way to reproduce a failure."""
     screen = Screen()
     for row, differences in tally.divergences:
@@ -63,7 +63,7 @@ def show(tally: Tally, status: ExitStatus, command: str | None, again: str) -> N
     if tally.unreadable:
         text += f"; {tally.unreadable_places.total():,} unreadable"
     screen.line(text, "bold red" if tally.status else "bold green")
-    show_restrictions(status, tally.restrictions)
+    show_restrictions(worst(tally.status, of_histories), tally.restrictions)
     if command:
         screen.line(f"Reproduce with: {command}")
     elif tally.status:

@@ -116,7 +116,7 @@ class Histories:
         else:
             self._show()
             if tally.records:
-                show(tally, status, command, again)
+                show(tally, command, again, status)
             elif self.reports:
                 show_restrictions(status, tally.restrictions)
                 if status:
