@@ -335,11 +335,13 @@ def _is_unchanged(case: Case, outcome: Outcome) -> bool:
     return outcome.tree == case.nodes[case.own]
 
 
-@icontract.require(_is_well_formed)
-@icontract.ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit)
-@icontract.ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes))
-@icontract.ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest)
-@icontract.ensure(lambda case, result: _is_unchanged(case, result) or bool(case.events) or _count(result, "scan") > 0)
+@icontract.require(_is_well_formed, enabled=True)
+@icontract.ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit, enabled=True)
+@icontract.ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes), enabled=True)
+@icontract.ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest, enabled=True)
+@icontract.ensure(
+    lambda case, result: _is_unchanged(case, result) or bool(case.events) or _count(result, "scan") > 0, enabled=True
+)
 def synchronize(case: Case, repairs: Repairs = UPSTREAM, host: type[Host] = Host) -> Outcome:
     """Run the thread of a case."""
     return Thread(host(case, repairs)).run()
