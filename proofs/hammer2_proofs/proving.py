@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
 from hammer2_proofs.original.decision import completeness, counting, equivalence, induction, master_count, sizes
 from hammer2_proofs.original.decision.property_proofs import all_properties
+from hammer2_proofs.original.decision.stored_names import stored_obligations
 from hammer2_proofs.store.protocol import induction as protocol_induction
 from hammer2_spec.original.semantics import REPAIRED, Semantics
 
@@ -60,13 +61,15 @@ def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED, *, l
 
     def named(family: str) -> Iterator[Obligation]:
         made: list[Obligation] = []
+        stored = stored_obligations().get(family, [])
+        needs_lifting = not stored or (lift and any(wanted(f"{family}: {obligation.name}") for obligation in stored))
 
         def to_lift(name: str) -> bool:
             if not lift:
                 made.append(Obligation(name, (), goal=False))
             return lift and wanted(f"{family}: {name}")
 
-        for obligation in FAMILIES[family](semantics, to_lift):
+        for obligation in FAMILIES[family](semantics, to_lift) if needs_lifting else stored:
             made.append(obligation)  # noqa: PERF402 - to_lift appends in between
         for obligation in made:
             yield replace(obligation, name=f"{family}: {obligation.name}")
@@ -107,6 +110,8 @@ class Tally:
     total: int
     """The number of questions."""
     results: list[Result] = field(default_factory=list)
+    lifting_seconds: float = 0.0
+    """The CPU time that was spent outside the solvers."""
 
     def ask(self, asked: Iterable[Question], timeout: float) -> Iterator[Result]:
         """Discharge the questions in order, and yield each result."""
@@ -118,6 +123,11 @@ class Tally:
     def counts(self) -> Counter[Status]:
         """The number of results with each status."""
         return Counter(result.status for result in self.results)
+
+    @property
+    def seconds(self) -> float:
+        """The CPU time so far."""
+        return self.lifting_seconds + sum(result.seconds for result in self.results)
 
     @property
     def complete(self) -> bool:
@@ -135,6 +145,8 @@ class Tally:
         others = [
             f"{counts[status]:,} {status.value}" for status in Status if status is not Status.PROVED and counts[status]
         ]
+        if lemmas := sum(bool(result.lemma) and result.status is Status.PROVED for result in self.results):
+            others.insert(0, f"{lemmas:,} of them {'a lemma' if lemmas == 1 else 'lemmas'}")
         if not self.complete:
             others.append(f"{self.total - len(self.results):,} not asked")
-        return ", ".join([text, *others, f"{sum(result.seconds for result in self.results):.0f} CPU-seconds"])
+        return ", ".join([text, *others, f"{self.seconds:.0f} CPU-seconds"])

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.c_prover import prelude, words
 from hammer2_proofs.c_prover.declarations import Unit
+from hammer2_proofs.c_prover.guesses import Guesses
 from hammer2_proofs.c_prover.machine import BLANK, MAX_ROUNDS, Execution, Hazard, Machine, Memory
 from hammer2_proofs.c_prover.program import (
     INT,
@@ -42,6 +43,8 @@ from hammer2_spec.upstream.vote.notation import RANGES
 Case: TypeAlias = Call | Configuration
 """An input, with concrete or symbolic fields."""
 Lifted: TypeAlias = Any
+Variables: TypeAlias = Mapping[str, int | Bits]
+"""The values of the global variables during a call."""
 
 CHAIN_MEMBERS: Final = {"key": "bref.key", "keybits": "bref.keybits", "type": "bref.type", "tid": "bref.modify_tid"}
 ASSERTED: Final = Outcome.KKASSERT_L408
@@ -69,6 +72,7 @@ class Function:
         *,
         compiler: str = "",
         assumed: Sequence[str] = (),
+        undefines: Sequence[str] = (),
     ) -> None:
         """Read and translate it.
 
@@ -81,7 +85,7 @@ class Function:
         """
         self.decision = decision
         self.name = name or f"hammer2_cluster_{decision}"
-        sources = Sources(source, headers, defines, include_dirs, compiler, assumed)
+        sources = Sources(source, headers, defines, include_dirs, compiler, assumed, undefines)
         try:
             self.unit = Unit(sources, prelude.CONSTANTS[decision])
             self._translator = Translator(self.unit)
@@ -95,6 +99,11 @@ class Function:
         self._require_signature()
         self.check_null = self._check_null() if decision == "check" else 0
         """The flag that the port's callers pass for the end of a scan."""
+        self.settings = {found[1]: int(found[2], 0) for found in map(prelude.SETTING.fullmatch, assumed) if found}
+        """The global variables that the user has given one value."""
+        self.variables = {name: type for name, (_, type) in self.program.variables.items() if name not in self.settings}
+        """The other global variables that the function reads. They are inputs."""
+        self.guesses = Guesses(self.unit, decision)
 
     def _translated(self) -> Program:
         try:
@@ -155,9 +164,18 @@ class Function:
                 return "flags" not in self.unit.members(tag)
         return False
 
-    def run(self, case: Case, unroll: int = MAX_ROUNDS, more: Mapping[Place, int] | None = None) -> Answer:
-        """Execute one call. Raise Unsupported if it touches a member that is neither an input nor an output."""
-        caller = _Caller(self)
+    def run(
+        self,
+        case: Case,
+        variables: Variables | None = None,
+        unroll: int = MAX_ROUNDS,
+        more: Mapping[Place, int] | None = None,
+    ) -> Answer:
+        """Execute one call. Raise Unsupported if it touches a member that is neither an input nor an output.
+
+        The global variables are 0, unless ``variables`` gives their values.
+        """
+        caller = _Caller(self, {**(variables or dict.fromkeys(self.variables, 0)), **self.settings})
         return (caller.check if isinstance(case, Call) else caller.resolve)(case, unroll, more or {})
 
 
@@ -187,7 +205,7 @@ def _pointer(to: _Object, null: Truth) -> Word:
 class _Caller:
     """The objects of one call. Members that the port's structures lack keep their values."""
 
-    def __init__(self, function: Function) -> None:
+    def __init__(self, function: Function, variables: Variables) -> None:
         self._function = function
         self._place = function.program.place
         self._memory: Memory = {}
@@ -197,6 +215,8 @@ class _Caller:
         self._chains: dict[Address, int] = {}
         """The slot of each chain, by which the focus is reported."""
         self._cluster = self._new("cluster", function.program.parameters[0][1])
+        for name, (variable, type) in function.program.variables.items():
+            self._set(_Object(Address(variable), type), {variables[name]: True})
 
     def _new(self, name: str, pointer: Type) -> _Object:
         return _Object(Address(Variable(name)), pointer.target if isinstance(pointer, Pointer) else None)

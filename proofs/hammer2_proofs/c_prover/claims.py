@@ -10,10 +10,11 @@ from functools import partial
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from hammer2_cluster.original.resolve import resolve
-from hammer2_cluster.upstream.cluster_check import check
-from hammer2_proofs.c_prover.calling import Case, Lifted
+from hammer2_cluster.upstream.cluster_check import check, looks_like
+from hammer2_proofs.c_prover.calling import Case, Lifted, Variables
 from hammer2_proofs.c_prover.hypotheses import HYPOTHESES, OF_SEVERAL_NODES
-from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, equal, negation
+from hammer2_proofs.c_prover.prelude import DEBUG, DEBUG_PANIC_BIT
+from hammer2_proofs.engines.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.original.decision.inputs import any_configuration
 from hammer2_proofs.original.decision.property_proofs import cases
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
@@ -32,6 +33,8 @@ EQUAL: Final = "equals_the_reference"
 
 class Evaluator(Protocol):
     """Evaluates the port and the specification, symbolically or concretely."""
+
+    variables: Variables
 
     def port(self, case: Case) -> Lifted:
         """Return the port's outputs."""
@@ -113,7 +116,7 @@ class Standard(NamedTuple):
         return Claim(
             holds.__name__,
             sentence_of(holds),
-            partial(_check_goals, holds, one_node=self.one_node),
+            partial(_check_goals, holds, one_node=self.one_node, excuse=panics_on_request),
             Hypothesis(
                 sentence_of(given),
                 partial(_check_goals, given, one_node=self.one_node),
@@ -148,11 +151,32 @@ def as_one_node_sees(call: Call) -> Call:
     return call._replace(slots=(Slot(slot.type, NULL, slot.error, plain),))
 
 
+def has_differing_copies(call: Call) -> bool:
+    """Test whether the vote is on a key, and some copy would not match another one as the focus."""
+    return not call.end and any(
+        any(
+            one.chain.key is not None and other.chain.key is not None and not looks_like(one.chain, other.chain)
+            for other in call.slots
+        )
+        for one in call.slots
+    )
+
+
+def panics_on_request(evaluator: Evaluator, call: Call) -> Truth:
+    """Return whether the port stops as upstream does when hammer2_debug asks for it. The reference omits that panic."""
+    debug = evaluator.variables.get(DEBUG, 0)
+    is_requested = debug.at(DEBUG_PANIC_BIT) if isinstance(debug, Bits) else bool(debug >> DEBUG_PANIC_BIT & 1)
+    if is_requested is False:
+        return False
+    return conjunction(is_requested, equal(evaluator.port(call).code, None), evaluator.holds(has_differing_copies, call))
+
+
 def _equals_check(repairs: Repairs, field: str, evaluator: Evaluator, call: Call, _: object) -> Truth:
     """Compare one output. After a failed assertion, which has the code None, the others mean nothing."""
     expected = evaluator.python(check, call, repairs)
     same = equal(getattr(evaluator.port(call), field), getattr(expected, field))
-    return same if field == "code" else disjunction(equal(expected.code, None), same)
+    is_meaningless = field != "code" and equal(expected.code, None)
+    return disjunction(same, is_meaningless, panics_on_request(evaluator, call))
 
 
 def _equals_for_one_node(repairs: object, evaluator: Evaluator, call: Call, _: object) -> Truth:
@@ -182,15 +206,22 @@ def _with_neighbours_swapped(call: Call, first: int) -> Call:
     return call._replace(slots=slots[:first] + (slots[first + 1], slots[first]) + slots[first + 2 :])  # noqa: RUF005 - the dialect
 
 
-def _check_goals(holds: Callable[..., bool], slots: int, *, one_node: bool) -> list[Goal]:
+def _check_goals(
+    holds: Callable[..., bool],
+    slots: int,
+    *,
+    one_node: bool,
+    excuse: Callable[[Evaluator, Call], Truth] = lambda *_: False,
+) -> list[Goal]:
     def single(evaluator: Evaluator, call: Call, _: object) -> Truth:
         readings = [call, evaluator.python(as_one_node_sees, call)] if one_node else [call]
-        return disjunction(*(evaluator.holds(holds, reading, evaluator.port(call)) for reading in readings))
+        verdicts = [evaluator.holds(holds, reading, evaluator.port(call)) for reading in readings]
+        return disjunction(*verdicts, excuse(evaluator, call))
 
     def swapped(first: int, evaluator: Evaluator, call: Call, _: object) -> Truth:
-        return evaluator.holds(
-            holds, evaluator.port(call), evaluator.port(evaluator.python(_with_neighbours_swapped, call, first))
-        )
+        other = evaluator.python(_with_neighbours_swapped, call, first)
+        verdict = evaluator.holds(holds, evaluator.port(call), evaluator.port(other))
+        return disjunction(verdict, excuse(evaluator, call), excuse(evaluator, other))
 
     # Swaps of neighbours generate every order, and each changes little of the computation.
     return [partial(swapped, slot) for slot in range(slots - 1)] if holds is slot_order_is_irrelevant else [single]
@@ -201,6 +232,7 @@ class _Upstream:
 
     def __init__(self, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
+        self.variables: Variables = {}
 
     def port(self, case: Case) -> Lifted:
         return self._evaluator.python(check, case, UPSTREAM)
@@ -218,7 +250,8 @@ def _goals_where_upstream_holds(holds: Callable[..., bool], slots: int, *, one_n
         fails_upstream = [negation(of_upstream(_Upstream(evaluator), reading, None)) for reading in readings]
         return disjunction(of_the_port(evaluator, call, None), *fails_upstream)
 
-    pairs = zip(_check_goals(holds, slots, one_node=one_node), _check_goals(holds, slots, one_node=False), strict=True)
+    own = _check_goals(holds, slots, one_node=one_node, excuse=panics_on_request)
+    pairs = zip(own, _check_goals(holds, slots, one_node=False), strict=True)
     return [partial(goal, *pair) for pair in pairs]
 
 

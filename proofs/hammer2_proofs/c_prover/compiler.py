@@ -76,6 +76,7 @@ class _Compiler:
         self._reader = OutputReader(shlex.join([*command, "-E"]), sources)
         self._arguments = [
             *(f"-D{define}" for define in sources.defines),
+            *(f"-U{name}" for name in sources.undefines),
             *(f"-I{include_dir.absolute()}" for include_dir in sources.include_dirs),
         ]
         self._arguments += ["-idirafter", str(self._stand_ins), "-x", "c"]

@@ -19,8 +19,10 @@ from hammer2_proofs.c_prover.tokens import (
     QUOTED,
     Preprocessed,
     Sources,
+    Tokens,
     decoded,
     include_guard,
+    is_renumbered,
     lines_of,
     read,
     require_harmless,
@@ -32,7 +34,9 @@ MISSING: Final = "hammer2_missing_include"
 MARKER: Final = re.compile(r'#\s*(?:line\s+)?(\d{1,10})\s+"((?:[^"\\]|\\.)*)"([ \d]*)')
 DIRECTIVE: Final = re.compile(r"#\s*(\w*)\s*(.*)")
 UNDEFINED: Final = re.compile(r"""^(.+?):(\d+):\d+: warning: ["'](\w+)["'] is not defined""", re.MULTILINE)
-TEST: Final = re.compile(r"\bdefined\b[\s(]*([\w$]+)|(__has_include\w*\s*\([^)]*\))")
+TEST: Final = re.compile(r"\bdefined\b[\s(]*([\w$]+)")
+OPERATOR: Final = re.compile(r"(\bdefined\b[\s(]*)?\b__has_\w+(\s*\([^)]*\))?")
+"""A use of __has_attribute or a relative. The compiler has them without a definition, and their operand is no macro."""
 CONDITIONS: Final = ("if", "ifdef", "ifndef", "elif", "elifdef", "elifndef")
 ENTER, RETURN, SYSTEM = "1", "2", "3"
 """The flags of a line marker."""
@@ -42,7 +46,7 @@ class _Condition(NamedTuple):
     line: int
     place: Place
     tested: list[str]
-    """The operands of ``defined``, and tests for headers."""
+    """The operands of ``defined``."""
     expanded: list[str]
 
 
@@ -54,16 +58,15 @@ class _OpenFile:
     """Those that the output has not yet passed."""
 
 
-def _conditions(path: Path, shown: str) -> list[_Condition]:
+def _conditions(lines: list[Tokens]) -> list[_Condition]:
     """Find the conditions of a file, which the output does not show. Those in skipped groups count too."""
-    lines = list(lines_of(decoded(read(path)), shown))
     directives = [line for line in lines[bool(include_guard(lines)) :] if len(line) > 2 and line[0].text == "#"]
-    renumbered = any(directive[1].text == "line" or directive[1].text.isdigit() for directive in directives)
+    renumbered = is_renumbered(lines)
     found = []
     for start, kind, *rest in (directive for directive in directives if directive[1].text in CONDITIONS):
         text = "".join(f"{' ' * token.spaced}{token.text}" for token in rest)
-        text = f"defined {text}" if kind.text.endswith("def") else text
-        tested = [name or header for name, header in TEST.findall(text)]
+        text = OPERATOR.sub("", f"defined {text}" if kind.text.endswith("def") else text)
+        tested = TEST.findall(text)
         expanded = [token.text for token in split(TEST.sub("", text), start.place) if NAME.fullmatch(token.text)]
         found.append(_Condition(0 if renumbered else start.place.line, start.place, tested, expanded))
     return found
@@ -82,6 +85,7 @@ class OutputReader:
         self._open = [_OpenFile(Place(str(sources.source), 1))]
         self._defined: set[str] = set()
         self._conditions: dict[str, list[_Condition]] = {}
+        self._renumbered: set[str] = set()
 
     def read_saved(self) -> Preprocessed:
         """Read a ``.i`` file. It may have comments, and the files that it came from need not exist."""
@@ -112,8 +116,13 @@ class OutputReader:
             file.place = Place(file.place.file, file.place.line + 1)
         for file in self._open:
             self._test_conditions(file)
+        noted = {(test.name, test.place) for test in self._result.tests}
         for path, line, name in UNDEFINED.findall(messages):  # this adds the names that ## makes
-            self._result.undefined.setdefault(name, Place(self.shown(path), int(line)))
+            if (name, place := Place(self.shown(path), int(line))) not in noted:
+                self._result.add_undefined(name, place)
+        for test in [*self._result.tests]:
+            if test.place.file in self._renumbered:  # its place among the missing includes is unknown
+                self._result.add_undefined(test.name, test.place)
         return self._result
 
     def shown(self, path: str) -> str:
@@ -138,7 +147,11 @@ class OutputReader:
         elif Path(path).is_file():
             self._result.files[file.place.file] = None
             if path not in self._conditions:
-                self._conditions[path] = _conditions(Path(path), file.place.file)
+                lines = list(lines_of(decoded(read(Path(path))), file.place.file))
+                self._result.lines[file.place.file] = lines
+                self._conditions[path] = _conditions(lines)
+                if is_renumbered(lines):
+                    self._renumbered.add(file.place.file)
             file.conditions = deque(self._conditions[path])
 
     def _directive(self, kind: str, text: str, place: Place) -> None:
@@ -152,7 +165,7 @@ class OutputReader:
             if not place.file.startswith("<"):
                 self._result.changed.add(name[0])
         elif kind == "pragma" and (missing := re.fullmatch(f"{MISSING} ((?:[0-9a-f]{{2}})+)", text)):
-            for files in (self._result.files, self._result.system_headers):
+            for files in (self._result.files, self._result.lines, self._result.system_headers):
                 files.pop(place.file, None)
             includer = self._open[max(len(self._open) - 2, 0)]
             self._result.add_missing(bytes.fromhex(missing[1]).decode(errors="replace"), includer.place)
@@ -167,7 +180,7 @@ class OutputReader:
             _, place, tested, expanded = file.conditions.popleft()
             for name in tested:
                 if name not in self._defined:
-                    self._result.undefined.setdefault(name, place)
+                    self._result.add_undefined(name, place)
             ahead = expanded[::-1]
             seen = {"defined"}
             while ahead:
@@ -175,9 +188,9 @@ class OutputReader:
                     continue
                 seen.add(name)
                 if name not in self._defined:
-                    self._result.undefined.setdefault(name, place)
+                    self._result.add_undefined(name, place)
                     continue
                 definition = self._result.macros[name]
                 parameters = definition.partition(")")[0] if definition.startswith("(") else ""
-                used = {token.text for token in split(definition, place) if NAME.fullmatch(token.text)}
+                used = {token.text for token in split(OPERATOR.sub("", definition), place) if NAME.fullmatch(token.text)}
                 ahead += sorted(used - {*NAME.findall(parameters), "__VA_ARGS__"})

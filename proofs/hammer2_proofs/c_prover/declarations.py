@@ -14,6 +14,7 @@ from typing import Any, Final, TypeAlias
 from pycparser import c_ast, c_lexer, c_parser
 
 from hammer2_proofs.c_prover import prelude
+from hammer2_proofs.c_prover.conditionals import Span, spans_of
 from hammer2_proofs.c_prover.indexing import Index, Kind, closing, declared, normalized, separated
 from hammer2_proofs.c_prover.macros import Macros
 from hammer2_proofs.c_prover.preprocessing import preprocess
@@ -92,6 +93,10 @@ class Unit:
         self.sources = sources
         self.text = preprocess(sources)
         self.assumptions = Assumptions()
+        self.spans: set[Span] = set()
+        """The lines of the declarations that have been parsed."""
+        self.has_plain_char = False
+        """Whether the type of an object or a cast is char, without a sign."""
         self._index = self._indexed()
         self.enumerators = self._index.enumerators
         self.assembler_names = self._index.assembler_names
@@ -174,6 +179,7 @@ class Unit:
 
     def _parse(self, tokens: Tokens) -> list[Node]:
         _require_certain(tokens)
+        self.spans.update(spans_of(tokens))
         tokens = list(self._with_text_macros(tokens))
         names = {
             word

@@ -84,6 +84,7 @@ class Preprocessor:
                 self._guards.add(guard)
                 self._macros.unread.add_guard(guard, path)
             self._result.files[str(path)] = None
+            self._result.lines[str(path)] = self._lines[path]
         return self._lines[path]
 
     def _file(self, path: Path, depth: int, doubt: str) -> None:
@@ -153,7 +154,9 @@ class Preprocessor:
         if name.text in self._macros.defined:
             return True
         if name.text not in self._guards:
-            self._result.undefined.setdefault(name.text, name.place)
+            self._result.add_undefined(name.text, name.place)
+        if name.text in self._sources.undefines:
+            return False
         if PREDEFINED.fullmatch(name.text) and not (name.text in self._guards and "_H" in name.text.upper()):
             raise conditions.Uncertain(f"a compiler may define {name.text}")
         if self._macros.may_come_from_header(name.text):
@@ -165,7 +168,7 @@ class Preprocessor:
             raise conditions.Uncertain("a macro in it is not certain")
         if not NAME.fullmatch(token.text):
             return token.text
-        if not self._is_defined(token) and self._result.missing:
+        if not self._is_defined(token) and self._result.missing and token.text not in self._sources.undefines:
             raise conditions.Uncertain(f"a header that was not read may define {token.text}")
         return "0"
 

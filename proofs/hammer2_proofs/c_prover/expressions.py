@@ -77,6 +77,8 @@ class Expressions(ABC):
         self.code: Code = []
         self.names: ChainMap[str, Expression] = ChainMap()
         self.scopes: list[object] = [object()]
+        self.variables: dict[str, tuple[Variable, Integer]] = {}
+        """The global variables that the function reads. Like the caller's objects, they have no scope."""
         self.bodies: list[range] = []
         """The instructions of each inlined call."""
         self.orders: list[tuple[Place, Callable[[], bool]]] = []
@@ -200,11 +202,18 @@ class Expressions(ABC):
         if node.name in self.names:
             return self.names[node.name]
         declaration = self.unit.declaration("variable", node.name)
-        return self.table(declaration, node.coord) if declaration and not self._is_debug(declaration) else None
+        if declaration is None:
+            return self._global(DEBUG, INT) if node.name == DEBUG and DEBUG not in self.unit.enumerators else None
+        if not (self.types.is_const(declaration) and declaration.init):
+            type = self.types.of(declaration, length=1)
+            if isinstance(type, Integer):
+                return self._global(node.name, type)
+        return self.table(declaration, node.coord)
 
-    def _is_debug(self, declaration: Node) -> bool:
-        """Test for the debug mask, unless the port gives it a value other than 0."""
-        return declaration.name == DEBUG and (declaration.init is None or getattr(declaration.init, "value", "") == "0")
+    def _global(self, name: str, type: Integer) -> Expression:
+        """Return the address of an integer that other code may have set. Its initializer therefore says nothing."""
+        variable, _ = self.variables.setdefault(name, (Variable(name), type))
+        return pointer_to(variable, type)
 
     def address(self, node: Node) -> Expression:
         """Translate an lvalue."""
@@ -344,9 +353,7 @@ class Expressions(ABC):
         if node.name == "__LINE__":  # the built-in preprocessor leaves it, because compilers count differently
             return Constant(INT, Address(TEXT))
         if constant := self.unit.constant(node.name, node.coord):
-            declaration = self.unit.declaration("variable", node.name)
-            value = self.value(constant)
-            return converted(value, self.types.of(declaration), node.coord) if declaration else value
+            return self.value(constant)
         raise Unsupported(node.coord, f"{node.name} is not defined; give its header with --header, or use --define")
 
     def _unary(self, node: Node) -> Expression:

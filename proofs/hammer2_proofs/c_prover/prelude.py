@@ -117,8 +117,17 @@ PRIMITIVES: Final = frozenset({*MACROS, *ASSERTIONS, *WARNINGS, *PANICS, *MESSAG
 """The functions and macros whose documented meaning --assume can put in place of a definition."""
 INT_ENUMS: Final = "int-enums"
 """With --assume, this states that a .i file comes from a build without -fshort-enums."""
+PRELUDE: Final = "prelude"
+"""With --assume, this states that the port's missing headers declare what this module does."""
+SIGNED_CHAR: Final = "signed-char"
+"""With --assume, this gives the built-in preprocessor the sign of char."""
+STATEMENTS: Final = (INT_ENUMS, PRELUDE, SIGNED_CHAR)
+SETTING: Final = re.compile(r"([A-Za-z_]\w*)=(-?(?:0x[\da-fA-F]{1,16}|0|[1-9]\d{0,19}))", re.ASCII)
+"""With --assume, this gives a global variable one value."""
 DEBUG: Final = "hammer2_debug"
-"""The only mutable global that may be read. Its value is taken to be 0, unless the port gives it another."""
+"""The sysctl that turns on messages. It is an int, unless a file declares it otherwise."""
+DEBUG_PANIC_BIT: Final = 14
+"""With this bit of the sysctl, upstream's check panics if a copy differs from the focus."""
 
 
 def _named(prefix: str, numbers: Mapping[str, int], suffix: str = "") -> dict[str, str]:
@@ -130,7 +139,6 @@ def _of_vote(*names: str) -> dict[str, int]:
 
 
 _COMMON: Final = {
-    DEBUG: "0",
     "HAMMER2_MAXCLUSTER": str(vocabulary.MAXCLUSTER),
     **_named("", {name: getattr(vocabulary, name) for name in ("TID_MIN", "TID_MAX", "KEY_MIN", "KEY_MAX")}, "ULL"),
     **_named("PFSTYPE_", vocabulary.PfsType.__members__),
@@ -173,5 +181,3 @@ INPUT_CONSTANTS: Final = {
 """The constants that give the numbers in a cluster their meaning."""
 
 SYSTEM_MACROS: Final = {*MACROS, *SUFFIXES, *LIMITS}
-MACRO_NAMES: Final = {*SYSTEM_MACROS, *ASSERTIONS, *WARNINGS, *CONSTANTS["resolve"], *CONSTANTS["check"]} - {DEBUG}
-"""A missing header is assumed to define these, so a condition cannot take them as undefined."""

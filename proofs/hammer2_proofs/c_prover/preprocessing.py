@@ -1,19 +1,17 @@
 """Preprocess a source file: with the user's compiler if there is one, and otherwise with the built-in preprocessor.
 
 This is the first stage of a proof of C code. A ``.i`` file is preprocessed already, and is only read. The prover
-assumes LP64, in which an int has 32 bits, and a long and a pointer have 64. It refuses a file if the target differs, or
-if a missing header could decide an ``#if``.
+assumes LP64, in which an int has 32 bits, and a long and a pointer have 64. It refuses a file if the target differs.
 """
 
 from typing import Final
 
-from hammer2_proofs.c_prover import compiler, prelude
+from hammer2_proofs.c_prover import compiler
 from hammer2_proofs.c_prover.compiler_command import compiler_command
 from hammer2_proofs.c_prover.compiler_output import OutputReader
 from hammer2_proofs.c_prover.directives import Preprocessor
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.tokens import Preprocessed, Sources
-from hammer2_proofs.c_prover.unread_headers import KNOWN_HEADERS
 
 LP64: Final = {"__SIZEOF_INT__": "4", "__SIZEOF_LONG__": "8", "__SIZEOF_POINTER__": "8", "__CHAR_BIT__": "8"}
 
@@ -22,16 +20,14 @@ def preprocess(sources: Sources) -> Preprocessed:
     """Return the tokens of a file and its headers. Raise Unsupported or OSError."""
     result = _run_preprocessor(sources)
     _check_macros(result, sources)
-    if result.missing:
-        _check_missing_headers(result, str(sources.source))
     return result
 
 
 def _run_preprocessor(sources: Sources) -> Preprocessed:
     source = str(sources.source)
     if sources.is_preprocessed:
-        if sources.headers or sources.defines or sources.include_dirs or sources.compiler:
-            options = "--header, --define, --include-dir or --cc"
+        if sources.headers or sources.defines or sources.undefines or sources.include_dirs or sources.compiler:
+            options = "--header, --define, --undefine, --include-dir or --cc"
             raise Unsupported(source, f"a .i file is preprocessed, so it takes no {options}")
         result = OutputReader("none, because the file is preprocessed", sources).read_saved()
         if not shows_its_target(result):
@@ -57,19 +53,6 @@ def _check_macros(result: Preprocessed, sources: Sources) -> None:
         if result.macros.get(name, name).strip() != name:
             remedy = "prove the .c file with a compiler, and give the header that provides it with --header"
             raise Unsupported(source, f"the macro {name} is expanded before --assume can replace it; {remedy}")
-
-
-def _check_missing_headers(result: Preprocessed, source: str) -> None:
-    """Refuse a condition that a missing header may decide, since the proof could be about the wrong branch."""
-    # The prelude stands in for HAMMER2's headers and the system's, but not for one such as config.h.
-    own_headers = [name for name in result.missing if not ("/" in name or KNOWN_HEADERS.fullmatch(name))]
-    for name, place in result.undefined.items():
-        if name in prelude.MACRO_NAMES and name not in result.macros:
-            reason = f"a condition tests {name}, whose header is missing; see --include-dir and --define"
-            raise Unsupported(place, reason)
-        if own_headers and place.file == source:
-            reason = f"a condition tests {name}, which the missing {own_headers[0]} may define; see --include-dir"
-            raise Unsupported(place, reason)
 
 
 def shows_its_target(text: Preprocessed) -> bool:

@@ -262,3 +262,5 @@ class Program(NamedTuple):
     parameters: list[tuple[Variable, Type]]
     result: Variable
     returns: Type
+    variables: dict[str, tuple[Variable, Integer]]
+    """The global variables that it reads, by name."""

@@ -3,24 +3,26 @@
 For each size, the port runs once on symbolic inputs for each call that a goal makes. Its outputs are used only after
 the solver has ruled out undefined behaviour and loops that outrun their unrolling; a loop that does is unrolled twice
 as far. Every counterexample is executed concretely before it is reported. A property whose hypothesis no call of the
-largest size meets is reported as vacuous, not as proved.
+largest size meets is reported as vacuous, not as proved. The global variables that the port reads are inputs too.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import product
 from random import Random
 from typing import Final, NamedTuple, TypeAlias
 
-from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
-from hammer2_proofs.c_prover.claims import Claim, Goal, Hypothesis, Standard
+import z3
+
+from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted, Variables
+from hammer2_proofs.c_prover.claims import Claim, Goal, Hypothesis, Standard, panics_on_request
 from hammer2_proofs.c_prover.machine import MAX_ROUNDS
-from hammer2_proofs.c_prover.program import Place
+from hammer2_proofs.c_prover.program import Integer, Place
 from hammer2_proofs.c_prover.propositional import Abstraction
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
-from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, equal, negation
+from hammer2_proofs.engines.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.upstream.vote.cases import random_call
 from hammer2_spec.upstream.vote.constants import MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
 
@@ -36,6 +38,8 @@ class Counterexample(NamedTuple):
     """The calls that refute a claim, with the port's answers. A property may relate two."""
 
     calls: list[tuple[Case, Answer]]
+    variables: Mapping[str, int]
+    """The values of the global variables."""
 
     @property
     def hazard(self) -> str:
@@ -67,22 +71,24 @@ class _Undecided(Exception):
 class _Undefined(Exception):
     """The port has undefined behaviour on an input."""
 
-    def __init__(self, case: Case) -> None:
+    def __init__(self, case: Case, variables: Mapping[str, int]) -> None:
         self.case = case
+        self.variables = variables
 
 
 class _Concrete:
     """Evaluates goals on one input."""
 
-    def __init__(self, function: Function) -> None:
+    def __init__(self, function: Function, variables: Lifted) -> None:
         self._function = function
+        self.variables: Lifted = {**variables, **function.settings}
         self.calls: dict[Case, Answer] = {}
 
     def port(self, case: Case) -> Lifted:
         if case not in self.calls:
-            self.calls[case] = self._function.run(case)
+            self.calls[case] = self._function.run(case, self.variables)
         if self.calls[case].execution.hazards:
-            raise _Undefined(case)
+            raise _Undefined(case, self.variables)
         for place, _ in self.calls[case].execution.overruns:
             raise _Undecided(f"{place}: the loop may take more than {MAX_ROUNDS} rounds")
         return self.calls[case].outputs
@@ -97,6 +103,12 @@ class _Concrete:
             return False
 
 
+def _any_value(name: str, type: Integer) -> Bits:
+    """Return a variable of a C type. It consists of bits, because such variables are mostly tested with masks."""
+    bits = {k: z3.Bool(f"global.{name}.{k}") for k in range(type.width - type.signed)}
+    return Bits(bits, type.signed and z3.Bool(f"global.{name}.sign"))
+
+
 class _Symbolic:
     """Evaluates goals on all inputs of one size."""
 
@@ -105,8 +117,14 @@ class _Symbolic:
         self._timeout = timeout
         self._known: dict[tuple[object, ...], tuple[object, Lifted]] = {}
         self.case, self.other, domain = inputs
+        self.variables: Variables = {name: _any_value(name, type) for name, type in function.variables.items()}
+        self.variables = {**self.variables, **function.settings}
         self._hypotheses = (conjunction(*domain), standard.admits(self, self.case))
         self._ask = Abstraction(self._hypotheses, self.case.nmasters if function.decision == "check" else None).ask
+
+    def variables_in(self, read: Callable[[Lifted], Lifted]) -> dict[str, int]:
+        """Return the values of the global variables in a counterexample."""
+        return {name: read(value) for name, value in self.variables.items()}
 
     def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
         value, _ = self._lifted(function, arguments)
@@ -131,15 +149,15 @@ class _Symbolic:
         unroll_by_loop: dict[Place, int] = {}
         unroll = len(case.slots) + 1
         while (key := (id(case),)) not in self._known:
-            outputs, execution = self._function.run(case, unroll, unroll_by_loop)
+            outputs, execution = self._function.run(case, self.variables, unroll, unroll_by_loop)
             read = self.refute(negation(disjunction(*(hazard.when for hazard in execution.hazards))))
             read = read or self.refute(negation(disjunction(*(when for _, when in execution.overruns))))
             if read is None:
                 self._known[key] = case, outputs
                 break
-            exact = self._function.run(read(case)).execution
+            exact = self._function.run(read(case), self.variables_in(read)).execution
             if exact.hazards:
-                raise _Undefined(read(case))
+                raise _Undefined(read(case), self.variables_in(read))
             loops = {place for place, when in execution.overruns if read(when)}
             if not loops:
                 raise NotReproduced(f"{self._function.name} has no undefined behaviour on {read(case)}")
@@ -179,13 +197,16 @@ class Proof:
         self.assertion: Counterexample | None = None
         """A call of check that the properties apply to, and on which the port does not return."""
         self._samples: list[Case] = []
-        self._concrete = _Concrete(function)
+        self._concrete = _Concrete(function, dict.fromkeys(function.variables, 0))
 
     def run(self, timeout: float = TIMEOUT_SECONDS) -> Iterator[tuple[int, str]]:
         """Yield the number of slots and the claim before each step. Raise Unsupported or NotReproduced.
 
-        Sizes are tried in rising order, so a counterexample from the solver has the fewest slots.
+        Sizes are tried in rising order, so a counterexample from the solver has the fewest slots. No claim is tried if
+        its verdict would rest on a guess.
         """
+        if self.function.guesses.all:
+            return
         for slots in self.sizes:
             if self._settled:
                 return
@@ -208,7 +229,7 @@ class Proof:
                 result.detail = str(reason)
             except _Undefined as undefined:
                 defined.proved = [size for size in defined.proved if size < len(undefined.case.slots)]
-                self._refuted(defined, defined.claim.goals(slots)[0], undefined.case, None)
+                self._refuted(defined, defined.claim.goals(slots)[0], undefined.case, None, undefined.variables)
 
     @staticmethod
     def _open(standings: Sequence[Standing]) -> Iterator[Standing]:
@@ -237,13 +258,13 @@ class Proof:
                 continue
             for goal in result.claim.goals(len(call.slots)):
                 if not goal(self._concrete, call, None):
-                    self._refuted(result, goal, call, None)
+                    self._refuted(result, goal, call, None, self._concrete.variables)
                     return
 
     def _attempt(self, result: Standing, parts: Sequence[_Symbolic], slots: int) -> None:
         for goal, symbolic in product(result.claim.goals(slots), parts):
             if read := symbolic.refute(goal(symbolic, symbolic.case, symbolic.other)):
-                self._refuted(result, goal, read(symbolic.case), read(symbolic.other))
+                self._refuted(result, goal, read(symbolic.case), read(symbolic.other), symbolic.variables_in(read))
                 return
         if result is self.standings[0]:
             self._look_for_an_assertion(parts)
@@ -267,7 +288,8 @@ class Proof:
         """
         for condition, symbolic in product(hypothesis.conditions(slots), parts):
             if read := symbolic.refute(negation(condition(symbolic, symbolic.case, symbolic.other))):
-                if not condition(self._concrete, read(symbolic.case), read(symbolic.other)):
+                concrete = _Concrete(self.function, symbolic.variables_in(read))
+                if not condition(concrete, read(symbolic.case), read(symbolic.other)):
                     raise NotReproduced(f"{read(symbolic.case)} does not meet the hypothesis: {hypothesis.sentence}")
                 return True
         return False
@@ -277,24 +299,33 @@ class Proof:
         if self.assertion or not self.standard.properties_only or self.function.decision != "check":
             return
         for symbolic in parts:
-            if read := symbolic.refute(negation(equal(symbolic.port(symbolic.case).code, None))):
+            returns = negation(equal(symbolic.port(symbolic.case).code, None))
+            if read := symbolic.refute(disjunction(returns, panics_on_request(symbolic, symbolic.case))):
                 call = read(symbolic.case)
-                self.assertion = Counterexample([(call, self.function.run(call))])
+                variables = symbolic.variables_in(read)
+                self.assertion = Counterexample([(call, self.function.run(call, variables))], variables)
 
-    def _refuted(self, result: Standing, goal: Goal, case: Case, other: Case | None) -> None:
-        def evaluated(candidate: Case) -> Counterexample | None:
-            concrete = _Concrete(self.function)
+    def _refuted(
+        self, result: Standing, goal: Goal, case: Case, other: Case | None, variables: Mapping[str, int]
+    ) -> None:
+        def evaluated(candidate: Case, values: Mapping[str, int]) -> Counterexample | None:
+            concrete = _Concrete(self.function, values)
             if len(candidate.slots) != len(case.slots) or not self.standard.admits(concrete, candidate):
                 return None
             try:
                 holds = goal(concrete, candidate, other)
             except (_Undefined, _Undecided) as error:
                 holds = result is not self.standings[0] or isinstance(error, _Undecided)
-            return None if holds else Counterexample([*concrete.calls.items()])
+            return None if holds else Counterexample([*concrete.calls.items()], values)
 
-        if evaluated(case) is None:
+        if evaluated(case, variables) is None:
             raise NotReproduced(f"{result.claim.name} holds for {case}")
-        result.counterexample = evaluated(self._shrink(case, lambda smaller: evaluated(smaller) is not None))
+        for name, type in self.function.variables.items():
+            simple_values = (0, *(1 << k for k in range(type.width - type.signed)))
+            attempts = ({**variables, name: value} for value in simple_values)
+            variables = next((attempt for attempt in attempts if evaluated(case, attempt)), variables)
+        smallest = self._shrink(case, lambda smaller: evaluated(smaller, variables) is not None)
+        result.counterexample = evaluated(smallest, variables)
         result.status = Status.REFUTED
         result.slots = len(case.slots)
         if goals := result.claim.goals_where_upstream_holds:

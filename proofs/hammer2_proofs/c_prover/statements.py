@@ -107,7 +107,7 @@ class Translator(Library):
         for place, depends in self.orders:
             if depends():
                 raise outside(place, "an expression that depends on the order of evaluation")
-        return Program(function.coord, self._prologue + self.code, parameters, result, returns)
+        return Program(function.coord, self._prologue + self.code, parameters, result, returns, dict(self.variables))
 
     def initial_value(self, node: Node) -> int:
         """Evaluate an expression over the constants and const variables of the file. Raise Unsupported."""

@@ -68,12 +68,26 @@ class Sources(NamedTuple):
     compiler: str = ""
     """The compiler's command with its options. The default is ``$CC``, and then ``cc``."""
     assumed: Sequence[str] = ()
-    """The primitives to take with their documented meaning, however the files define them."""
+    """The primitives to take with their documented meaning, however the files define them.
+
+    The other entries are the user's statements about the build, such as ``NAME=VALUE`` for a variable.
+    """
+    undefines: Sequence[str] = ()
+    """The macros that no missing header defines."""
 
     @property
     def is_preprocessed(self) -> bool:
         """Whether the source is the output of a preprocessor."""
         return self.source.suffix == ".i"
+
+
+class UndefinedMacro(NamedTuple):
+    """A macro that a condition tested while it was undefined."""
+
+    name: str
+    place: Place
+    missing: tuple[str, ...]
+    """The includes that were missing before the condition."""
 
 
 @dataclass
@@ -86,8 +100,9 @@ class Preprocessed:
     files: dict[str, None] = field(default_factory=dict)
     system_headers: dict[str, None] = field(default_factory=dict)
     missing: dict[str, None] = field(default_factory=dict)
-    undefined: dict[str, Place] = field(default_factory=dict)
-    """The macros that a condition tested while they were undefined."""
+    lines: dict[str, list[Tokens]] = field(default_factory=dict)
+    """The text of the port's files, before preprocessing."""
+    tests: dict[UndefinedMacro, None] = field(default_factory=dict)
     macros: dict[str, str] = field(default_factory=dict)
     """The latest definition of each macro that was ever defined."""
     changed: set[str] = field(default_factory=set)
@@ -96,6 +111,15 @@ class Preprocessed:
     """The files that no compiler can read, and that were given to it as plain copies."""
     ambiguous: set[str] = field(default_factory=set)
     """The macros that have had different definitions, or whose definition is in doubt."""
+
+    @property
+    def undefined(self) -> list[str]:
+        """The macros that a condition tested while they were undefined."""
+        return list(dict.fromkeys(test.name for test in self.tests))
+
+    def add_undefined(self, name: str, place: Place) -> None:
+        """Note that a condition tests a macro which is undefined."""
+        self.tests[UndefinedMacro(name, place, tuple(self.missing))] = None
 
     def define(self, name: str, definition: str) -> None:
         """Note the text that follows the name in a ``#define``."""
@@ -177,6 +201,12 @@ def lines_of(text: str, file: str) -> Iterator[Tokens]:
         number += found[0].count("\n")
         spaced = bool(found["space"])
     yield from [line] if line else []
+
+
+def is_renumbered(lines: Sequence[Tokens]) -> bool:
+    """Test for a ``#line``, after which a compiler reports other places than those in the file."""
+    kinds = (line[1].text for line in lines if len(line) > 2 and line[0].text == "#")
+    return any(kind == "line" or kind.isdigit() for kind in kinds)
 
 
 def include_guard(lines: Sequence[Tokens]) -> str | None:

@@ -60,7 +60,10 @@ class Types:
             case c_ast.Decl() | c_ast.Typedef() | c_ast.Typename() | c_ast.TypeDecl():
                 return self.of(node.type, constant, length)
             case c_ast.PtrDecl():
-                return Pointer(self.of(node.type, constant))
+                had_plain_char = self._unit.has_plain_char  # the characters of a string are never read
+                target = self.of(node.type, constant)
+                self._unit.has_plain_char = had_plain_char
+                return Pointer(target)
             case c_ast.ArrayDecl():
                 length = (constant or self._constant)(node.dim) if node.dim else length
                 if length is None or not 0 < length <= MAX_ELEMENTS:
@@ -72,6 +75,7 @@ class Types:
                 self._require_int_enums(node.coord)
                 return INT if any(self.enumerator(enumerator.name) < 0 for enumerator in enumerators) else UINT
             case c_ast.IdentifierType():
+                self._unit.has_plain_char |= node.names == ["char"]
                 return self.named(node.names, node.coord)
         names = {c_ast.FuncDecl: "a function pointer or local prototype", c_ast.Union: "a union"}
         raise outside(node.coord, names.get(type(node), "a type that is not defined at file scope"))

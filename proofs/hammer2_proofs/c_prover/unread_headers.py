@@ -19,7 +19,13 @@ USED_BY_THE_SYSTEM: Final = re.compile(
 """System headers build their integer types, their limits and ``assert`` from these."""
 GUARD: Final = re.compile(r"(?!_+(SYS|BITS|LINUX|MACHINE|ASM)_)\w*(_H|INCLUDED)(_\w*)?", re.IGNORECASE)
 STANDARD_HEADERS: Final = re.compile(r"(assert|ctype|errno|inttypes|limits|std(arg|bool|def|int|io|lib)|string)\.h")
-KNOWN_HEADERS: Final = re.compile(rf"hammer2\w*\.h|{STANDARD_HEADERS.pattern}")
+SYSTEM_HEADERS: Final = re.compile(
+    r"(sys|machine|cpu|u?vm|net(inet)?|ddb|geom|miscfs|kern|libkern|mach|linux|asm(-generic)?|bits)/.+"
+    r"|(endian|err|fcntl|math|pthread|signal|std(align|atomic|noreturn)|strings|syslog|time|unistd)\.h"
+    rf"|{STANDARD_HEADERS.pattern}"
+)
+OPTION_HEADER: Final = re.compile(r"(^|/)opt_\w+\.h$|(config|autoconf)\.h$")
+"""A build generates such a header, which holds only the macros of its options."""
 KERNEL_SERVICES: Final = re.compile(r"KK?ASSERT|KASSERTMSG|MPASS|h?panic|(k|h|debug_h)printf|printk")
 """Ports define stand-ins for these. A kernel's header may replace those, but no header of standard C does."""
 ADVICE: Final = "install one, or set $CC"
@@ -51,6 +57,11 @@ class UnreadHeaders:
             return False
         stem = self._guards[name]
         return not name.startswith("_") or (stem in name.upper() and stem not in self._stems)
+
+
+def is_of_the_system(header: str) -> bool:
+    """Test whether a header belongs to the kernel or the C library. Any other counts as the port's own."""
+    return bool(SYSTEM_HEADERS.fullmatch(header)) and "hammer2" not in header and not OPTION_HEADER.search(header)
 
 
 def is_foreign_to(header: str, name: str) -> bool:

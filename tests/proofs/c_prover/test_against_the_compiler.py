@@ -123,7 +123,7 @@ def compare(directory, bodies, calls, helpers=""):
     defined, undefined = {}, 0
     for i, body in enumerate(bodies):
         function = Function(write_port(directory, INCLUDE + helpers + as_check(body)), "check")
-        outputs, execution = function.run(symbolic, 70)
+        outputs, execution = function.run(symbolic, unroll=70)
         unsafe = disjunction(*(hazard.when for hazard in execution.hazards), *(when for _, when in execution.overruns))
         for call, model in zip(calls, models, strict=True):
             exact = function.run(call)

@@ -6,6 +6,7 @@ exploring ``xop_collect``, or mutation testing (``--mutation``, whose parameter 
 """
 
 import re
+import time
 from pathlib import Path
 from typing import Any, Final
 
@@ -29,7 +30,10 @@ from hammer2_spec.upstream.vote.repairs import Repairs
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
-REQUESTED: Final = ("headers", "defines", "include_dirs", "function", "slots", "directory", "compiler", "assumed")
+REQUESTED: Final = (
+    *("headers", "defines", "undefines", "include_dirs", "function", "slots", "directory", "compiler", "assumed"),
+    "verbose",
+)
 SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
 
 
@@ -61,6 +65,13 @@ SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
 @click.option("--header", "headers", type=FILE, multiple=True, metavar="FILE", help="With --source: read it first.")
 @click.option("--define", "defines", multiple=True, metavar="NAME[=VALUE]", help="With --source: define a macro.")
 @click.option(
+    "--undefine",
+    "undefines",
+    multiple=True,
+    metavar="NAME",
+    help="With --source: state that your build does not define a macro, even in a missing header.",
+)
+@click.option(
     "--include-dir",
     "include_dirs",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
@@ -80,7 +91,8 @@ SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
     "assumed",
     multiple=True,
     metavar="NAME",
-    help="With --source: take a primitive such as atomic_set_int with its documented meaning, not its definition.",
+    help="With --source: take a primitive such as atomic_set_int with its documented meaning. VARIABLE=NUMBER fixes "
+    "a global variable, and prelude accepts HAMMER2's declarations in place of missing headers.",
 )
 @click.option("--function", default="", metavar="NAME", help="With --source: its name, if not HAMMER2's usual one.")
 @click.option(
@@ -89,6 +101,7 @@ SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
     help="With --source: the largest cluster.  [default: 8 for resolve, 4 for check]",
 )
 @click.option("--properties-only", is_flag=True, help="With --source: prove each property, not equality.")
+@click.option("--verbose", "-v", is_flag=True, help="With --source: list every file, assumption and counterexample.")
 @profile_option
 @save_option(DIRECTORY, "With --source: save counterexamples here, for replay.")
 @semantics_option(default="repaired")
@@ -110,7 +123,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
     """Prove all obligations, or those whose names contain a NAME.
 
     Properties are proved with all repairs unless --semantics selects others. The remaining obligations cover every set
-    of repairs, or name the set that they cover. Each result is proved, refuted (with a counterexample that was
+    of repairs, or name the set that they cover. Each result is proved, a lemma (proved, but only a step), refuted (with a counterexample that was
     executed), vacuous (its assumptions are contradictory) or undecided.
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
@@ -143,6 +156,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
         raise click.UsageError("--list and --smt2 run no solver: they take no --solver or --timeout")
     if listing and smt2:
         raise click.UsageError("expected --list or --smt2, not both")
+    started = time.process_time()
     from hammer2_oracle.cli.reports import prove as prove_report
     from hammer2_proofs.engines.smt.obligations import SOLVERS, TIMEOUT_SECONDS
     from hammer2_proofs.proving import obligations
@@ -165,7 +179,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
         prove_report.export(asked, smt2, as_json)
         return ExitStatus.AGREE
     solvers = SOLVERS if solver == "both" else tuple(name for name in SOLVERS if name == solver)
-    return prove_report.prove(asked, names, solvers, timeout or TIMEOUT_SECONDS, semantics, decision, as_json)
+    return prove_report.prove(asked, names, solvers, timeout or TIMEOUT_SECONDS, semantics, decision, as_json, started)
 
 
 def _prove_source(
@@ -186,13 +200,17 @@ def _prove_source(
     for text in port["defines"]:
         if not re.fullmatch(r"[A-Za-z_]\w*(\([\w, .]*\))?(=.*)?", text, re.ASCII):
             raise click.UsageError(f"--define is {text!r}, expected NAME or NAME=VALUE")
+    defined = {re.split(r"[(=]", text)[0] for text in port["defines"]}
+    for name in port["undefines"]:
+        if not re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII) or name in defined:
+            raise click.UsageError(f"--undefine is {name!r}, expected the NAME of a macro that has no --define")
     from hammer2_oracle.cli.reports.prove_source import Request, run
     from hammer2_proofs.c_prover.claims import Standard
-    from hammer2_proofs.c_prover.prelude import INT_ENUMS, PRIMITIVES
+    from hammer2_proofs.c_prover.prelude import PRIMITIVES, SETTING, STATEMENTS
 
     for name in port["assumed"]:
-        if name not in (*PRIMITIVES, INT_ENUMS):
-            expected = "a known primitive such as atomic_set_int, BUG_ON or printk"
+        if name not in (*PRIMITIVES, *STATEMENTS) and not SETTING.fullmatch(name):
+            expected = f"a known primitive such as atomic_set_int, VARIABLE=NUMBER, or one of {', '.join(STATEMENTS)}"
             raise click.UsageError(f"--assume is {name!r}, expected {expected}; see docs/reference/prove-source.md")
     standard = Standard(semantics, one_node, port["properties_only"])
     given = {name: port[name] for name in ("source", *REQUESTED)}

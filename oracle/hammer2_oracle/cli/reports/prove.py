@@ -2,11 +2,13 @@
 
 An *obligation* is a goal with hypotheses, and a *question* is one obligation for one solver. It is proved if the
 hypotheses and the negated goal cannot hold together. It is *vacuous* if the hypotheses alone contradict each other.
-That would prove any goal, so it counts as a failure.
+That would prove any goal, so it counts as a failure. A *lemma* bears the name of a property, but proves only a step
+towards it, so its line never says "proved".
 """
 
 import json
 import re
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,8 +16,9 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.core.program import pasted
+from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
+from hammer2_oracle.cli.reports.prove_restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
@@ -46,8 +49,12 @@ def prove(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
+    started: float,
 ) -> ExitStatus:
-    """Run the solvers, printing each result. After Ctrl-C, summarize the results so far."""
+    """Run the solvers, printing each result. After Ctrl-C, summarize the results so far.
+
+    ``started`` is the CPU time before the obligations were lifted.
+    """
     to_ask = questions(asked, solvers)
     tally = Tally(len(to_ask))
     screen = Screen()
@@ -65,16 +72,30 @@ def prove(
         *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [ExitStatus.UNDECIDED])
     )
     again = _reproduction(tally, names, solvers, timeout, semantics, decision) if status else None
+    tally.lifting_seconds = time.process_time() - started - tally.seconds
+    restrictions = list(_restrictions(names, solvers, semantics))
     if as_json:
-        click.echo(json.dumps(_as_json(tally, semantics, decision, status) | {"reproduce": again}))
+        rest = {"restrictions": restrictions_json(restrictions), "reproduce": again}
+        click.echo(json.dumps(_as_json(tally, semantics, decision, status) | rest))
         return status
     for family, rest in NOT_PROVED.items():
         if any(prop.name.startswith(f"{family}: ") for prop in asked):
             screen.line(f"{family}: {rest}")
-    screen.line(tally.sentence, "bold red" if status else "bold green")
+    screen.line("; ".join([tally.sentence, *map(str, restrictions)]), "bold red" if status else "bold green")
     if again:
         screen.line(f"Reproduce with: {again}")
     return status
+
+
+def _restrictions(
+    names: Sequence[str], solvers: Sequence[Solver], semantics: Semantics | Repairs
+) -> Iterator[Restriction]:
+    if names:
+        yield Restriction("only the named obligations", " ".join(map(quoted, names)))
+    if len(solvers) == 1:
+        yield Restriction("only one solver", f"--solver {solvers[0]}")
+    if semantics_name(semantics) != semantics_name(REPAIRED):
+        yield Restriction("other repairs than the default", f"--semantics {semantics_name(semantics)}")
 
 
 def list_obligations(asked: Sequence[Obligation], as_json: bool) -> None:
@@ -103,7 +124,10 @@ def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
 
 def _show(result: Result, screen: Screen, before: str) -> None:
     bad = STATUS[result.status] is not ExitStatus.AGREE
-    line = f"{result.status.value:<9} {result.solver:<4} {result.seconds:7.2f} s  {result.name}"
+    answer, name = result.status.value, result.name
+    if result.lemma and not bad:
+        answer, name = "lemma", f"{name} (shows only {result.lemma})"
+    line = f"{answer:<9} {result.solver:<4} {result.seconds:7.2f} s  {name}"
     screen.line(line, "bold red" if bad else "")
     several_lines = "\n" in result.detail
     for detail in ["as above"] if several_lines and result.detail == before else result.detail.splitlines():
@@ -121,13 +145,14 @@ def _as_json(
         "questions": tally.total,
         "complete": tally.complete,
         **{answer.value: tally.counts[answer] for answer in Answer},
-        "cpu_seconds": round(sum(result.seconds for result in tally.results), 3),
+        "cpu_seconds": round(tally.seconds, 3),
         "answers": [
             {
                 "name": result.name,
                 "solver": result.solver,
                 "answer": result.status.value,
                 "cpu_seconds": round(result.seconds, 3),
+                "lemma": result.lemma or None,
                 "detail": result.detail or None,
             }
             for result in tally.results

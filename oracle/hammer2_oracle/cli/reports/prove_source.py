@@ -2,14 +2,12 @@
 
 ``hammer2_proofs.c_prover`` proves a port's C function for each number of slots. A *claim* here is one goal: first that
 the behaviour is defined, then equality with the reference, or each property. Its ``Standing`` has the sizes proved so
-far and any counterexample. The report starts with everything that the prover assumed. Counterexamples are saved as
+far and any counterexample. The report starts with what the prover assumed. Counterexamples are saved as
 divergences, so that ``replay`` can try them on the compiled port.
 """
 
 import json
 import os
-import textwrap
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
@@ -19,6 +17,8 @@ import click
 
 from hammer2_cluster.core.program import from_here, pasted, quoted
 from hammer2_cluster.original.resolve import resolve
+from hammer2_oracle.cli.reports.prove_reading import reading_as_json, summary_of_reading, whole_reading
+from hammer2_oracle.cli.reports.prove_restrictions import Restriction, restrictions_json
 from hammer2_oracle.conform.judging import Judgement, asserts, judge
 from hammer2_oracle.conform.output import divergence
 from hammer2_oracle.conform.output.divergence import Divergence, Stored, VoteDivergence
@@ -30,14 +30,13 @@ from hammer2_oracle.conform.vote.checker import AS_UPSTREAM, ONLY_HERE
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
-from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import explanation
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
 from hammer2_proofs.c_prover.claims import DEFINED, EQUAL, Standard
 from hammer2_proofs.c_prover.compiler_command import SEARCH_VARIABLES, chosen_compiler
-from hammer2_proofs.c_prover.preprocessing import describe_target
+from hammer2_proofs.c_prover.prelude import INT_ENUMS, PRELUDE, SIGNED_CHAR
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Counterexample, Proof, Standing
 from hammer2_proofs.c_prover.tokens import Sources
@@ -56,7 +55,11 @@ from hammer2_spec.upstream.vote.repairs import Repairs
 DEFAULT_SLOTS: Final = {"resolve": 8, "check": 4}
 STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}
 ORIGINS: Final = {Status.PROVED: AS_UPSTREAM, Status.REFUTED: ONLY_HERE}
-WIDTH: Final = 116
+STATED: Final = {
+    INT_ENUMS: "only enumerations of 32 bits",
+    PRELUDE: "missing headers not checked",
+    SIGNED_CHAR: "only a signed char",
+}
 
 
 class Request(NamedTuple):
@@ -74,6 +77,8 @@ class Request(NamedTuple):
     include_dirs: Sequence[Path] = ()
     compiler: str = ""
     assumed: Sequence[str] = ()
+    undefines: Sequence[str] = ()
+    verbose: bool = False
 
     @property
     def decision(self) -> str:
@@ -95,6 +100,7 @@ class Request(NamedTuple):
         words += ["--profile", "one-node"] if one_node else ["--slots", str(self.sizes[-1])]
         words += [word for header in self.headers for word in ("--header", from_here(str(header)))]
         words += [word for define in self.defines for word in ("--define", define)]
+        words += [word for name in self.undefines for word in ("--undefine", name)]
         words += [word for directory in self.include_dirs for word in ("--include-dir", from_here(str(directory)))]
         if self.function:
             words += ["--function", self.function]
@@ -110,10 +116,10 @@ class Request(NamedTuple):
 
 def run(request: Request, as_json: bool) -> ExitStatus:
     """Prove the claims and report them. After Ctrl-C, report the sizes that are proved."""
-    started = time.process_time()
+    started = _cpu_seconds()
     try:
         proof = _proof(request)
-        printer = _Printer(proof)
+        printer = _Printer(proof, request)
         with progress_display("proving") as update:
             try:
                 for slots, name in proof.run(request.timeout or TIMEOUT_SECONDS):
@@ -134,23 +140,65 @@ def run(request: Request, as_json: bool) -> ExitStatus:
     except OSError as error:
         complain(f"cannot save the counterexamples: {error.filename}: {error.strerror}")
         saved = []
-    seconds = time.process_time() - started
+    seconds = _cpu_seconds() - started
     if as_json:
         click.echo(json.dumps(_as_json(proof, request, saved) | {"status": status, "cpu_seconds": round(seconds, 3)}))
         return status
-    printer.print_rest()
-    printer.print_origins()
     screen = printer.screen
+    if guesses := proof.function.guesses.all:
+        printer.print_reading()
+        for guess in guesses:
+            screen.line(f"{guess.reason}; {guess.remedy}")
+        options = " ".join(guess.option for guess in guesses)
+        screen.line(f"{proof.function.name}: undecided, because a proof would rest on a guess; accept it with {options}")
+        return status
+    printer.print_rest()
     if note := _assertion_note(proof):
         screen.line(note)
     if status and request.decision == "check" and not request.standard.one_node and proof.function.is_for_one_node:
         screen.line("The cluster has no flags, as in the ports for one node. Try --profile one-node.")
     if saved:
         screen.line(f"Test a fix with: {pasted('replay', from_here(str(request.directory)))} -- COMMAND")
-    screen.line(f"{_summary(proof, status)}, {seconds:.0f} CPU-seconds", "bold red" if status else "bold green")
+    verdict = f"{_summary(proof, status)}, {seconds:.0f} CPU-seconds"
+    screen.line("; ".join([verdict, *map(str, _chosen(proof, request))]), "bold red" if status else "bold green")
     if status:
         screen.line(f"Reproduce with: {request.command}")
     return status
+
+
+def _cpu_seconds() -> float:
+    """Return the CPU time of this process and of the preprocessors that it has run."""
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system
+
+
+def _chosen(proof: Proof, request: Request) -> Iterator[Restriction]:
+    """Yield the restrictions that the user chose. The verdict itself gives the numbers of slots."""
+    if request.standard.one_node:
+        yield Restriction("only one node", "--profile one-node")
+    if request.standard.properties_only:
+        yield Restriction("not compared with the reference", "--properties-only")
+    total = len(request.standard.claims())
+    if len(proof.standings) < total:
+        yield Restriction(f"only {len(proof.standings)} of {total} claims", " ".join(map(quoted, request.names)))
+    macros = [f"--define {quoted(define)}" for define in request.defines]
+    macros += [f"--undefine {name}" for name in request.undefines]
+    if macros:
+        yield Restriction("only one build", " ".join(macros))
+    settings = [name for name in request.assumed if "=" in name]
+    primitives = [name for name in request.assumed if name not in (*settings, *STATED)]
+    groups = {STATED[name]: [name] for name in request.assumed if name in STATED}
+    for what, names in {**groups, "other values not checked": settings, "definitions not checked": primitives}.items():
+        if names:
+            yield Restriction(what, " ".join(f"--assume {name}" for name in names))
+
+
+def _restrictions(proof: Proof, request: Request) -> Iterator[Restriction]:
+    """Yield all restrictions, also the size and the guesses."""
+    if not request.standard.one_node:
+        yield Restriction(f"only {_slots(proof.sizes)}", f"--slots {proof.sizes[-1]}")
+    yield from _chosen(proof, request)
+    yield from (Restriction(guess.reason, guess.option, accepted=False) for guess in proof.function.guesses.all)
 
 
 def _exit_status(standing: Standing, request: Request) -> ExitStatus:
@@ -187,6 +235,7 @@ def _proof(request: Request) -> Proof:
         request.include_dirs,
         compiler=request.compiler,
         assumed=request.assumed,
+        undefines=request.undefines,
     )
     return Proof(function, request.standard, [defined, *claims], request.sizes, _shrunk)
 
@@ -209,68 +258,74 @@ def _slots(sizes: Sequence[int]) -> str:
 
 
 class _Printer:
-    """Prints each result once, as soon as it is final. The assumptions come before the first."""
+    """Prints each result once, as soon as it is final. The assumptions come before the first.
 
-    def __init__(self, proof: Proof) -> None:
+    A survey of all properties would fill several screens. Without --verbose it gets one line for each property that is
+    not proved, and one counterexample.
+    """
+
+    def __init__(self, proof: Proof, request: Request) -> None:
         self.screen = Screen()
         self._proof = proof
+        self._verbose = request.verbose
+        self._is_survey = request.standard.properties_only and not request.names and not request.verbose
         self._waiting = list(proof.standings)
+
+    def print_reading(self) -> None:
+        """Print how the file was read."""
+        for line in (whole_reading if self._verbose else summary_of_reading)(self._proof.function):
+            self.screen.line(line)
 
     def print_decided(self) -> None:
         """Print the claims that need no further step."""
-        self._print(
-            [waiting for waiting in self._waiting if waiting.status is Status.PROVED or waiting.slots is not None]
-        )
+        if not self._is_survey:
+            self._print(
+                [waiting for waiting in self._waiting if waiting.status is Status.PROVED or waiting.slots is not None]
+            )
 
     def print_rest(self) -> None:
-        """Print all claims that are left."""
+        """Print all claims that are left, and the origin of each violation, which is known only after the last size."""
+        if self._is_survey:
+            self._print_survey()
+            return
         self._print(self._waiting)
-
-    def print_origins(self) -> None:
-        """Print for each refuted property whether upstream violates it too. This is known only after the last size."""
         for standing in self._proof.standings:
             if weaker := standing.where_upstream_holds:
-                name = standing.claim.name
-                findings = f" ({' '.join(findings_of(name))})" if weaker.status is Status.PROVED else ""
-                self.screen.line(f"{name:33}{_origin(standing)}{findings}", "bold red" if weaker.counterexample else "")
-                for line in _drawn(weaker, self._proof.standard):
-                    self.screen.line(f"    {line}")
+                style = "bold red" if weaker.counterexample else ""
+                self.screen.line(f"{standing.claim.name:33}{_origin_with_findings(standing)}", style)
+                self._draw(weaker)
+
+    def _print_survey(self) -> None:
+        self.print_reading()
+        defined, *properties = self._proof.standings
+        failed = [standing for standing in properties if standing.slots is not None]
+        weaker = [standing.where_upstream_holds for standing in failed if standing.where_upstream_holds]
+        refuted = [standing for standing in (defined, *weaker, *failed) if standing.counterexample]
+        for standing in (defined, *failed):
+            origin = f", {_origin_with_findings(standing)}" if standing.where_upstream_holds else ""
+            self.screen.line(_headline(standing) + origin, "" if standing.status is Status.PROVED else "bold red")
+            if standing.status is Status.UNDECIDED:
+                self._draw(standing)
+        if refuted:
+            self.screen.line(f"A counterexample to {refuted[0].claim.name}; --verbose shows all:")
+            self._draw(refuted[0])
 
     def _print(self, standings: Sequence[Standing]) -> None:
         if standings and len(self._waiting) == len(self._proof.standings):
-            for line in _preamble(self._proof.function):
-                self.screen.line(line)
+            self.print_reading()
         for standing in standings:
             self.screen.line(_headline(standing), "" if standing.status is Status.PROVED else "bold red")
-            for line in _drawn(standing, self._proof.standard):
-                self.screen.line(f"    {line}")
+            self._draw(standing)
         self._waiting = [waiting for waiting in self._waiting if waiting not in standings]
 
+    def _draw(self, standing: Standing) -> None:
+        for line in _drawn(standing, self._proof.standard):
+            self.screen.line(f"    {line}")
 
-def _preamble(function: Function) -> Iterator[str]:
-    text = function.unit.text
-    known = function.unit.assumptions
-    system = [counted(len(text.system_headers), "system header")] if text.system_headers else []
-    yield f"{function.name} at {function.program.place}"
-    for title, items in {
-        "preprocessor": [text.preprocessor],
-        "target": [describe_target(text)],
-        "files read": [*text.files, *system],
-        "files converted to plain C first": text.converted,
-        "includes missing": [*text.missing],
-        "constants read": function.unit.constants_read,
-        "constants assumed": [f"{name}={value}" for name, value in sorted(known.constants.items())],
-        "types assumed": sorted(known.types),
-        "functions assumed": sorted(known.functions),
-        "definitions replaced by those assumptions": sorted(known.replaced),
-        "prototypes assumed": sorted(known.prototypes),
-        "macros taken as undefined": [*text.undefined],
-    }.items():
-        if items:
-            line = f"{title}: {', '.join(items)}"
-            yield from textwrap.wrap(
-                line, WIDTH, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
-            )
+
+def _origin_with_findings(standing: Standing) -> str:
+    origin = _origin(standing)
+    return f"{origin} ({' '.join(findings_of(standing.claim.name))})" if origin == AS_UPSTREAM else str(origin)
 
 
 def _assertion_note(proof: Proof) -> str | None:
@@ -295,7 +350,7 @@ def _headline(standing: Standing) -> str:
 
 
 def _summary(proof: Proof, status: ExitStatus) -> str:
-    semantics, one_node, properties_only = proof.standard
+    semantics, _, properties_only = proof.standard
     name = proof.function.name
     claims = proof.standings[1:]
     if not claims:
@@ -307,7 +362,7 @@ def _summary(proof: Proof, status: ExitStatus) -> str:
             if counts[verdict]:
                 subject += f", {counts[verdict]} {verdict}"
     else:
-        subject = f"{name} against {semantics_name(semantics)}{' for one node' * one_node}"
+        subject = f"{name} against {semantics_name(semantics)}"
     if status is ExitStatus.DIFFER:
         fewest = min(standing.slots or 0 for standing in proof.standings if standing.counterexample)
         return f"{subject}: refuted with {_slots([fewest])}"
@@ -341,6 +396,9 @@ def _drawn(standing: Standing, standard: Standard) -> Iterator[str]:
     yield found.hazard or ("differs from the reference" if name == EQUAL else f"violated: {standing.claim.sentence}")
     if not standard.one_node and len(standing.proved) < len(found.calls[0][0].slots):
         yield f"a counterexample with {_slots([len(standing.proved)])} is not ruled out"
+    for variable, value in found.variables.items():
+        if value:
+            yield f"with {variable} = {value}; if it has only one value, add --assume {variable}=NUMBER"
     for i, (case, got) in enumerate(found.calls):
         yield from ["and then"] if i else []
         yield from _drawn_call(case, got, standard, name)
@@ -378,7 +436,7 @@ def _as_replay_reorders(found: Counterexample, function: Function) -> Call:
     """Find a rotation of two calls that fails under ``reorderings``. A swap of neighbours consists of those steps."""
 
     def outputs(call: Call) -> Lifted:
-        return function.run(call).outputs
+        return function.run(call, found.variables).outputs
 
     calls = [call for call, _ in found.calls if isinstance(call, Call)]
     rotations = (call._replace(slots=call.slots[i:] + call.slots[:i]) for call in calls for i in range(len(call.slots)))
@@ -413,7 +471,7 @@ def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Store
     if isinstance(case, Call):
         if name == slot_order_is_irrelevant.__name__:
             case = _as_replay_reorders(found, proof.function)
-            got = proof.function.run(case)
+            got = proof.function.run(case, found.variables)
         outputs: Lifted = got.outputs
         profile = Profile(semantics, proof.standard.one_node)
         yield VoteDivergence(
@@ -456,29 +514,14 @@ def _claim_as_json(standing: Standing, standard: Standard) -> dict[str, Any]:
 
 
 def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str, Any]:
-    text = proof.function.unit.text
-    known = proof.function.unit.assumptions
     return {
         "command": "prove --source",
         "decision": request.decision,
         "semantics": semantics_name(proof.standard.semantics),
         "function": proof.function.name,
         "slots": [*proof.sizes],
-        "preprocessor": text.preprocessor,
-        "target": describe_target(text),
-        "files": [*text.files],
-        "converted": text.converted,
-        "system_headers": [*text.system_headers],
-        "constants_read": proof.function.unit.constants_read,
-        "assumed": {
-            "constants": known.constants,
-            "types": sorted(known.types),
-            "functions": sorted(known.functions),
-            "replaced": sorted(known.replaced),
-            "prototypes": sorted(known.prototypes),
-            "undefined": [*text.undefined],
-            "missing_includes": [*text.missing],
-        },
+        **reading_as_json(proof.function),
+        "restrictions": restrictions_json(_restrictions(proof, request)),
         "claims": [_claim_as_json(standing, proof.standard) for standing in proof.standings],
         "assertion": _assertion_note(proof),
         "saved": list(map(str, dict.fromkeys(saved))),

@@ -90,6 +90,8 @@ class Obligation:
     """Whether the query is claimed to be in the decidable fragment of ``fragment``. ``discharge`` checks that."""
     procedure: "Ask | None" = None
     """Puts the goal's query to the solver, in place of the default for that solver."""
+    lemma: str = ""
+    """What it shows, if it bears the name of a property but may hold although that property is false."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -107,6 +109,8 @@ class Result:
     """CPU time."""
     detail: str = ""
     """The counterexample, or why the solver gave up."""
+    lemma: str = ""
+    """As in the obligation."""
 
 
 def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TIMEOUT_SECONDS) -> Result:
@@ -135,7 +139,7 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
     started = time.process_time()
 
     def result(status: Status, detail: str = "") -> Result:
-        return Result(obligation.name, solver, status, time.process_time() - started, detail)
+        return Result(obligation.name, solver, status, time.process_time() - started, detail, obligation.lemma)
 
     if obligation.stratified and (reason := outside_fragment([*obligation.hypotheses, negation(obligation.goal)])):
         return result(Status.UNDECIDED, f"outside the decidable fragment: {reason}")

@@ -199,16 +199,17 @@ def _obligations(
             pass  # an assertion can end a loop early, so check each size and position instead
         else:
             for obligation in exchanged:
-                yield replace(obligation, name=f"{name}: {obligation.name}", reproduce=reproduce)
+                yield replace(obligation, name=f"{name}: {obligation.name}", reproduce=reproduce, lemma="one step")
             return
     for count in (0, MAXCLUSTER):
         for case in cases(prop, count):
-            which = f"{name}: {count} slots" + (f", case {case}" if len(cases(prop, count)) > 1 else "")
+            has_cases = len(cases(prop, count)) > 1
+            which = f"{name}: {count} slots" + (f", case {case}" if has_cases else "")
             if count == 0 and _impossible(question(prop, semantics, 0, case).given):
                 continue  # the hypothesis excludes empty clusters
             if wanted(which):
                 asked = question(prop, semantics, count, case, None if prop.holds in COUNTED else Counts())
-                yield Obligation(which, asked.given, asked.holds, reproduce)
+                yield Obligation(which, asked.given, asked.holds, reproduce, lemma="one case" if has_cases else "")
 
 
 def all_properties(semantics: Semantics, wanted: Wanted) -> Iterator[Obligation]:

@@ -30,7 +30,7 @@ def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:
         for count in range(1, MAXCLUSTER):
             name = f"{prop.name}: {count} slots and an absent one"
             if wanted(name):
-                yield Obligation(name, *_question(prop, count))
+                yield Obligation(name, *_question(prop, count), lemma="that the absent slot makes no difference")
 
 
 def _question(prop: AnyProperty, count: int) -> tuple[tuple[Truth, ...], Truth]:
