@@ -55,13 +55,14 @@ def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED, *, l
 
     Raises ValueError for a name that matches nothing, a family with too few obligations, or a duplicate name.
     """
+    stored_by_family = stored_obligations()
 
     def wanted(name: str) -> bool:
         return not names or any(text in name for text in names)
 
     def named(family: str) -> Iterator[Obligation]:
         made: list[Obligation] = []
-        stored = stored_obligations().get(family, [])
+        stored = stored_by_family.get(family, [])
         needs_lifting = not stored or (lift and any(wanted(f"{family}: {obligation.name}") for obligation in stored))
 
         def to_lift(name: str) -> bool:

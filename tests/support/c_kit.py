@@ -106,15 +106,18 @@ def as_check(body: str, name: str = "hammer2_cluster_check") -> str:
     return f"int {name}{SIGNATURE} {{ cluster->error = 0; cluster->focus = NULL; {' '.join(body.split())} }}\n"
 
 
-def function(top, body, **options):
+def function(top, body, assumed=(), **options):
     Path("port.c").write_text(f"{top}\n" + as_check("BODY").replace("BODY", body))
-    return Function(Path("port.c"), "check", **options)
+    return Function(Path("port.c"), "check", assumed=[*assumed, "prelude"], **options)
 
 
 def outcome(top, body, **options):
-    """Return the code for one call, or the undefined behaviour, or the reason for a refusal."""
+    """Return the code for one call, or the undefined behaviour, or the reason for a refusal or of a guess."""
     try:
-        outputs, execution = function(top, body, **options).run(CALL)
+        port = function(top, body, **options)
+        outputs, execution = port.run(CALL)
     except Unsupported as error:
         return str(error)
+    if port.guesses.all:
+        return port.guesses.all[0].reason
     return execution.hazards[0].behaviour if execution.hazards else outputs.code

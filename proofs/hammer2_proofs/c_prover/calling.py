@@ -103,7 +103,7 @@ class Function:
         """The global variables that the user has given one value."""
         self.variables = {name: type for name, (_, type) in self.program.variables.items() if name not in self.settings}
         """The other global variables that the function reads. They are inputs."""
-        self.guesses = Guesses(self.unit, decision)
+        self.guesses = Guesses(self.unit, decision, self.program.place)
 
     def _translated(self) -> Program:
         try:

@@ -168,7 +168,9 @@ def panics_on_request(evaluator: Evaluator, call: Call) -> Truth:
     is_requested = debug.at(DEBUG_PANIC_BIT) if isinstance(debug, Bits) else bool(debug >> DEBUG_PANIC_BIT & 1)
     if is_requested is False:
         return False
-    return conjunction(is_requested, equal(evaluator.port(call).code, None), evaluator.holds(has_differing_copies, call))
+    return conjunction(
+        is_requested, equal(evaluator.port(call).code, None), evaluator.holds(has_differing_copies, call)
+    )
 
 
 def _equals_check(repairs: Repairs, field: str, evaluator: Evaluator, call: Call, _: object) -> Truth:

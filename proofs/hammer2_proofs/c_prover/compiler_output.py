@@ -162,6 +162,7 @@ class OutputReader:
                 self._result.define(name[0], text[name.end() :])
             else:
                 self._defined.discard(name[0])
+                self._result.undefine(name[0])
             if not place.file.startswith("<"):
                 self._result.changed.add(name[0])
         elif kind == "pragma" and (missing := re.fullmatch(f"{MISSING} ((?:[0-9a-f]{{2}})+)", text)):
@@ -192,5 +193,7 @@ class OutputReader:
                     continue
                 definition = self._result.macros[name]
                 parameters = definition.partition(")")[0] if definition.startswith("(") else ""
-                used = {token.text for token in split(OPERATOR.sub("", definition), place) if NAME.fullmatch(token.text)}
+                used = {
+                    token.text for token in split(OPERATOR.sub("", definition), place) if NAME.fullmatch(token.text)
+                }
                 ahead += sorted(used - {*NAME.findall(parameters), "__VA_ARGS__"})

@@ -152,9 +152,7 @@ class Conditionals:
         }
         changed = {conditional: self._macros_changed_by(conditional, used_lines) for conditional in self.all}
         found = [
-            conditional
-            for conditional, macros in changed.items()
-            if macros is None or conditional.may_define(assumed)
+            conditional for conditional, macros in changed.items() if macros is None or conditional.may_define(assumed)
         ]
         ahead = {conditional: macros for conditional, macros in changed.items() if macros and conditional not in found}
         while True:

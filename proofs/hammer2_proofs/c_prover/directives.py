@@ -188,6 +188,7 @@ class Preprocessor:
                     self._define(rest, doubt)
                 else:
                     self._macros.undefine(rest[0].text, doubt)
+                    self._result.undefine(rest[0].text)
             case "include" if rest:
                 self._include(rest, path, depth, doubt)
             case "pragma":

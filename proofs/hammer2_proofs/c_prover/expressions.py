@@ -203,14 +203,16 @@ class Expressions(ABC):
             return self.names[node.name]
         declaration = self.unit.declaration("variable", node.name)
         if declaration is None:
-            return self._global(DEBUG, INT) if node.name == DEBUG and DEBUG not in self.unit.enumerators else None
+            return (
+                self.global_variable(DEBUG, INT) if node.name == DEBUG and DEBUG not in self.unit.enumerators else None
+            )
         if not (self.types.is_const(declaration) and declaration.init):
             type = self.types.of(declaration, length=1)
             if isinstance(type, Integer):
-                return self._global(node.name, type)
+                return self.global_variable(node.name, type)
         return self.table(declaration, node.coord)
 
-    def _global(self, name: str, type: Integer) -> Expression:
+    def global_variable(self, name: str, type: Integer) -> Expression:
         """Return the address of an integer that other code may have set. Its initializer therefore says nothing."""
         variable, _ = self.variables.setdefault(name, (Variable(name), type))
         return pointer_to(variable, type)

@@ -8,6 +8,7 @@ A header of the port's own may define anything.
 import os
 import re
 from collections.abc import Iterator
+from itertools import filterfalse
 from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover import prelude
@@ -15,6 +16,7 @@ from hammer2_proofs.c_prover.conditionals import Conditional, Conditionals
 from hammer2_proofs.c_prover.declarations import Unit
 from hammer2_proofs.c_prover.indexing import KERNEL_ATTRIBUTES
 from hammer2_proofs.c_prover.preprocessing import shows_its_target
+from hammer2_proofs.c_prover.program import Place
 from hammer2_proofs.c_prover.tokens import UndefinedMacro
 from hammer2_proofs.c_prover.unread_headers import NEVER_OF_THE_SYSTEM, OPTION_HEADER, is_of_the_system
 
@@ -23,9 +25,10 @@ GUARD: Final = re.compile(r"\w*(_H|INCLUDED|_DECLARED|_DEFINED)(_\w*)?", re.IGNO
 HAS_INCLUDE: Final = re.compile(r'__has_include\w*\([<"]([^>"]+)')
 DOCUMENTED: Final = {*prelude.PRIMITIVES, *prelude.SYSTEM_MACROS, *KERNEL_ATTRIBUTES}
 """A port's fallback for one of these stands for the system's definition."""
+ASSERT: Final = re.compile(r"assert|__assert\w*")
 BUILD_VARIABLES: Final = ("CFLAGS", "CPPFLAGS")
 HEADER_OF_2015: Final = "hammer2.h"
-"""resolve has that revision's meaning, whose header no current tree has. The prelude is its documented replacement."""
+"""No current tree has the header that the resolve of 2015 was built with, so for resolve the prelude replaces it."""
 NAMES_SHOWN: Final = 3
 
 
@@ -42,42 +45,45 @@ class Guess(NamedTuple):
 class Guesses:
     """The guesses for a function that has been translated."""
 
-    def __init__(self, unit: Unit, decision: str) -> None:
+    def __init__(self, unit: Unit, decision: str, place: Place) -> None:
+        """``place`` is that of the function."""
         self._unit = unit
-        self._decision = decision
+        self._supplied = _names_from_the_prelude(unit)
         self._conditionals = Conditionals(unit.text, unit.sources.include_dirs)
-        known = unit.assumptions
-        functions = {name for name in known.functions - known.replaced if not name.startswith("__builtin_")}
-        self._supplied = sorted(
-            name
-            for name in (*known.constants, *known.types, *functions)
-            if not unit.declares(name, "prototype") and name.removeprefix("struct ").isidentifier()
-        )
-        """The names that no file declares."""
         self._affecting = self._conditionals.affecting(
             unit.spans,
             (prelude.CHECK_NULL, *prelude.INPUT_CONSTANTS[decision]),
             {name.removeprefix("struct ") for name in self._supplied},
         )
         self._unread = list(self._unread_optional_headers())
-        tests = [(conditional, test) for conditional in self._affecting for test in self._tests(conditional)]
-        self.undefined = list(dict.fromkeys(test.name for _, test in tests if test.name not in unit.text.macros))
+        tests = [test for conditional in self._affecting for test in self._tests(conditional)]
+        if any(map(ASSERT.fullmatch, unit.assumptions.functions)) and "NDEBUG" not in unit.text.macros:
+            tests.append(UndefinedMacro("NDEBUG", place, tuple(unit.text.missing)))  # the system's assert.h tests it
+        tests = [test for test in tests if test.name not in ("__cplusplus", *unit.sources.undefines)]
+        self.undefined = list(dict.fromkeys(test.name for test in tests if test.name not in unit.text.macros))
         """The macros that the function depends on, and that the build never defines."""
-        found = [*self._of_the_prelude(), *self._of_the_target(), *self._of_tests_for_headers()]
-        found += [guess for conditional, test in tests for guess in self._of_a_macro(conditional, test)]
-        self.all = list({guess.option: guess for guess in reversed(found)}.values())[::-1]
+        found = [*self._of_the_target(), *(guess for test in tests for guess in self._of_a_macro(test))]
+        if prelude.PRELUDE not in unit.sources.assumed:
+            found = [*self._of_the_prelude(decision), *self._of_tests_for_headers(), *found]
+        by_option: dict[str, Guess] = {}
+        for guess in found:
+            by_option.setdefault(guess.option, guess)
+        self.all = list(by_option.values())
         """The first guess for each option."""
 
     def _tests(self, conditional: Conditional) -> Iterator[UndefinedMacro]:
-        """Yield the undefined macros that a conditional tests, except guards and those that the user has undefined."""
+        """Yield the undefined macros that a conditional tests, except guards, with the headers that count for each."""
         places = {token.place for line in conditional.conditions for token in line}
         for test in self._unit.text.tests:
-            if test.place in places and test.name not in ("__cplusplus", *self._unit.sources.undefines):
-                if not (GUARD.fullmatch(test.name) and self._is_guard(test.name)):
-                    yield test
+            if test.place not in places or self._is_guard(test.name):
+                continue
+            if test.name in DOCUMENTED and conditional.is_fallback_for(test.name):
+                yield test._replace(missing=tuple(filterfalse(is_of_the_system, test.missing)))
+            else:
+                yield test
 
     def _is_guard(self, name: str) -> bool:
-        return any(conditional.is_fallback_for(name) for conditional in self._conditionals.all)
+        return bool(GUARD.fullmatch(name)) and any(other.is_fallback_for(name) for other in self._conditionals.all)
 
     def _unread_optional_headers(self) -> Iterator[str]:
         """Yield the port's headers that were skipped without an error, as under HAVE_CONFIG_H or __has_include."""
@@ -93,15 +99,13 @@ class Guesses:
                     yield header
 
     def _of_tests_for_headers(self) -> Iterator[Guess]:
-        if prelude.PRELUDE in self._unit.sources.assumed:
-            return
         for conditional in self._affecting:
             for header in _headers_tested_by(conditional):
                 if header in self._unread:
                     reason = f"{conditional.place}: the function depends on the missing {header}"
                     yield Guess(reason, "give its directory with --include-dir", f"--assume {prelude.PRELUDE}")
 
-    def _of_a_macro(self, conditional: Conditional, test: UndefinedMacro) -> Iterator[Guess]:
+    def _of_a_macro(self, test: UndefinedMacro) -> Iterator[Guess]:
         name = test.name
         depends = f"{test.place}: the function depends on {name}"
         option = f"--undefine {name}"
@@ -109,20 +113,17 @@ class Guesses:
             if re.search(rf"-D\s*{re.escape(name)}\b", os.environ.get(variable, "")):
                 yield Guess(f"{depends}, which ${variable} defines", "give the build's options with --cc", option)
         headers = [header for header in (*test.missing, *self._unread) if not is_of_the_system(header)]
-        is_fallback = name in DOCUMENTED and conditional.is_fallback_for(name)
-        if name.startswith("CONFIG_") or not (is_fallback or NEVER_OF_THE_SYSTEM.fullmatch(name)):
+        if name.startswith("CONFIG_") or not NEVER_OF_THE_SYSTEM.fullmatch(name):
             headers += test.missing
         if headers:
             reason = f"{depends}, which the missing {headers[0]} may define"
             yield Guess(reason, "give the header's directory with --include-dir, or use --define", option)
 
-    def _of_the_prelude(self) -> Iterator[Guess]:
+    def _of_the_prelude(self, decision: str) -> Iterator[Guess]:
         """Yield a guess if the prelude supplies a name that the port's own headers define, or may define."""
-        if prelude.PRELUDE in self._unit.sources.assumed:
-            return
         headers = [header for header in self._unit.text.missing if not is_of_the_system(header)]
         headers = [header for header in headers if not OPTION_HEADER.search(header)]
-        if self._decision == "resolve" and set(headers) <= {HEADER_OF_2015}:
+        if decision == "resolve" and set(headers) <= {HEADER_OF_2015}:
             return
         names = [name for name in self._supplied if "hammer2" in name.lower()]
         if headers:
@@ -141,6 +142,17 @@ class Guesses:
         if unit.has_plain_char and not shows_its_target(unit.text) and not is_stated:
             reason = "the function computes with char, whose sign only a compiler knows"
             yield Guess(reason, "name one with --cc", f"--assume {prelude.SIGNED_CHAR}")
+
+
+def _names_from_the_prelude(unit: Unit) -> list[str]:
+    """Return the names that the function uses, and that no file declares."""
+    known = unit.assumptions
+    functions = {name for name in known.functions - known.replaced if not name.startswith("__builtin_")}
+    return sorted(
+        name
+        for name in (*known.constants, *known.types, *functions)
+        if not unit.declares(name, "prototype") and name.removeprefix("struct ").isidentifier()
+    )
 
 
 def _headers_tested_by(conditional: Conditional) -> list[str]:

@@ -327,6 +327,8 @@ class Translator(Library):
         frame = self._frames[-1]
         place = node.coord
         match node:
+            case c_ast.Decl(storage=["extern"]) if isinstance(type := self.types.of(node, length=1), Integer):
+                self.names[node.name] = self.global_variable(node.name, type)
             case c_ast.Decl() if {"static", "extern"} & {*node.storage}:
                 self.names[node.name] = self._static(node, place)
             case c_ast.Decl():

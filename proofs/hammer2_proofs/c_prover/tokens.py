@@ -87,7 +87,7 @@ class UndefinedMacro(NamedTuple):
     name: str
     place: Place
     missing: tuple[str, ...]
-    """The includes that were missing before the condition."""
+    """The includes that were missing before the condition, and since any ``#undef`` of the macro."""
 
 
 @dataclass
@@ -103,6 +103,8 @@ class Preprocessed:
     lines: dict[str, list[Tokens]] = field(default_factory=dict)
     """The text of the port's files, before preprocessing."""
     tests: dict[UndefinedMacro, None] = field(default_factory=dict)
+    missing_at_undef: dict[str, int] = field(default_factory=dict)
+    """The number of missing includes at the latest ``#undef`` of each macro."""
     macros: dict[str, str] = field(default_factory=dict)
     """The latest definition of each macro that was ever defined."""
     changed: set[str] = field(default_factory=set)
@@ -119,7 +121,12 @@ class Preprocessed:
 
     def add_undefined(self, name: str, place: Place) -> None:
         """Note that a condition tests a macro which is undefined."""
-        self.tests[UndefinedMacro(name, place, tuple(self.missing))] = None
+        missing = tuple(self.missing)[self.missing_at_undef.get(name, 0) :]
+        self.tests[UndefinedMacro(name, place, missing)] = None
+
+    def undefine(self, name: str) -> None:
+        """Note an ``#undef``."""
+        self.missing_at_undef[name] = len(self.missing)
 
     def define(self, name: str, definition: str) -> None:
         """Note the text that follows the name in a ``#define``."""

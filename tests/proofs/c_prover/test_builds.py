@@ -49,9 +49,9 @@ def test_an_option_that_changes_the_language_or_the_output_is_refused(compiler, 
 
 
 @pytest.mark.slow
-def test_a_condition_is_refused_while_a_header_of_the_port_is_missing():
+def test_a_condition_is_a_guess_while_a_header_of_the_port_is_missing():
     source = '#include "config.h"', "\n#ifdef FAST\nreturn 1;\n#endif\nreturn 0;"
-    assert "tests FAST, which the missing config.h may define" in outcome(*source)
+    assert "depends on FAST, which the missing config.h may define" in outcome(*source)
     Path("config.h").write_text("#define FAST\n")
     assert outcome(*source) == 1
 

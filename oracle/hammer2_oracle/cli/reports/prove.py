@@ -75,8 +75,8 @@ def prove(
     tally.lifting_seconds = time.process_time() - started - tally.seconds
     restrictions = list(_restrictions(names, solvers, semantics))
     if as_json:
-        rest = {"restrictions": restrictions_json(restrictions), "reproduce": again}
-        click.echo(json.dumps(_as_json(tally, semantics, decision, status) | rest))
+        more = {"restrictions": restrictions_json(restrictions), "reproduce": again}
+        click.echo(json.dumps(_as_json(tally, semantics, decision, status) | more))
         return status
     for family, rest in NOT_PROVED.items():
         if any(prop.name.startswith(f"{family}: ") for prop in asked):

@@ -150,7 +150,9 @@ def run(request: Request, as_json: bool) -> ExitStatus:
         for guess in guesses:
             screen.line(f"{guess.reason}; {guess.remedy}")
         options = " ".join(guess.option for guess in guesses)
-        screen.line(f"{proof.function.name}: undecided, because a proof would rest on a guess; accept it with {options}")
+        screen.line(
+            f"{proof.function.name}: undecided, because a proof would rest on a guess; accept it with {options}"
+        )
         return status
     printer.print_rest()
     if note := _assertion_note(proof):
@@ -173,11 +175,15 @@ def _cpu_seconds() -> float:
 
 
 def _chosen(proof: Proof, request: Request) -> Iterator[Restriction]:
-    """Yield the restrictions that the user chose. The verdict itself gives the numbers of slots."""
+    """Yield the restrictions for the last line. The verdict itself gives the numbers of slots."""
     if request.standard.one_node:
         yield Restriction("only one node", "--profile one-node")
     if request.standard.properties_only:
         yield Restriction("not compared with the reference", "--properties-only")
+    supplied = proof.function.unit.assumptions
+    is_header_assumed = any("hammer2" in name.lower() for name in (*supplied.types, *supplied.constants))
+    if request.decision == "resolve" and is_header_assumed and PRELUDE not in request.assumed:
+        yield Restriction("the declarations of 2015 assumed in place of hammer2.h")
     total = len(request.standard.claims())
     if len(proof.standings) < total:
         yield Restriction(f"only {len(proof.standings)} of {total} claims", " ".join(map(quoted, request.names)))

@@ -77,7 +77,8 @@ def verdict_on(source: Path, compiler: str) -> Verdict:
     for standing in proof.standings:
         if found := standing.counterexample:
             call = found.calls[0][0]
-            return Verdict("refuted", found.hazard, call if isinstance(call, Call) and not found.hazard else None)
+            can_replay = not found.hazard and not found.variables  # the harness sets no global variable
+            return Verdict("refuted", found.hazard, call if isinstance(call, Call) and can_replay else None)
     return Verdict("proved" if all(standing.status is Status.PROVED for standing in proof.standings) else "undecided")
 
 

@@ -275,12 +275,18 @@ def _check_syntax(source: Source, node: ast.AST) -> None:
         raise source.refuse(node, "an expression whose value is dropped")
 
 
+@cache
+def _nodes(tree: ast.AST) -> tuple[ast.AST, ...]:
+    """Return all nodes of a tree. Every lifter checks each function anew, and walking it is most of that work."""
+    return tuple(ast.walk(tree))
+
+
 def _bound(target: ast.AST) -> Iterator[ast.Name]:
-    return (node for node in ast.walk(target) if isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load))
+    return (node for node in _nodes(target) if isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load))
 
 
 def _comprehensions(tree: ast.AST) -> Iterator[ast.GeneratorExp | ast.SetComp]:
-    return (node for node in ast.walk(tree) if isinstance(node, ast.GeneratorExp | ast.SetComp))
+    return (node for node in _nodes(tree) if isinstance(node, ast.GeneratorExp | ast.SetComp))
 
 
 def _loop_variables(comprehension: ast.GeneratorExp | ast.SetComp) -> Iterator[ast.Name]:
@@ -290,7 +296,7 @@ def _loop_variables(comprehension: ast.GeneratorExp | ast.SetComp) -> Iterator[a
 
 def _locals(definition: ast.FunctionDef) -> set[str]:
     arguments = definition.args
-    parameters = {parameter.arg for parameter in ast.walk(arguments) if isinstance(parameter, ast.arg)}
+    parameters = {parameter.arg for parameter in _nodes(arguments) if isinstance(parameter, ast.arg)}
     inner = {id(variable) for nested in _comprehensions(definition) for variable in _loop_variables(nested)}
     return parameters | {variable.id for variable in _bound(definition) if id(variable) not in inner}
 
@@ -298,7 +304,7 @@ def _locals(definition: ast.FunctionDef) -> set[str]:
 def _check_shadowing(source: Source) -> None:
     """Refuse names that have two meanings in a function, including its comprehensions."""
     taken = {*source.function.__globals__, *(builtin.__name__ for builtin in BUILTINS)}
-    parameters = [node for node in ast.walk(source.tree.args) if isinstance(node, ast.arg)]
+    parameters = [node for node in _nodes(source.tree.args) if isinstance(node, ast.arg)]
     bindings: list[tuple[str, ast.AST]] = [(parameter.arg, parameter) for parameter in parameters]
     bindings += [(variable.id, variable) for variable in _bound(source.tree)]
     for name, node in bindings:

@@ -5,7 +5,6 @@ others needs no lifting. They are used only while the sources are unchanged. Run
 """
 
 import json
-from functools import cache
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
@@ -28,14 +27,15 @@ def _digest() -> str:
     return sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
 
 
-@cache
 def stored_obligations() -> dict[str, list[Obligation]]:
     """Return each family's obligations with the goal False, or no family if the sources have changed."""
     stored = json.loads(STORED.read_text())
     if stored["digest"] != _digest():
         return {}
     return {
-        family: [Obligation(name, (), False, solvers=(*solvers.split("+"),)) for name, solvers in stored[family].items()]
+        family: [
+            Obligation(name, (), False, solvers=(*solvers.split("+"),)) for name, solvers in stored[family].items()
+        ]
         for family in FAMILIES
     }
 

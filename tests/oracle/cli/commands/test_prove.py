@@ -4,6 +4,7 @@ import json
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -134,6 +135,44 @@ def test_a_counterexample_that_python_does_not_confirm_is_an_internal_error(
     result = run()
     assert result.exit_code == Status.INTERNAL_ERROR
     assert "7 is fine" in result.stderr
+
+
+@pytest.mark.slow
+def test_nothing_is_shown_as_proved_under_the_name_of_a_false_property() -> None:
+    result = run("an_errored_slave_is_never_the_focus", "--semantics", "seed")
+    assert result.exit_code == Status.DIFFER
+    lines = result.stdout.splitlines()
+    assert any(line.startswith("lemma ") for line in lines)
+    assert all(" 0 slots" in line for line in lines if line.startswith("proved "))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["an_added_slave_takes_nothing_away, repaired: 8 slots, case 0", "the focus stays"])
+def test_a_case_or_a_step_of_a_property_is_a_lemma(name: str) -> None:
+    [answer] = json_report(name)["answers"]
+    assert answer["lemma"]
+
+
+@pytest.mark.parametrize("fake_obligations", [["true", "false"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
+def test_the_last_line_and_the_json_name_the_chosen_restrictions() -> None:
+    options = ("true", "--solver", "z3", "--semantics", "seed")
+    chosen = [restriction["option"] for restriction in json_report(*options)["restrictions"]]
+    assert chosen == ["true", "--solver z3", "--semantics seed"]
+    assert all(option in run(*options).stdout.splitlines()[-1] for option in chosen)
+
+
+def test_the_reported_time_includes_lifting(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = [0.0]
+
+    def family(*_: object) -> Iterator[Obligation]:
+        clock[0] += 14
+        yield KINDS["true"]
+
+    monkeypatch.setattr(time, "process_time", lambda: clock[0])
+    monkeypatch.setattr(proving, "FAMILIES", {"made": family})
+    assert json_report()["cpu_seconds"] == 14
+    assert run().stdout.endswith(", 14 CPU-seconds\n")
 
 
 def test_a_family_with_missing_obligations_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -34,7 +34,9 @@ def run(*arguments):
 
 
 def prove(text, *options, header=HEADER):
-    return run("prove", "--source", str(write_port(Path(), text, header)), *options)
+    """Prove a port. One that includes nothing gets the prelude."""
+    prelude = () if "#include" in text else ("--assume", "prelude")
+    return run("prove", "--source", str(write_port(Path(), text, header)), *prelude, *options)
 
 
 def standings(result):
@@ -209,7 +211,7 @@ def test_an_output_that_keeps_its_old_value_is_refuted():
         ("return HAMMER2_OTHER;", "HAMMER2_OTHER is not defined"),
         ("mtx_t lock;", "the type mtx_t"),
         ("static int calls; calls++;", "static variable calls"),
-        ("return counter;", "static variable counter"),
+        ("return counter++;", "a write to counter"),
         ("return hammer2_cluster_check(cluster, key, 0);", "recursive call"),
         ("return *(int *)&key;", "conversion between pointer types"),
         ("return flags++ + flags;", "order of evaluation"),
@@ -277,7 +279,7 @@ static __inline int other(struct vnode *vp) { TAILQ_FOREACH(x, &y, z) { __asm("n
 )
 def test_a_kernel_file_is_read_as_it_was_saved(save):
     Path("port.c").write_bytes(save(KERNEL + RESOLVE))
-    result = run("prove", "--source", "port.c", "--semantics", "seed", "--slots", "1")
+    result = run("prove", "--source", "port.c", "--semantics", "seed", "--slots", "1", "--undefine", "BROKEN")
     assert result.exit_code == 0
     assert "hammer2_cluster_resolve at port.c:26\n" in result.stdout
 
@@ -329,6 +331,9 @@ def test_ctrl_c_reports_the_sizes_that_were_proved(monkeypatch):
         ("nothing",),
         ("--define", "1"),
         ("--assume", "my_helper"),
+        ("--assume", "hammer2_debug=on"),
+        ("--undefine", "A=1"),
+        ("--undefine", "A", "--define", "A=1"),
     ],
 )
 def test_bad_usage(options):
@@ -475,3 +480,99 @@ def test_a_violation_of_the_ports_own_is_found_behind_a_smaller_one_of_upstream(
     assert (claim["failed_slots"], claim["origin"]) == (0, "violated only here")
     [saved] = (json.loads(path.read_text()) for path in Path("divergences").iterdir())
     assert (saved["only_here"], saved["question"]["q"]) == (True, 77)
+
+
+NO_QUORUM = "\tif (votes < quorum) {"
+
+
+def with_global(declaration, statement):
+    """Return the example with a statement that runs when there is no quorum."""
+    include = '#include "example_hammer2.h"'
+    return edited(EXAMPLE, include, f"{include}\n{declaration}", f"\n{NO_QUORUM}", f"\n{NO_QUORUM} {statement}")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("declaration", "statement", "name", "value"),
+    [
+        (
+            "extern int hammer2_debug;",
+            'if (hammer2_debug & 8) printf("%u", cluster->focus->bytes);',
+            "hammer2_debug",
+            8,
+        ),
+        ("int hammer2_debug = 0;", "if (hammer2_debug & 0x4000) return 0;", "hammer2_debug", 0x4000),
+        ("", "if (hammer2_debug & 0x4000) abort();", "hammer2_debug", 0x4000),
+        ("static long lax;", "if (lax == -77) return 0;", "lax", -77),
+        ("", "{ extern unsigned lax; if (lax > 3) return 0; }", "lax", 4),
+        ("extern _Bool lax;", "if (lax) return 0;", "lax", 1),
+    ],
+)
+def test_a_global_variable_takes_every_value_unless_the_user_fixes_it(declaration, statement, name, value):
+    text = with_global(declaration, statement)
+    result = prove(text, *CHECK, "--slots", "1")
+    assert result.exit_code == 1
+    assert f"with {name} = {value};" in result.stdout
+    assert prove(text, *CHECK, "--slots", "1", "--assume", f"{name}={value}").exit_code == 1
+    fixed = prove(text, *CHECK, "--slots", "1", "--assume", f"{name}=0")
+    assert fixed.exit_code == 0
+    assert f"--assume {name}=0" in fixed.stdout.splitlines()[-1]
+
+
+@pytest.mark.slow
+def test_a_harmless_message_is_proved_for_every_value():
+    text = with_global("extern int hammer2_debug;", 'if (hammer2_debug > 2) kprintf("%d votes", votes);')
+    result = prove(text, *CHECK, "--slots", "1", "--json")
+    assert (result.exit_code, json.loads(result.stdout)["variables"]) == (0, ["hammer2_debug"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("mask", "status"), [("0x4000", 0), ("0x2000", 1)])
+@pytest.mark.parametrize("standard", [CHECK, ("--decision", "check", "--properties-only", "success_needs_a_quorum")])
+def test_only_upstreams_debug_bit_may_panic_on_copies_that_differ(mask, status, standard):
+    copies = """if (cluster->nchains == 2 && !flags) {
+        hammer2_chain_t *a = cluster->array[0].chain, *b = cluster->array[1].chain;
+        if (a && b && !(a->flags & HAMMER2_CHAIN_PFSBOUNDARY) && a->bytes != b->bytes && hammer2_debug & MASK) abort();
+    }"""
+    text = edited(EXAMPLE, f"{HAS_A_PFS});", f"{HAS_A_PFS}); {copies.replace('MASK', mask)}")
+    result = prove(text, *standard, "--slots", "2", "--json")
+    assert (result.exit_code or bool(json.loads(result.stdout)["assertion"])) == status
+
+
+@pytest.mark.slow
+def test_a_guess_is_undecided_until_the_named_option_accepts_it():
+    choice = "#ifdef HAMMER2_EVEN\n#define HAMMER2_BIAS 0\n#else\n#define HAMMER2_BIAS 1\n#endif\n"
+    header = f'#include "opt_hammer2.h"\n{choice}{HEADER}'
+    text = edited(EXAMPLE, "pfs_nmasters / 2 + 1", "pfs_nmasters / 2 + HAMMER2_BIAS")
+    options = (*CHECK, "--slots", "1")
+    result = prove(text, *options, header=header)
+    assert result.exit_code == 3
+    assert result.stdout.endswith(" --undefine HAMMER2_EVEN\n")
+    report = json.loads(prove(text, *options, "--json", header=header).stdout)
+    assert {claim["answer"] for claim in report["claims"]} == {"undecided"}
+    assert [entry["option"] for entry in report["restrictions"] if not entry["accepted"]] == ["--undefine HAMMER2_EVEN"]
+    accepted = prove(text, *options, "--undefine", "HAMMER2_EVEN", header=header)
+    assert accepted.exit_code == 0
+    assert "--undefine HAMMER2_EVEN" in accepted.stdout.splitlines()[-1]
+    assert prove(text, *options, "--define", "HAMMER2_EVEN", header=header).exit_code == 1
+
+
+@pytest.mark.slow
+def test_the_last_line_and_the_json_name_the_chosen_restrictions():
+    options = ("--decision", "check", "--properties-only", "--profile", "one-node", "--define", "A", "success_needs")
+    result = prove(as_check(ONE_NODE), *options)
+    report = json.loads(prove(as_check(ONE_NODE), *options, "--json").stdout)
+    chosen = [entry["option"] for entry in report["restrictions"]]
+    assert chosen == ["--profile one-node", "--properties-only", "success_needs", "--define A", "--assume prelude"]
+    assert result.exit_code == 0
+    assert all(option in result.stdout.splitlines()[-1] for option in chosen)
+
+
+@pytest.mark.slow
+def test_a_survey_of_the_properties_fits_on_a_screen_and_the_rest_is_on_request():
+    options = ("--decision", "check", "--properties-only", "--slots", "1")
+    brief = prove(EXAMPLE, *options).stdout
+    whole = prove(EXAMPLE, *options, "--verbose").stdout
+    assert len(brief.splitlines()) <= 30 < len(whole.splitlines())
+    refuted = re.compile(r"^refuted +(\w+)", re.MULTILINE)
+    assert sorted(refuted.findall(brief)) == sorted(refuted.findall(whole)) != []
