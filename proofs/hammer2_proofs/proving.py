@@ -112,7 +112,7 @@ class Tally:
     """The number of questions."""
     results: list[Result] = field(default_factory=list)
     lifting_seconds: float = 0.0
-    """The CPU time that was spent outside the solvers."""
+    """The CPU time that building the obligations took."""
 
     def ask(self, asked: Iterable[Question], timeout: float) -> Iterator[Result]:
         """Discharge the questions in order, and yield each result."""

@@ -179,7 +179,8 @@ def prove(  # noqa: PLR0913 - one parameter per option
         prove_report.export(asked, smt2, as_json)
         return ExitStatus.AGREE
     solvers = SOLVERS if solver == "both" else tuple(name for name in SOLVERS if name == solver)
-    return prove_report.prove(asked, names, solvers, timeout or TIMEOUT_SECONDS, semantics, decision, as_json, started)
+    lifted = time.process_time() - started
+    return prove_report.prove(asked, names, solvers, timeout or TIMEOUT_SECONDS, semantics, decision, as_json, lifted)
 
 
 def _prove_source(

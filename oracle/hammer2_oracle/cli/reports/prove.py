@@ -8,7 +8,6 @@ towards it, so its line never says "proved".
 
 import json
 import re
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -49,14 +48,11 @@ def prove(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
-    started: float,
+    lifting_seconds: float = 0.0,
 ) -> ExitStatus:
-    """Run the solvers, printing each result. After Ctrl-C, summarize the results so far.
-
-    ``started`` is the CPU time before the obligations were lifted.
-    """
+    """Run the solvers, printing each result. After Ctrl-C, summarize the results so far."""
     to_ask = questions(asked, solvers)
-    tally = Tally(len(to_ask))
+    tally = Tally(len(to_ask), lifting_seconds=lifting_seconds)
     screen = Screen()
     with progress_display("proving", len(to_ask)) as update:
         try:
@@ -72,7 +68,6 @@ def prove(
         *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [ExitStatus.UNDECIDED])
     )
     again = _reproduction(tally, names, solvers, timeout, semantics, decision) if status else None
-    tally.lifting_seconds = time.process_time() - started - tally.seconds
     restrictions = list(_restrictions(names, solvers, semantics))
     if as_json:
         more = {"restrictions": restrictions_json(restrictions), "reproduce": again}
