@@ -107,7 +107,7 @@ class Translator(Library):
         for place, depends in self.orders:
             if depends():
                 raise outside(place, "an expression that depends on the order of evaluation")
-        return Program(function.coord, self._prologue + self.code, parameters, result, returns)
+        return Program(function.coord, self._prologue + self.code, parameters, result, returns, dict(self.variables))
 
     def initial_value(self, node: Node) -> int:
         """Evaluate an expression over the constants and const variables of the file. Raise Unsupported."""
@@ -327,6 +327,8 @@ class Translator(Library):
         frame = self._frames[-1]
         place = node.coord
         match node:
+            case c_ast.Decl(storage=["extern"]) if isinstance(type := self.types.of(node, length=1), Integer):
+                self.names[node.name] = self.global_variable(node.name, type)
             case c_ast.Decl() if {"static", "extern"} & {*node.storage}:
                 self.names[node.name] = self._static(node, place)
             case c_ast.Decl():
