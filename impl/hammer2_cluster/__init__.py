@@ -15,6 +15,7 @@ install_aliases(__name__, MOVED, RENAMED, SPLIT)
 __all__ = [
     "Cluster",
     "ClusterError",
+    "Conflict",
     "DamagedError",
     "DivergedError",
     "ExistsError",
@@ -22,6 +23,7 @@ __all__ = [
     "NoSpaceError",
     "NotFoundError",
     "ReferenceCluster",
+    "SoftMember",
     "Status",
     "StoreError",
     "TimedOutError",
@@ -51,6 +53,7 @@ if TYPE_CHECKING:
     )
     from hammer2_cluster.store.api.monitoring.health import Status
     from hammer2_cluster.store.api.opening import attach, create, detach, open, rescue, status  # noqa: A004 - like gzip.open
+    from hammer2_cluster.store.api.soft import Conflict, SoftMember
 else:
 
     def __getattr__(name: str) -> object:
@@ -58,6 +61,8 @@ else:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         if name == "ReferenceCluster":
             return import_module(f"{__name__}.reference").ReferenceCluster
+        if name in ("Conflict", "SoftMember"):
+            return getattr(import_module(f"{__name__}.store.api.soft"), name)
         return getattr(import_module(f"{__name__}.store.api.{'errors' if name.endswith('Error') else 'opening'}"), name)
 
     def __dir__() -> list[str]:

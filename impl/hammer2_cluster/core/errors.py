@@ -8,6 +8,10 @@ class FilesystemError(Exception):
     """
 
 
+class StoreError(FilesystemError):
+    """The store cannot be used in this way. The message names the cause."""
+
+
 class NotFoundError(FilesystemError):
     """There is no such name."""
 

@@ -11,6 +11,7 @@ from hammer2_cluster.reference.directory import LockedDirectory
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
 from hammer2_cluster.reference.lock import Lock
+from hammer2_cluster.reference.soft import SoftLock
 from hammer2_cluster.reference.status import Decision, Node, NodeState
 from hammer2_cluster.reference.transaction import LockState, RestartedError, WouldBlockError
 from hammer2_cluster.store.api.errors import (
@@ -19,13 +20,16 @@ from hammer2_cluster.store.api.errors import (
     NoQuorumError,
     NoSpaceError,
     NotFoundError,
+    StoreError,
     UnknownOutcomeError,
 )
+from hammer2_cluster.store.replication.outbox.marks import Conflict
 
 __all__ = [
     "FILE_NAME",
     "MAX_DATA_BYTES",
     "ClusterError",
+    "Conflict",
     "Decision",
     "ExistsError",
     "KernelAssert",
@@ -43,6 +47,8 @@ __all__ = [
     "Phase",
     "ReferenceCluster",
     "RestartedError",
+    "SoftLock",
+    "StoreError",
     "UnknownOutcomeError",
     "Version",
     "WouldBlockError",

@@ -1,25 +1,28 @@
 """The reference cluster: nodes that fail, return and resynchronize, and clients that lock its file or directory."""
 
 import weakref
+from functools import partial
 from itertools import count
-from typing import Final, NoReturn, Self
+from typing import Final, NoReturn, Self, overload
 
-from hammer2_cluster.core.errors import NoQuorumError
+from hammer2_cluster.core.errors import NoQuorumError, StoreError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.reference.arguments import check_number, check_switches, phase_named
-from hammer2_cluster.reference.contents import FILE_NAME, contents_of, new_disks
+from hammer2_cluster.reference.contents import FILE_NAME, contents_of, new_disks, pending_in
 from hammer2_cluster.reference.directory import LockedDirectory
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
 from hammer2_cluster.reference.lock import Lock
+from hammer2_cluster.reference.soft import SoftLock, SteppedMember, end_lock
 from hammer2_cluster.reference.status import Decision, Node, NodeState, decision_of, describe
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, RestartedError, Target, Transaction, WouldBlockError
+from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_spec.original.semantics import Semantics, semantics_of
 from hammer2_spec.store.protocol.state import syncing
-from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 MAX_CLIENTS: Final = 4
 
@@ -27,9 +30,9 @@ MAX_CLIENTS: Final = 4
 class ReferenceCluster:
     """A cluster in memory whose directory starts with one empty file. Every call is one deterministic step.
 
-    Nodes are numbered from 0: the masters first, then the slaves, the soft masters and the soft slaves. Replication
-    treats a soft member as a slave, because the original does not say how its own writes would be merged. The class is
-    not thread-safe, and cannot be copied or pickled.
+    Nodes are numbered from 0: the masters first, then the slaves, the soft masters and the soft slaves. A soft
+    member follows the quorum like a slave, and can be locked without one. The class is not thread-safe, and cannot be
+    copied or pickled.
 
     Examples:
         >>> with ReferenceCluster(masters=3) as cluster:
@@ -42,8 +45,8 @@ class ReferenceCluster:
     Args:
         masters: the nodes that vote, at least one. A cluster has at most eight nodes of all types.
         slaves: the nodes that get new versions only from ``resync``.
-        soft_masters: the nodes of type SOFT_MASTER.
-        soft_slaves: the nodes of type SOFT_SLAVE.
+        soft_masters: the nodes that can be read and written without a quorum.
+        soft_slaves: the nodes that can be read without a quorum.
         clients: the number of clients, 1 to 4. Each can have one lock at a time.
         semantics: the repairs of the operations. "repaired-2" has all, "original" has none, and
             "repaired-2,-rechecked_write" lacks one. The replication protocol is always the repaired one.
@@ -76,10 +79,11 @@ class ReferenceCluster:
             + [PfsType.SOFT_MASTER] * soft_masters
             + [PfsType.SOFT_SLAVE] * soft_slaves
         )
-        self._disks: Final = new_disks(masters, len(self._types) - masters)
+        self._disks: Final = new_disks(self._types)
         self._snapshot_ids: Final = count(1)
         self._transactions: Final[dict[int, Transaction]] = {}
         self._locks: Final[dict[int, Lock]] = {}
+        self._soft_locks: Final[dict[int, SoftLock]] = {}
         self._start_engine(clients)
         self._engine.open_session(client=0)  # a node counts as in sync only once a session has admitted it
 
@@ -93,26 +97,45 @@ class ReferenceCluster:
         if not self._close_engine.alive:
             return "a closed ReferenceCluster"
         planned = [f"node {node} will fail during {phase}" for node, phase in self.planned_failures.items()]
-        return "\n".join([*describe(self.nodes, self.resolve()), *planned, *map(repr, self.locks)])
+        return "\n".join(
+            [*describe(self.nodes, self.resolve()), *planned, *map(repr, self.locks), *map(repr, self.soft_locks)]
+        )
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a ReferenceCluster cannot be copied or pickled; repeat its calls on a new one")
 
     # ---- steps
 
-    def lock(self, client: int = 0, *, shared: bool = False, queue: bool = False) -> LockedFile:
+    @overload
+    def lock(self, client: int = 0, *, shared: bool = False, queue: bool = False, soft: None = None) -> LockedFile: ...
+
+    @overload
+    def lock(self, client: int = 0, *, shared: bool = False, soft: int) -> SoftLock: ...
+
+    def lock(
+        self, client: int = 0, *, shared: bool = False, queue: bool = False, soft: int | None = None
+    ) -> LockedFile | SoftLock:
         """Lock the file on all nodes, and resolve it: the masters vote, and one copy becomes the focus.
 
         Args:
             client: the number of the client, from 0.
             shared: whether the lock is only for reading. Several clients can hold such a lock.
             queue: if the lock must wait, return it in the state "waiting" instead of raising WouldBlockError.
+            soft: a soft member that is up, to lock its file alone. That needs no quorum, and cannot be queued.
 
         Raises:
             NoQuorumError: too few masters are up.
             WouldBlockError: the lock must wait for another lock or for a resync, or the client already has one.
             NotFoundError: the file was deleted or renamed.
+            StoreError: ``soft`` is no soft member, or a soft slave and the lock is exclusive, or it crashes meanwhile.
         """
+        if soft is not None:
+            check_switches(shared=shared, queue=queue)
+            if queue:
+                raise ValueError("a soft lock cannot be queued")
+            member = self._soft_member(soft, client, shared=shared)
+            self._soft_locks[client] = SoftLock(self._engine, member, client, shared=shared)
+            return self._soft_locks[client]
         file = LockedFile(self._begin(client, Target.FILE, shared=shared, queue=queue), owner=self)
         self._locks[client] = file
         return file
@@ -135,6 +158,26 @@ class ReferenceCluster:
         self._locks[client] = directory
         return directory
 
+    def merge(self, node: int, client: int = 0) -> list[Conflict]:
+        """Commit the pending writes of a soft master under a lock on the directory, and resync the node.
+
+        A write takes effect if the quorum still has the content that it replaced. Otherwise it becomes a new entry,
+        which the result names. The call can be repeated after any error.
+
+        Args:
+            node: a soft member that is up.
+            client: a client without a lock.
+
+        Raises:
+            NoQuorumError: too few masters are up.
+            WouldBlockError: another lock is in the way, or the client has one.
+            UnknownOutcomeError: too few masters confirmed the commit.
+            StoreError: the node is no soft member, or it crashes meanwhile.
+        """
+        member = self._soft_member(node, client, shared=False)
+        member.vote(ClusterFlag.RDSOFT)
+        return member.merge()
+
     def fail(self, node: int, *, during: str | None = None) -> None:
         """Crash a node. It loses its memory, its locks and the writes that its disk has not synced.
 
@@ -145,6 +188,9 @@ class ReferenceCluster:
         self._require_up(node)
         if during is None:
             self._disks[node].lose_power()
+            for lock in self.soft_locks:
+                if lock.node == node:
+                    end_lock(lock, StoreError(f"node {node} has failed"))
             self._engine.step()
         else:
             self._disks[node].fails_during = phase_named(during)
@@ -209,6 +255,8 @@ class ReferenceCluster:
         for lock in self.locks:
             self._transactions[lock.client].error = RestartedError(f"client {lock.client} was restarted")
         self.cancel_planned_failures()
+        for soft_lock in self.soft_locks:
+            end_lock(soft_lock, RestartedError(f"client {soft_lock.client} was restarted"))
         self._close_engine()
         for disk in self._disks:
             disk.discard_cache()
@@ -219,6 +267,8 @@ class ReferenceCluster:
 
     def close(self) -> None:
         """Discard the cluster, and release all locks without a commit."""
+        for lock in self.soft_locks if self._close_engine.alive else ():
+            end_lock(lock, ValueError("the cluster is closed, so the lock commits nothing"))
         self._close_engine()
 
     # ---- observations
@@ -245,6 +295,20 @@ class ReferenceCluster:
     def locks(self) -> list[Lock]:
         """The locks that are held or waiting, in the order of their clients."""
         return [lock for client, lock in sorted(self._locks.items()) if self._transactions[client].is_open]
+
+    @property
+    def soft_locks(self) -> list[SoftLock]:
+        """The locks that are held on soft members, in the order of their clients."""
+        return [lock for _, lock in sorted(self._soft_locks.items()) if lock.state is LockState.HELD]
+
+    def pending(self, node: int) -> dict[bytes, bytes]:
+        """Return the content of each soft write on a node's disk that its own copy of the directory lacks, by name.
+
+        Args:
+            node: any node, even a failed one.
+        """
+        self._check_node(node)
+        return dict(pending_in(self._disks[node].durable, node))
 
     @property
     def planned_failures(self) -> dict[int, Phase]:
@@ -296,12 +360,24 @@ class ReferenceCluster:
         self._engine = SteppedEngine(self._disks, clients, self._semantics, self._snapshot_ids)
         self._close_engine = weakref.finalize(self, self._engine.close)  # suspended steps must end in order
 
+    def _soft_member(self, node: int, client: int, *, shared: bool) -> SteppedMember:
+        self._require_up(node)
+        self._require_idle(client)
+        for lock in self.soft_locks:
+            if lock.node == node and not (shared and lock.shared):
+                raise WouldBlockError(f"client {client} must wait for the lock of client {lock.client}; unlock that")
+        begin = partial(self._begin, client, Target.DIRECTORY, shared=False, queue=False)
+        return SteppedMember(self._engine, node, begin)
+
+    def _require_idle(self, client: int) -> None:
+        check_number("client", client, 0, len(self._engine.clients) - 1)
+        if client not in self._idle_clients() or any(lock.client == client for lock in self.soft_locks):
+            raise WouldBlockError(f"client {client} already has a lock; unlock it, or use another client")
+
     def _begin(self, client: int, target: Target, *, shared: bool, queue: bool) -> Transaction:
         self._require_open()
-        check_number("client", client, 0, len(self._engine.clients) - 1)
         check_switches(shared=shared, queue=queue)
-        if client not in self._idle_clients():
-            raise WouldBlockError(f"client {client} already has a lock; unlock it, or use another client")
+        self._require_idle(client)
         transaction = Transaction(self._engine, client, target, shared=shared)
         self._engine.step()
         if transaction.state is LockState.WAITING and not queue:

@@ -1,17 +1,21 @@
 """The directory of a reference cluster: its first version, and the version that a disk holds."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache, lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.reference.disk import Disk, Image
+from hammer2_cluster.store.files.catalog import MARKS
 from hammer2_cluster.store.files.filesystem import mount
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Block, Replicas
 from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.outbox.member import flushed_volume, record_types
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chain import table_in
 from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
@@ -42,21 +46,24 @@ class Contents(NamedTuple):
     entries: Mapping[bytes, bytes]
 
 
-def new_disks(masters: int, others: int) -> list[Disk]:
+def new_disks(types: Sequence[int]) -> list[Disk]:
     """Return a formatted disk for each node, with an empty file on all of them."""
-    return [Disk(formatted.durable) for formatted in _formatted(masters, others)]
+    return [Disk(formatted.durable) for formatted in _formatted(tuple(types))]
 
 
 @cache
-def _formatted(masters: int, others: int) -> list[Disk]:
-    types = [PfsType.MASTER] * masters + [PfsType.SLAVE] * others
+def _formatted(types: tuple[int, ...]) -> list[Disk]:
     disks = [Disk() for _ in types]
     ids = count(1)
     writes_to_all_types = REPAIRED_2._replace(believed_writes=False)
-    store = Store.make(disks, types, lambda: next(ids).to_bytes(UUID_BYTES), semantics=writes_to_all_types)
+    # A soft member would take the focus of this write, so it gets its type afterwards.
+    hard_types = [PfsType.SLAVE if pfs_type in SOFT_TYPES else pfs_type for pfs_type in types]
+    store = Store.make(disks, hard_types, lambda: next(ids).to_bytes(UUID_BYTES), semantics=writes_to_all_types)
     filesystem = store.run(mount(store.on, store.chains, LABEL))
     store.run(filesystem.put(FILE_NAME, [], 0))
     store.run(filesystem.flush())
+    for node, disk in enumerate(disks) if SOFT_TYPES.intersection(types) else ():
+        at_once(record_types(disk, node, types))
     return disks
 
 
@@ -81,6 +88,13 @@ def contents_of(image: Image) -> Contents:
     return at_once(_read_contents(Disk(image)))
 
 
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def pending_in(image: Image, node: int) -> Mapping[bytes, bytes]:
+    """Return the pending soft writes in an image, by name."""
+    view = SoftView(at_once(flushed_volume(Disk(image), node)))
+    return {name: data_in(at_once(view.replicas.inode(view.find(name)))) for name in view.pending_names()}
+
+
 async def _read_contents(disk: Disk) -> Contents:
     async def read(_node: int, entry: Entry) -> Block:
         data = await disk.read(entry.offset, entry.length)
@@ -96,7 +110,7 @@ async def _read_contents(disk: Disk) -> Contents:
         raise DamagedError("a block of the directory is damaged")
     entries = {}
     for key, copies in children.found.items():
-        if copies[0].type == BrefType.INODE:
+        if copies[0].type == BrefType.INODE and key not in MARKS:
             inode = await tree.inode(copies)
             entries[listed_name(key, inode)] = data_in(inode)
     return Contents(root[0].mirror_tid, entries)

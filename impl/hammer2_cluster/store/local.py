@@ -5,6 +5,7 @@ from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple, TypeVar, cast
 
 from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.original.objects import Pfs
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.store.device.device import Device, DeviceError
@@ -17,6 +18,7 @@ from hammer2_cluster.store.replication._released_writer import BufferedWriter
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
 from hammer2_cluster.store.replication.failure.restores import Evidence, History, examine
+from hammer2_cluster.store.replication.outbox.member import record_types
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import StoredChains, at_once
 from hammer2_cluster.store.tree.layout import INDIRECT_RADIX
@@ -37,6 +39,10 @@ Ids = Callable[[], bytes]
 """Returns 16 unique bytes."""
 
 LABEL: Final = pfs.LABEL
+_REFUSED_TYPES: Final[dict[int, str]] = {
+    PfsType.CACHE: "resolve ignores that type, so it could never be read; each client has its own cache",
+    PfsType.COPY: "the original gives that type no meaning; use a slave",
+}
 
 
 class NodeStatus(NamedTuple):
@@ -95,19 +101,26 @@ class Store:
             semantics: the repairs to enable.
 
         Raises:
-            ValueError: the number of devices or types, a size or a radix is invalid.
+            ValueError: the number of devices or types, a size or a radix is invalid, or a type is CACHE or COPY.
             DeviceError: a device cannot be formatted.
             FilesystemError: the PFS cannot be created.
         """
         if not 1 <= len(devices) <= MAXCLUSTER or len(devices) != len(types):
             raise ValueError(f"a cluster has 1 to {MAXCLUSTER} nodes and a type for each, not {len(devices)}")
+        for pfs_type in types:
+            if pfs_type in _REFUSED_TYPES:
+                raise ValueError(f"a store cannot have a {PfsType(pfs_type).name} member: {_REFUSED_TYPES[pfs_type]}")
         clid = ids()
         radixes = indirect_radixes or [INDIRECT_RADIX] * len(devices)
         for slot, (device, radix) in enumerate(zip(devices, radixes, strict=True)):
             at_once(format_volume(device, ids(), clid, slot=slot, nodes=len(devices), indirect_radix=radix))
         store = cls.open(devices, ids, semantics)
         store.run(create_pfs(Sequential(store.chains, semantics), store.chains, LABEL, types, ids()))
-        return store
+        if SOFT_TYPES.isdisjoint(types):
+            return store
+        for node, device in enumerate(devices):
+            at_once(record_types(device, node, types))
+        return cls.open(devices, ids, semantics)
 
     @classmethod
     def open(cls, devices: Sequence[Device | None], ids: Ids, semantics: Semantics = REPAIRED_2) -> "Store":

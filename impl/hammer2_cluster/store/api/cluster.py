@@ -27,15 +27,17 @@ from hammer2_cluster.store.api.client.operation import Operation, SharedConnecti
 from hammer2_cluster.store.api.client.pacing import AutoResync
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.api.content import Content, files_of
-from hammer2_cluster.store.api.errors import ClusterError
+from hammer2_cluster.store.api.errors import ClusterError, StoreError
 from hammer2_cluster.store.api.maintenance.healing import Healer
 from hammer2_cluster.store.api.maintenance.repair import NodeReport, Repair
 from hammer2_cluster.store.api.monitoring.health import Status, look_at
 from hammer2_cluster.store.api.reader import Name, Reader, encoded, sought
+from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_cluster.store.files.directory import check_name, shown
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES
 from hammer2_cluster.store.files.view import View
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 Result = TypeVar("Result")
 AnyName = TypeVar("AnyName", bound=Name)
@@ -341,10 +343,28 @@ class Cluster(Reader):
         name = sought(label)
         self._change(timeout, partial(commit_deletion, name))
 
+    # ---- without a quorum
+
+    def soft(self, node: int, *, timeout: float | None = None) -> SoftMember:
+        """Return a soft master or soft slave, to use it without a quorum. The cluster's own methods never do that.
+
+        Args:
+            node: the node's number. Soft members come after the masters and the slaves.
+            timeout: the limit in seconds for finding out the node's type, or None for the default.
+
+        Raises:
+            StoreError: the node is no soft member, or cannot be used.
+            TypeError: the node is not an int.
+        """
+        check_integer(node, "a node's number")
+        if not 0 <= node < MAXCLUSTER:
+            raise StoreError(f"there is no node {node}")
+        return SoftMember(self._shared, node, self._deadline, self._run, timeout)
+
     # ---- repairing
 
     def resync(self, *, timeout: float | None = None, progress: Progress | None = None) -> list[NodeReport]:
-        """Bring every node present up to date, check every block, and repair damage.
+        """Merge soft writes, bring every node present up to date, check every block, and repair damage.
 
         Args:
             timeout: the limit in seconds, or None for the default.
@@ -360,6 +380,8 @@ class Cluster(Reader):
     ) -> list[NodeReport]:
         """Give a node a new image and fill it. The old image is kept until the new one is complete.
 
+        A soft member keeps its type, and its pending writes are merged first.
+
         Args:
             node: the node's number, from 0.
             size: the size of the new image in bytes; by default that of another node in sync.
@@ -371,7 +393,8 @@ class Cluster(Reader):
 
         Raises:
             StoreError: there is no such node, the size is invalid or too small, the new image cannot be made, or the
-                other nodes need this one for a quorum or for the only good copy of a file.
+                other nodes need this one for a quorum or for the only good copy of a file, or its soft writes
+                cannot be merged.
             TypeError: the node or the size is not an int.
         """
         check_integer(node, "a node's number")

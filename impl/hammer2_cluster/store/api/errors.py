@@ -7,6 +7,7 @@ from hammer2_cluster.core.errors import (
     NoQuorumError,
     NoSpaceError,
     NotFoundError,
+    StoreError,
     TimedOutError,
 )
 from hammer2_cluster.core.errors import FilesystemError as ClusterError
@@ -24,10 +25,6 @@ __all__ = [
     "TimedOutError",
     "UnknownOutcomeError",
 ]
-
-
-class StoreError(ClusterError):
-    """The store cannot be used in this way. The message names the cause."""
 
 
 class UnknownOutcomeError(Unwritten):

@@ -37,6 +37,8 @@ def create(
     *,
     masters: int = 3,
     slaves: int = 0,
+    soft_masters: int = 0,
+    soft_slaves: int = 0,
     size: int = 64 << 20,
     timeout: float | None = None,
 ) -> Cluster:
@@ -45,7 +47,9 @@ def create(
     Args:
         path: the directory, which is created if necessary.
         masters: the number of nodes that vote, at least 1.
-        slaves: the number of nodes that only keep a copy. A cluster has at most 8 nodes.
+        slaves: the number of nodes that only keep a copy.
+        soft_masters: the number of copies that ``Cluster.soft`` can read and write without a quorum.
+        soft_slaves: the number of copies that it can only read. A cluster has at most 8 nodes, numbered in this order.
         size: the size of each image in bytes, a multiple of 64 KiB from 512 KiB to 8 GiB.
         timeout: the default for each operation in seconds, or None for no limit.
 
@@ -63,15 +67,22 @@ def create(
         ...     cluster.names()
         ['greeting']
     """
-    check_integer(masters, "the number of masters")
-    check_integer(slaves, "the number of slaves")
+    counts = {
+        PfsType.MASTER: masters,
+        PfsType.SLAVE: slaves,
+        PfsType.SOFT_MASTER: soft_masters,
+        PfsType.SOFT_SLAVE: soft_slaves,
+    }
+    for pfs_type, count in counts.items():
+        check_integer(count, f"the number of {pfs_type.name.lower().replace('_', ' ')}s")
     check_integer(size, "a size in bytes")
-    if masters < 1 or slaves < 0 or masters + slaves > MAXCLUSTER:
-        raise ValueError(f"a cluster has at least 1 master and at most {MAXCLUSTER} nodes, not {masters} + {slaves}")
+    if masters < 1 or min(counts.values()) < 0 or sum(counts.values()) > MAXCLUSTER:
+        given = " + ".join(map(str, (masters, *filter(None, (slaves, soft_masters, soft_slaves)))))
+        raise ValueError(f"a cluster has at least 1 master and at most {MAXCLUSTER} nodes, not {given}")
     check_timeout(timeout)
     check_size(size)
-    check_geometry(size, INDIRECT_RADIX, 0, masters + slaves)
-    types = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves
+    types = [pfs_type for pfs_type, count in counts.items() for _ in range(count)]
+    check_geometry(size, INDIRECT_RADIX, 0, len(types))
     if path is not None:
         initialize(Path(path), types, size, REPAIRED_2)
         return open(path, timeout=timeout)

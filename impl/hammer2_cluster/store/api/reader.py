@@ -46,7 +46,8 @@ def sought(name: Name) -> bytes:
     return encoded(name)
 
 
-def _decoded(name: bytes) -> str:
+def decoded(name: bytes) -> str:
+    """Return a stored name as text, from which ``encoded`` gives the same bytes."""
     return name.decode("utf-8", "surrogateescape")
 
 
@@ -181,7 +182,7 @@ class Reader(ABC):
             NotFoundError: there is no such snapshot.
         """
         sizes, damaged, _ = self.listing(snapshot=snapshot, timeout=timeout)
-        return sorted(map(_decoded, (*sizes, *damaged)))
+        return sorted(map(decoded, (*sizes, *damaged)))
 
     def snapshots(self, *, timeout: float | None = None) -> list[str]:
         """Return the sorted labels of the snapshots.
@@ -189,7 +190,7 @@ class Reader(ABC):
         Args:
             timeout: the limit in seconds, or None for the default.
         """
-        return [_decoded(label) for label in self._read(timeout, View.labels)]
+        return [decoded(label) for label in self._read(timeout, View.labels)]
 
 
 class Rescue(Reader):
@@ -220,7 +221,7 @@ class Rescue(Reader):
 
     def recovered_snapshots(self) -> list[str]:
         """Return the labels of the snapshots that supply the files which the image's version lacks or cannot read."""
-        return self._read(None, lambda view: [*map(_decoded, view.kept_labels)] if isinstance(view, RescueView) else [])
+        return self._read(None, lambda view: [*map(decoded, view.kept_labels)] if isinstance(view, RescueView) else [])
 
     def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
         check_timeout(timeout)

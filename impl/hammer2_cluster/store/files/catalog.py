@@ -27,7 +27,9 @@ from hammer2_spec.vocabulary import DIRHASH_VISIBLE, MAXCLUSTER, OpFlag, PfsSubt
 
 GIVEN_UP: Final = MAXCLUSTER
 """The key of the hidden inode that is rewritten whenever a lost inode or directory block is removed."""
-RECORDS: Final = (GIVEN_UP + 1, DIRHASH_VISIBLE - 1)
+MARKS: Final = range(GIVEN_UP + 1, GIVEN_UP + 1 + MAXCLUSTER)
+"""The keys of the hidden inodes that record the soft members, by node."""
+RECORDS: Final = (MARKS.stop, DIRHASH_VISIBLE - 1)
 """The keys of records: that of the snapshot's PFS, without the visible bit."""
 DELETED: Final = bytes(UUID_BYTES)
 """The cluster id in a tombstone."""

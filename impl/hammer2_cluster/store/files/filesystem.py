@@ -41,7 +41,7 @@ from hammer2_cluster.store.files.directory import (
     wrong_with,
 )
 from hammer2_cluster.store.files.pfs import assemble
-from hammer2_cluster.store.files.replicas import Block, Replicas, super_root_entry
+from hammer2_cluster.store.files.replicas import Block, Copies, Replicas, super_root_entry
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, dirhash, own
@@ -50,7 +50,17 @@ from hammer2_cluster.store.tree.freemap import MAX_REFERENCES
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.write_digest import NOTHING, Journal
-from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, EMBEDDED_BYTES, KEY_MAX, Lookup, OpFlag, PfsType
+from hammer2_spec.vocabulary import (
+    CHAIN_FLUSH_MASK,
+    DIRHASH_VISIBLE,
+    EMBEDDED_BYTES,
+    KEY_MAX,
+    BrefFlag,
+    BrefType,
+    Lookup,
+    OpFlag,
+    PfsType,
+)
 
 MAX_SNAPSHOTS: Final = MAX_REFERENCES - 2
 """A block may also belong to the live tree, and to the checkpoint of a resync."""
@@ -62,6 +72,14 @@ class Listed(NamedTuple):
     name: bytes
     size: int
     """In bytes."""
+
+
+class Flushed(NamedTuple):
+    """The trees on the disks of the members."""
+
+    replicas: Replicas
+    live: Copies
+    roots: dict[int, Copies]
 
 
 class Filesystem:
@@ -145,13 +163,16 @@ class Filesystem:
         finally:
             await lookup_done(self._on, cparent)
 
-    async def replace_entry(self, key: int, inode: InodeData | None = None) -> None:
-        """Remove the entry at a key, even a damaged one, and store ``inode`` there if given."""
+    async def replace_entry(self, key: int, inode: InodeData | None = None, content: bytes = b"") -> None:
+        """Remove the entry at a key, even a damaged one, and store ``inode`` there if given, with its content."""
         cparent = await self._lock_root()
         try:
             await remove_key(self._on, cparent, key)
             if inode is not None:
-                await unlock(self._on, await create_inode(self._on, cparent, self.pmp, key, inode))
+                cluster = await create_inode(self._on, cparent, self.pmp, key, inode)
+                if content:
+                    await file_data.fill(self._on, cluster, inode, [content])
+                await unlock(self._on, cluster)
         finally:
             await lookup_done(self._on, cparent)
 
@@ -421,8 +442,18 @@ class Filesystem:
 
     async def read_catalog(self) -> catalog.Catalog:
         """Return the snapshots of the flushed version. Raises UnavailableError."""
+        async with self.flushed() as version:
+            return await catalog.read_catalog(*version)
+
+    @asynccontextmanager
+    async def flushed(self) -> AsyncIterator[Flushed]:
+        """Yield the version that a write builds on, before its first change. Raises UnavailableError.
+
+        Unlike the cluster operations, its reader tolerates damage. Its results count only once the block has ended.
+        """
         on = self._on
         root = self._root
+        tables: dict[tuple[int, Entry], Block] = {}
 
         async def tops(slot: int) -> tuple[Entry, bool]:
             chain = own(deref(root.array[slot].chain))
@@ -432,8 +463,12 @@ class Filesystem:
             async def at_node(slot: int) -> Block:
                 return await Replicas.of({slot: own(deref(root.array[slot].chain)).volume}).read(slot, entry)
 
-            answers = [block async for _, block in on.ask(root, at_node, slots=[node])]
-            return answers[0] if answers else Block(b"", False)
+            if (node, entry) in tables:
+                return tables[node, entry]
+            blocks = [block async for _, block in on.ask(root, at_node, slots=[node])]
+            if blocks and (entry.type == BrefType.INDIRECT or entry.flags & BrefFlag.PFSROOT):
+                tables[node, entry] = blocks[0]  # every lookup passes through them
+            return blocks[0] if blocks else Block(b"", False)
 
         answers = {slot: answer async for slot, answer in on.ask(root, tops, until=on.quorum_of(root))}
         if any(is_dirty for _, is_dirty in answers.values()):
@@ -443,10 +478,9 @@ class Filesystem:
         live = sorted(roots.get(dirhash(self.label), {}).items(), key=lambda item: -item[1].mirror_tid)
         if not live:
             raise QuorumLostError(wrong_with(root))
-        known = await catalog.read_catalog(replicas, dict(live), roots)
+        yield Flushed(replicas, dict(live), roots)
         if any(root.array[slot].chain is None for slot in answers):
-            raise QuorumLostError("a node went away while the snapshots were listed")
-        return known
+            raise QuorumLostError("a node went away while the last version was read")
 
     async def _change_copies(self, change: Callable[[StoredChain], Awaitable[bytes]], purpose: str) -> bytes:
         """Create or remove snapshot PFSs on every writable node, and return the cluster id that ``change`` gives."""

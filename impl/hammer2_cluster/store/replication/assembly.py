@@ -3,8 +3,9 @@
 The engine, the schedule explorer and the tests all use this wiring, each with its own runner and control state.
 """
 
-from collections.abc import AsyncIterator, Callable, Collection, Hashable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Hashable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from types import MappingProxyType
 from typing import Final, NamedTuple, cast
 
 from hammer2_cluster.core.outcomes import deref
@@ -45,6 +46,8 @@ class Mounted(NamedTuple):
     """The epoch that each node has promised."""
     evidence: Evidence = Evidence()
     successors: Successors | None = None
+    soft_types: Mapping[int, int] = MappingProxyType({})
+    """The type of each soft member."""
 
     @property
     def tids(self) -> list[int | None]:
@@ -126,6 +129,7 @@ class Assembly:
             mounted.successors,
             evidence=mounted.evidence,
             resumes_queues=resumes_queues,
+            soft_types=mounted.soft_types,
         )
         for node, tid in enumerate(mounted.tids):
             if tid is None and self.failures.is_mounted(node):  # its resync worker will mount it

@@ -55,7 +55,7 @@ async def _fragmented(context: SessionContext) -> list[int]:
     nodes = range(len(failures.devices))
 
     def are_mounted() -> bool:
-        return all(failures.is_mounted(node) or node in failures.away for node in nodes)
+        return all(failures.is_mounted(node) or node in failures.away | failures.lent for node in nodes)
 
     async def look(node: int) -> bool:
         """Runs at the node."""

@@ -1,6 +1,7 @@
 """A running cluster: its nodes, the sessions of its clients, and a resync worker per node, on any runner."""
 
 import threading
+import time
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -24,7 +25,7 @@ from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.replication.assembly import Assembly, Client, Served
 from hammer2_cluster.store.replication.compacting import compact_fragmented, with_room
 from hammer2_cluster.store.replication.failure.failures import Cause
-from hammer2_cluster.store.replication.mounting import DIVERGED, Mounter
+from hammer2_cluster.store.replication.mounting import Mounter
 from hammer2_cluster.store.replication.recovering import recover
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
@@ -131,8 +132,6 @@ class Engine(Generic[Scheduler]):
         for node, cause in enumerate(self.trouble):
             if cause:
                 self.failures.went_away(node)
-        for node in mounter.diverged:
-            self.failures.exclude(node)
         self.clients: list[Client] = [
             self._assembly.client(number, self._label, semantics) for number in range(clients)
         ]
@@ -141,7 +140,7 @@ class Engine(Generic[Scheduler]):
 
     @property
     def diverged(self) -> Collection[int]:
-        """The soft masters with writes of their own."""
+        """The nodes that ``leave_protocol`` has taken out."""
         return self.failures.excluded
 
     def _connect_queues(self) -> None:
@@ -225,10 +224,52 @@ class Engine(Generic[Scheduler]):
             raise
 
     def leave_protocol(self, n: int) -> None:
-        """Stop all replication to and from a soft master, which is about to write on its own."""
+        """Stop all replication to and from a node, for the life of this engine. A soft write does not need this."""
         self.failures.exclude(n)
-        self.trouble[n] = DIVERGED
+        self.trouble[n] = "it has left the protocol"
         self.failures.disconnected(n)
+
+    @contextmanager
+    def lending(self, n: int) -> Iterator[None]:
+        """Take a soft member out of service, so that the caller can use ``Failures.open_again``. Raises TimedOutError.
+
+        The protocol sees only a disconnect and a reconnect. Each write to the disk is awaited meanwhile.
+        """
+        if n in self.failures.lent:  # the caller has it already
+            yield
+            return
+        queue = self.queues.get(n)
+
+        def is_free() -> bool:
+            if self.watchers[n].is_remounting:
+                return False
+            self.failures.disconnected(n, Cause.SOFT_ACCESS)
+            return not (self.failures.is_mounted(n) or self.runner.nodes[n].is_busy)
+
+        self.failures.lend(n)
+        try:
+            end = time.monotonic() + self.grace * TICK_SECONDS
+            while not is_free():
+                if time.monotonic() > end:
+                    raise TimedOutError(f"node {n} is still busy; try again")
+                time.sleep(TICK_SECONDS)
+            if queue is not None:
+                queue.writes_through = True
+            yield
+        finally:
+            if queue is not None:
+                queue.writes_through = False
+            self.failures.take_back(n)
+
+    def wait_for_worker(self, n: int) -> None:
+        """Wait until a node is in sync, or its resync has stopped making progress. This needs threads."""
+        worker = self.watchers[n]
+        pulse, idle_ticks = None, 0
+        while not (self.is_in_sync(n) or n in self.failures.away or (worker.has_given_up and worker.is_idle)):
+            pulse, idle_ticks = self._pulse(n), idle_ticks + 1 if pulse == self._pulse(n) else 0
+            if idle_ticks > self.grace:
+                return
+            time.sleep(TICK_SECONDS)
 
     def has_quorum(self) -> bool:
         """Return whether a majority of the masters is connected and holds a version."""

@@ -14,26 +14,27 @@ from hammer2_cluster.store.files.directory import (
     shown,
 )
 from hammer2_cluster.store.files.pfs import LABEL, Root, find_root, root_chain
+from hammer2_cluster.store.files.replicas import Replicas
 from hammer2_cluster.store.replication.assembly import Mounted
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
 from hammer2_cluster.store.replication.failure.restores import History, examine
+from hammer2_cluster.store.replication.outbox.marks import read_mark
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.threaded import Threads
+from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.lineage import Receipt, read_receipt
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.members import NOT_THERE, in_one_line
-from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE, read_promise
+from hammer2_cluster.store.tree.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
-
-DIVERGED: Final = "it is a soft master with writes of its own"
 
 
 class _Opened(NamedTuple):
@@ -72,8 +73,6 @@ class Mounter:
             self.trouble[number] = cause or self.trouble[number]
         self.soft_types: Final[dict[int, int]] = {}
         """The type of each soft member."""
-        self.diverged: Final[set[int]] = set()
-        """Soft masters with writes of their own."""
 
     def mount(self) -> Mounted:
         """Open the nodes. Raises NotFoundError, QuorumLostError, DivergedError."""
@@ -115,14 +114,17 @@ class Mounter:
         root.refs = 1
         root.nchains = len(self._devices)
 
+        rootless = [node for node in range(pmp.pfs_nmasters, len(self._devices)) if node not in roots]
+
         async def take(node: int) -> tuple[Chain, dict[int, bytes]]:
             chain = await root_chain(self._chains, opened[node].volume, roots[node], pmp)
+            await self._learn_types(chain, rootless)
             return chain, await recorded(chain)
 
         for node, (chain, disk_ids) in (await self._at_nodes(on, roots, take)).items():
             root.array[node].chain = chain  # a node that answered too late is remounted instead
             self._successors.learn(roots[node].mirror_tid, disk_ids)
-        self._exclude_diverged_and_replaced(root, roots, opened)
+        self._exclude_replaced(root, roots, opened)
         evidence = examine(
             {
                 node: History(
@@ -135,17 +137,20 @@ class Mounter:
             }
         )
         promised = [opened[node].promised if node in opened else 0 for node in range(len(self._devices))]
-        return Mounted(self._chains, root, inode, promised, evidence, self._successors)
+        return Mounted(self._chains, root, inode, promised, evidence, self._successors, self.soft_types)
 
-    def _exclude_diverged_and_replaced(
-        self, cluster: Cluster, roots: dict[int, Root], opened: dict[int, _Opened]
-    ) -> None:
-        """Disconnect the soft masters that have writes of their own, and the disks that have a successor."""
-        for node, root in roots.items():
-            if node in self.soft_types and root.mirror_tid & SOFT_WRITE:
-                self.diverged.add(node)
-            if node in self.diverged or self._successors.has_replaced(opened[node].volume):
-                self.trouble[node] = DIVERGED if node in self.diverged else OLD_MEDIUM
+    async def _learn_types(self, root: StoredChain, rootless: list[int]) -> None:
+        """Find the soft members among the nodes whose own disks do not tell their types. Runs at the node."""
+        node = root.volume.hmp
+        for member in rootless:
+            if mark := await read_mark(Replicas.of({node: root.volume}), {node: root.entry()}, member):
+                self.soft_types[member] = mark.pfs_type
+
+    def _exclude_replaced(self, cluster: Cluster, roots: dict[int, Root], opened: dict[int, _Opened]) -> None:
+        """Disconnect the disks that have a successor."""
+        for node in roots:
+            if self._successors.has_replaced(opened[node].volume):
+                self.trouble[node] = OLD_MEDIUM
                 self._runner.disconnect(node)
                 self._chains.volumes[node] = cluster.array[node].chain = None
 

@@ -1,153 +1,144 @@
-"""Soft members: copies that their user reads, or writes, without a quorum (L433-446).
-
-A soft member follows the quorum like a slave and never votes. With its first own write, a soft master leaves the
-protocol for good: the original defines no way to merge such writes.
-"""
+"""The soft members of a running engine. The engine lends a member's disk for each write, and resynchronizes it anew."""
 
 import threading
-import time
-from collections.abc import Awaitable, Callable
-from typing import Final, NamedTuple, TypeVar
+from abc import ABC
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final, NamedTuple, TypeVar
 
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.objects import Cluster, Pfs
-from hammer2_cluster.original.sequential import Sequential
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.files.directory import FilesystemError, TimedOutError, UnavailableError, check_name
-from hammer2_cluster.store.files.file_data import must_fit
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.pfs import LABEL, find_root, root_chain
-from hammer2_cluster.store.files.view import View
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
-from hammer2_cluster.store.tree.chains import StoredChains, at_once
-from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.promises import SOFT_WRITE
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.outbox.marks import Conflict
+from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, flushed_volume
+from hammer2_cluster.store.replication.outbox.writing import NewFile
+from hammer2_cluster.store.runners.threaded import Threads
 from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
-from hammer2_spec.original.semantics import REPAIRED_2
-from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
 
 
 class SoftWrite(NamedTuple):
-    """A change that is durable on one soft master, and on no other node."""
+    """A change that is durable on one soft master, and on no other node until it is merged."""
 
     node: int
     tid: int
     quorum_durable: bool = False
 
 
+class EngineMember(Member, ABC):
+    """The access that all runners have in common."""
+
+    def __init__(self, engine: Engine[Any], node: int) -> None:
+        super().__init__(node)
+        self._engine: Final = engine
+
+    @contextmanager
+    def _alone(self) -> Iterator[Mount]:
+        with self._engine.lending(self.node):
+            yield partial(self._engine.failures.open_again, self.node)
+
+    def _require_quorum(self) -> None:
+        if not self._engine.has_quorum():
+            raise QuorumLostError("too few masters are connected")
+
+    def _has_space(self) -> bool:
+        return self._engine.failures.causes.get(self.node) is not Cause.FULL
+
+
+class _ThreadedMember(EngineMember):
+    """A member whose node has a thread of its own. It commits as client 0."""
+
+    def __init__(self, engine: Engine[Threads], node: int) -> None:
+        super().__init__(engine, node)
+        self._on: Final = engine.runner.client(f"soft member {node}", engine.chains)
+
+    def _look(self, work: Callable[[Volume], Result]) -> Result:
+        """Read in a step at the node, which does not disturb its resync. A node that is out of service is lent."""
+        engine = self._engine
+
+        async def at_node(node: int) -> Result | Exception:
+            try:
+                return work(await flushed_volume(deref(engine.devices[node]), node))
+            except Exception as error:  # noqa: BLE001 - raised in the caller's thread
+                return error
+
+        async def ask() -> list[Result | Exception]:
+            handle = engine.chains.kmalloc()
+            handle.pmp = engine.clients[0].root.pmp
+            with self._on.at_most(engine.grace):
+                return [answer async for _, answer in self._on.ask(handle, at_node, slots=[self.node], even_empty=True)]
+
+        answers: list[Result | Exception] = engine.runner.run(self._on.me, ask())
+        for answer in answers:
+            if isinstance(answer, Exception):
+                raise answer
+            return answer
+        with engine.lending(self.node):
+            return work(at_once(engine.failures.open_again(self.node)))
+
+    def _commit(self, merge: Merge) -> None:
+        engine = self._engine
+        with engine.lending(self.node):
+            with self._disk_errors():
+                volume = at_once(engine.failures.open_again(self.node))
+            engine.write(0, partial(merge, volume, engine.clients[0].filesystem))
+
+    def _follow(self) -> bool:
+        self._engine.wait_for_worker(self.node)
+        return self._has_space()
+
+
 class SoftMember:
-    """Access to one soft master or soft slave. Its files may be stale. Thread-safe."""
+    """Access to one soft master or soft slave of a ``Service``. Its files may be stale. Thread-safe."""
 
     def __init__(self, engine: Engine[Threads], node: int) -> None:
         """Use a soft node of an engine."""
         self._engine: Final = engine
-        self._node: Final = node
-        self._device: Final = deref(engine.devices[node])
-        self._on: Final = engine.runner.client(f"soft member {node}", engine.chains)
+        self._member: Final = _ThreadedMember(engine, node)
         self._lock: Final = threading.Lock()
-        self._own: tuple[Volume, Filesystem] | None = None
 
     @property
     def follows(self) -> bool:
-        """Whether it still receives the quorum's writes."""
-        return self._node not in self._engine.diverged
+        """Whether it receives the quorum's writes. Its own writes do not end that."""
+        return self._member.node not in self._engine.diverged
 
     def get(self, name: bytes) -> bytes:
         """Return a file. Raises NotFoundError, UnavailableError."""
-        content = bytearray()
-        self._read(lambda view: view.copy(name, content.extend))
-        return bytes(content)
+
+        def read(view: SoftView) -> bytes:
+            content = bytearray()
+            view.copy(name, content.extend)
+            return bytes(content)
+
+        with self._lock:
+            return self._member.read(read)
 
     def names(self) -> list[bytes]:
         """Return the names of the files. Raises UnavailableError."""
-        return [*self._read(View.listing).sizes]
+        with self._lock:
+            return [*self._member.read(SoftView.listing).sizes]
+
+    def pending(self) -> list[bytes]:
+        """Return the names whose writes or removals wait for a merge. Raises UnavailableError."""
+        with self._lock:
+            return self._member.read(SoftView.pending_names)
 
     def put(self, name: bytes, data: bytes) -> SoftWrite:
         """Store a file on this node alone. Raises FilesystemError."""
-        check_name(name)
-        self._on_volume(lambda volume: must_fit(volume, len(data)))  # a refused write must not end the following
-        return self._write(lambda files: files.put(name, [data], len(data)))
+        with self._lock:
+            return SoftWrite(self._member.node, self._member.write(name, NewFile([data], len(data))))
 
     def remove(self, name: bytes) -> SoftWrite:
         """Remove a file from this node alone. Raises NotFoundError, FilesystemError."""
-        self._read(lambda view: view.find(name))
-        return self._write(lambda files: files.remove(name))
-
-    def _read(self, look: Callable[[View], Result]) -> Result:
-        return self._on_volume(lambda volume: look(View({volume.hmp: volume})))
-
-    def _on_volume(self, look: Callable[[Volume], Result]) -> Result:
-        engine = self._engine
-        node = self._node
-
-        async def at_node(_: int) -> Result:
-            return look(deref(engine.chains.volumes[node]))
-
-        async def ask() -> Result:
-            handle = engine.chains.kmalloc()
-            handle.pmp = engine.clients[0].root.pmp
-            with self._on.at_most(engine.grace):
-                async for _, answer in self._on.ask(handle, at_node, slots=[node], even_empty=True):
-                    return answer
-            raise UnavailableError(f"node {node}: {engine.why(node)}")
-
         with self._lock:
-            if self.follows:
-                return engine.runner.run(self._on.me, ask())
-            volume, _ = self._mounted()
-            return look(volume)
+            return SoftWrite(self._member.node, self._member.write(name, None))
 
-    def _write(self, change: Callable[[Filesystem], Awaitable[None]]) -> SoftWrite:
-        if self._engine.soft_types[self._node] != PfsType.SOFT_MASTER:
-            raise FilesystemError(f"node {self._node} is a soft slave, which can only be read")
-
-        async def write(files: Filesystem) -> None:
-            await change(files)
-            await files.flush()
-
+    def merge(self) -> list[Conflict]:
+        """Commit the pending writes as client 0, and return the conflicts. Raises as ``Service.write`` does."""
         with self._lock:
-            volume, files = self._mounted()
-            self._own = None  # a failed write leaves nothing in memory
-            at_once(write(files))
-            self._own = volume, files
-            return SoftWrite(self._node, files.tid)
-
-    def _mounted(self) -> tuple[Volume, Filesystem]:
-        if self._own is None:
-            self._leave()
-            try:
-                self._own = at_once(self._mount())
-            except (BadVolumeError, DeviceError) as error:
-                raise UnavailableError(f"node {self._node}: {error}") from None
-        return self._own
-
-    def _leave(self) -> None:
-        """Take the node out of the protocol, and wait until no step of a resync runs on it."""
-        engine = self._engine
-        node = self._node
-        engine.leave_protocol(node)
-        end = time.monotonic() + engine.grace * TICK_SECONDS
-        while engine.runner.nodes[node].is_busy or engine.watchers[node].is_at_work:
-            if time.monotonic() > end:
-                raise TimedOutError(f"node {node} is still busy; try again")
-            time.sleep(TICK_SECONDS)
-        if (queue := engine.queues.get(node)) is not None:
-            queue.writes_through = True
-            queue.resume()
-
-    async def _mount(self) -> tuple[Volume, Filesystem]:
-        volume = await open_volume(self._device, name=f"node {self._node}")
-        chains = StoredChains([volume])
-        on = Sequential(chains, REPAIRED_2)
-        if (found := await find_root(on, chains, volume, LABEL)) is None:
-            raise UnavailableError(f"node {self._node} holds no files yet")
-        pmp = Pfs(0, [PfsType.MASTER, *[PfsType.NONE] * (MAXCLUSTER - 1)], 1)
-        root = Cluster(-1, pmp, refs=1, nchains=1)
-        root.array[0].chain = await root_chain(chains, volume, found, pmp)
-        files = Filesystem(on, chains, LABEL, root, [""])
-        files.tid |= SOFT_WRITE
-        return volume, files
+            return self._member.merge()

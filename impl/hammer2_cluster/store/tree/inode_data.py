@@ -18,6 +18,8 @@ TABLE_AT: Final = 0x200
 
 DIRECTORY: Final = 1
 REGULAR_FILE: Final = 2
+WHITEOUT: Final = 10
+"""The type of a soft master's record that it has removed a file."""
 
 _FIELDS: Final = struct.Struct(
     "<H"  # 0x000 version

@@ -156,6 +156,12 @@ async def open_volume(
     volume.unreadable = found.doubt
     volume.highest_tid = found.highest_tid
     await volume.freemap.load(device, header)
+    await find_super_root(volume)
+    return volume
+
+
+async def find_super_root(volume: Volume) -> None:
+    """Set a volume's ``super_root``. Raises BadVolumeError."""
     await volume.lock(volume.vchain, Resolve.ALWAYS)
     root = first_entry(volume.vchain, SUPER_ROOT_KEY, SUPER_ROOT_KEY)
     volume.unlock(volume.vchain)
@@ -163,7 +169,6 @@ async def open_volume(
         raise BadVolumeError("there is no super-root")
     volume.super_root = root
     volume.ref(root)
-    return volume
 
 
 async def close_volume(volume: Volume) -> None:

@@ -19,7 +19,7 @@ _EPOCH_BYTES: Final = 8
 EPOCH_BITS: Final = 32
 """A stored tid is its session's epoch followed by this many bits of sequence number."""
 SOFT_WRITE: Final = 1 << 31
-"""Set in the sequence number of a soft master that has writes of its own, so the mark is atomic with them."""
+"""Set in the tid of each write that a soft master has made alone, and in that of no version."""
 
 
 async def read_promise(device: Device) -> int:

@@ -20,6 +20,9 @@ from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
 snapshot_option = click.option("--snapshot", "label", metavar="LABEL", help="Read from this snapshot.")
+soft_option = click.option(
+    "--soft", type=click.IntRange(0, 7), metavar="NODE", help="Use this soft member alone, without a quorum."
+)
 
 
 @click.group
@@ -53,14 +56,25 @@ def store(
 @directory_argument
 @click.option("--masters", type=click.IntRange(1, 8), default=3, show_default=True, help="The number of masters.")
 @click.option("--slaves", type=click.IntRange(0, 7), default=0, show_default=True, help="The number of slaves.")
+@click.option("--soft-masters", type=click.IntRange(0, 7), default=0, help="Copies to write without a quorum.")
+@click.option("--soft-slaves", type=click.IntRange(0, 7), default=0, help="Copies to read without a quorum.")
 @click.option("--size", type=Size(), default="64M", show_default=True, help="The size of each image: 512K to 8G.")
 @click.pass_obj
 @a_store_command
-def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size: int) -> ExitStatus:
-    """Create a store."""
+def init(
+    semantics: Semantics,
+    directory: Path,
+    masters: int,
+    slaves: int,
+    size: int,
+    soft_masters: int = 0,
+    soft_slaves: int = 0,
+) -> ExitStatus:
+    """Create a store. Its nodes are numbered from 0, in the order of these options."""
     from hammer2_oracle.cli.store.directory import initialize
 
-    initialize(directory, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, size, semantics)
+    soft_types = [PfsType.SOFT_MASTER] * soft_masters + [PfsType.SOFT_SLAVE] * soft_slaves
+    initialize(directory, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves + soft_types, size, semantics)
     return ExitStatus.AGREE
 
 
@@ -94,22 +108,26 @@ def detach(directory: Path, node: int) -> ExitStatus:
 @directory_argument
 @click.argument("file")
 @click.argument("name", required=False)
+@soft_option
 @click.pass_obj
 @a_store_command
-def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> ExitStatus:
-    """Store a file (- for standard input), replacing any of that name. It is durable on a majority at the end."""
+def put(semantics: Semantics, directory: Path, file: str, name: str | None, soft: int | None = None) -> ExitStatus:
+    """Store a file (- for standard input), replacing any of that name. It is durable on a majority at the end.
+
+    With --soft, it is durable on that node alone, until 'resync' merges it.
+    """
     from hammer2_cluster.store.files.file_data import WrongSizeError
-    from hammer2_oracle.cli.store.directory import StoreError, byte_progress, cluster_in, name_of, source
+    from hammer2_oracle.cli.store.directory import StoreError, byte_progress, files_in, name_of, source
 
     if name is None and file == "-":
         raise click.UsageError("expected a NAME when reading standard input")
     try:
         with (
-            cluster_in(directory, semantics) as cluster,
+            files_in(directory, semantics, soft) as files,
             source(file) as (content, size),
             byte_progress("put", size) as counter,
         ):
-            cluster.put(name_of(Path(file).name if name is None else name), content, progress=counter.advance)
+            files.put(name_of(Path(file).name if name is None else name), content, progress=counter.advance)
     except WrongSizeError:
         raise StoreError(f"{file}: changed while it was read, nothing was stored") from None
     except OSError as error:
@@ -129,15 +147,18 @@ def counted(pieces: Iterable[bytes], advance: Callable[[int], None]) -> Iterator
 @click.argument("name")
 @click.argument("file", required=False, type=click.Path(path_type=Path))
 @snapshot_option
+@soft_option
 @click.pass_obj
 @a_store_command
-def get(semantics: Semantics, directory: Path, name: str, file: Path | None, label: str | None) -> ExitStatus:
+def get(
+    semantics: Semantics, directory: Path, name: str, file: Path | None, label: str | None, soft: int | None = None
+) -> ExitStatus:
     """Write a file of the store to FILE, or to standard output (also -). FILE appears when it is complete."""
-    from hammer2_oracle.cli.store.directory import cluster_in
+    from hammer2_oracle.cli.store.directory import files_in
     from hammer2_oracle.cli.store.files import copy_out
 
-    with cluster_in(directory, semantics, read_only=True) as cluster:
-        copy_out(cluster, directory, name, file, label)
+    with files_in(directory, semantics, soft, read_only=True) as files:
+        copy_out(files, directory, name, file, label)
     return ExitStatus.AGREE
 
 
@@ -145,15 +166,18 @@ def get(semantics: Semantics, directory: Path, name: str, file: Path | None, lab
 @directory_argument
 @snapshot_option
 @json_option
+@soft_option
 @click.pass_obj
 @a_store_command
-def list_files(semantics: Semantics, directory: Path, label: str | None, as_json: bool) -> ExitStatus:
+def list_files(
+    semantics: Semantics, directory: Path, label: str | None, as_json: bool, soft: int | None = None
+) -> ExitStatus:
     """List the files: size in bytes, and name. Exit status 1 if an entry is damaged."""
-    from hammer2_oracle.cli.store.directory import cluster_in
+    from hammer2_oracle.cli.store.directory import files_in
     from hammer2_oracle.cli.store.files import show_listing
 
-    with cluster_in(directory, semantics, read_only=True) as cluster:
-        return show_listing(cluster, label, {"command": "store ls"} if as_json else None)
+    with files_in(directory, semantics, soft, read_only=True) as files:
+        return show_listing(files, label, {"command": "store ls"} if as_json else None)
 
 
 @store.command
@@ -192,14 +216,15 @@ def rescue(
 @store.command("rm")
 @directory_argument
 @click.argument("name")
+@soft_option
 @click.pass_obj
 @a_store_command
-def remove(semantics: Semantics, directory: Path, name: str) -> ExitStatus:
+def remove(semantics: Semantics, directory: Path, name: str, soft: int | None = None) -> ExitStatus:
     """Remove a file."""
-    from hammer2_oracle.cli.store.directory import cluster_in, name_of
+    from hammer2_oracle.cli.store.directory import files_in, name_of
 
-    with cluster_in(directory, semantics) as cluster:
-        cluster.remove(name_of(name))
+    with files_in(directory, semantics, soft) as files:
+        files.remove(name_of(name))
     return ExitStatus.AGREE
 
 

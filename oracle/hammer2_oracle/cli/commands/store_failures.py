@@ -67,7 +67,10 @@ def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Exit
 @json_option
 @a_store_command
 def resync(directory: Path, as_json: bool, watch: bool = False) -> ExitStatus:
-    """Copy what changed to every node, check every block, and repair damage. Exit status 1 if a node is left faulty."""
+    """Merge soft writes, copy what changed to every node, check every block, and repair damage.
+
+    Exit status 1 if a node is left faulty.
+    """
     if not watch:
         return _resynchronized(directory, as_json)
     if as_json:
@@ -82,11 +85,20 @@ def resync(directory: Path, as_json: bool, watch: bool = False) -> ExitStatus:
 
 
 def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None, size: int | None = None) -> ExitStatus:
+    from hammer2_oracle.cli.store.directory import name_in_json
+    from hammer2_oracle.cli.store.log import told_conflicts
     from hammer2_oracle.cli.store.resync import resynchronize, show
 
-    nodes = resynchronize(directory, replaced, size)
+    with told_conflicts() as conflicts:
+        nodes = resynchronize(directory, replaced, size)
     if as_json:
-        click.echo(json.dumps({"command": "store resync", "nodes": [node._asdict() for node in nodes]}))
+        rows = [
+            {"node": node, **name_in_json(name), "copy": None if copy is None else name_in_json(copy)}
+            for node, (name, copy) in conflicts
+        ]
+        click.echo(
+            json.dumps({"command": "store resync", "nodes": [node._asdict() for node in nodes], "conflicts": rows})
+        )
     else:
         show(nodes)
     return ExitStatus.AGREE if all(node.in_step for node in nodes) else ExitStatus.DIFFER

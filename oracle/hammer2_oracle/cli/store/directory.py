@@ -22,6 +22,7 @@ from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.content import as_sized_file
 from hammer2_cluster.store.api.errors import StoreError, UnknownOutcomeError
 from hammer2_cluster.store.api.reader import Rescue
+from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE
 from hammer2_cluster.store.api.storage.directory import Directory, members_in
 from hammer2_cluster.store.api.storage.store_files import IMAGE, UNFINISHED, images, in_words
@@ -104,6 +105,15 @@ def cluster_in(directory: Path, semantics: Semantics = REPAIRED_2, *, read_only:
         connection.take_notes()
         for node, warning in cluster.warnings.items():
             complain(f"node {node} {warning}")
+
+
+@contextmanager
+def files_in(
+    directory: Path, semantics: Semantics, soft: int | None, *, read_only: bool = False
+) -> Iterator[Cluster | SoftMember]:
+    """Open a store as ``cluster_in`` does, and yield it, or else its soft member with this number."""
+    with cluster_in(directory, semantics, read_only=read_only) as cluster:
+        yield cluster if soft is None else cluster.soft(soft)
 
 
 def name_in_json(name: bytes) -> dict[str, str | None]:

@@ -1,15 +1,39 @@
-"""Show the store's log while a command runs as a service."""
+"""Show the store's log while a command runs."""
 
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from hammer2_cluster.store.api.client.soft_access import CONFLICT_LOG
+from hammer2_cluster.store.replication.outbox.marks import Conflict
+from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.words import escaped
 
 
 class _Formatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         return escaped(super().format(record))
+
+
+class _ConflictHandler(logging.Handler):
+    def __init__(self) -> None:
+        super().__init__()
+        self.conflicts: list[tuple[int, Conflict]] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.conflicts.append(vars(record)["conflict"])
+        complain(record.getMessage())
+
+
+@contextmanager
+def told_conflicts() -> Iterator[list[tuple[int, Conflict]]]:
+    """Print the conflicts of merges as they arise, and yield a list that collects them with their nodes."""
+    handler = _ConflictHandler()
+    CONFLICT_LOG.addHandler(handler)
+    try:
+        yield handler.conflicts
+    finally:
+        CONFLICT_LOG.removeHandler(handler)
 
 
 @contextmanager

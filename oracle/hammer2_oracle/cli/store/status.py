@@ -9,16 +9,19 @@ import json
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from hammer2_cluster.core import timing
+from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.store.api.errors import StoreError
 from hammer2_cluster.store.api.monitoring.health import IS_FULL, Status, assess, look_at
+from hammer2_cluster.store.api.reader import encoded
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.notes import How
 from hammer2_cluster.store.files.directory import printable
+from hammer2_cluster.store.files.pfs import Root
 from hammer2_cluster.store.local import NodeStatus, Store
 from hammer2_cluster.store.tree.members import in_one_line
 from hammer2_oracle.cli.store.directory import media_in, name_in_json
@@ -30,12 +33,17 @@ from hammer2_spec.original.decision.notation import format_focus
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
 
+_SHOWN_NAMES: Final = 5
+
 
 def configuration_of(nodes: list[NodeStatus]) -> Configuration:
-    """Return the input of resolve for the PFS root."""
-    slots = tuple(
-        ABSENT if node.root is None else Slot(True, node.root.inode.pfs_type, node.root.mirror_tid, 0) for node in nodes
-    )
+    """Return the input of resolve for the PFS root. An ordinary call uses a soft member as a slave."""
+
+    def slot_of(root: Root) -> Slot:
+        pfs_type = PfsType.SLAVE if root.inode.pfs_type in SOFT_TYPES else root.inode.pfs_type
+        return Slot(True, pfs_type, root.mirror_tid, 0)
+
+    slots = tuple(ABSENT if node.root is None else slot_of(node.root) for node in nodes)
     known = [node.root for node in nodes if node.root is not None]
     newest = max(known, key=lambda root: root.mirror_tid, default=None)
     return Configuration(slots, newest.inode.pfs_nmasters if newest else 0, None, 0)
@@ -111,6 +119,7 @@ class _Report:
                 "size": node.size,
                 "free": node.free,
                 "problem": self.health.nodes[index].problem or None,
+                "pending": [name_in_json(encoded(name)) for name in self.health.pending.get(index, ())],
             }
             for index, node in enumerate(self.nodes)
         ]
@@ -155,6 +164,10 @@ class _Report:
         screen.line(f"focus     {format_focus(vote.verdict.focus)}: {without_source(vote.focus_why)}", "bold")
         screen.line(f"access    {self._access()}")
         self._print_queue(screen)
+        for node, names in self.health.pending.items():
+            first_names = ", ".join(printable(encoded(name)) for name in names[:_SHOWN_NAMES])
+            more = f" and {len(names) - _SHOWN_NAMES:,} more" if len(names) > _SHOWN_NAMES else ""
+            screen.line(f"pending   node {node}: {first_names}{more}; 'store resync' merges soft writes")
         if self.snapshots:
             screen.line(f"snapshots {', '.join(printable(label) for label in self.snapshots)}")
         problems = "; ".join(f"node {node.node}: {node.problem}" for node in self.health.nodes if node.problem)
@@ -165,6 +178,7 @@ class _Report:
     def _print_nodes(self, screen: Screen) -> None:
         rows = self._rows()
         width = max(6, *(len(str(row["tid"])) for row in rows))
+        kind_width = max(8, *(len(row["type"] or "") for row in rows))
         for node, row in zip(self.nodes, rows, strict=True):
             kind = row["type"] or "-"
             tid = "-" if row["tid"] is None else row["tid"]
@@ -172,7 +186,7 @@ class _Report:
             state = node.trouble or without_source(row["state"])
             if row["failing"]:
                 state += f" (told to fail: {row['failing']})"
-            line = f"node {row['node']}  {kind:<8} tid {tid:<{width}} {space:<24} {state}"
+            line = f"node {row['node']}  {kind:<{kind_width}} tid {tid:<{width}} {space:<24} {state}"
             screen.line(line, "" if row["counted"] else "dim")
 
     def _access(self) -> str:

@@ -81,6 +81,8 @@ STANDARD: Final[Sequence[Part]] = (
     Explore(World("MMMM", writes=1, faults=2)),
     Replay(BASIC, depth=2),
     Explore(World("SMMM", writes=2, faults=2)),
+    Explore(World("MMS", clients=1, writes=3, faults=1, merges=True)),
+    Explore(World("MMMS", clients=1, writes=2, faults=1, merges=True)),
     Explore(World("MMM")),
 )
 DEEP: Final[Sequence[Part]] = (
@@ -88,6 +90,8 @@ DEEP: Final[Sequence[Part]] = (
     RemoveRepairs(),
     Explore(World("MMM", writes=1, faults=2, all_routes=True)),
     Explore(World("MMM", half_copies=True)),
+    Explore(World("MMMS", clients=1, writes=3, faults=1, merges=True)),
+    Explore(World("MMMS", clients=1, writes=2, faults=2, merges=True)),
     Replay(PREPARED, depth=2),
     Replay(BASIC, depth=3),
 )

@@ -15,6 +15,7 @@ from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Boun
 from hammer2_proofs.original.interleavings.invariants import Situation
 from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Feature, Step
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 TICKETS: Final = st.binary(min_size=2, max_size=2)
 """Hypothesis draws one for each step."""
@@ -39,14 +40,14 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
         Bounds,
         masters=st.sampled_from([3, 3, 3, 3, 3, 3, 2, 4, 4, 5, 1]),
         slaves=st.sampled_from([0, 0, 1]),
-        soft_masters=rarely_one,
+        soft_masters=st.sampled_from([0, 0, 0, 0, 1, 1, 1, 2]),
         soft_slaves=rarely_one,
         clients=st.sampled_from([2, 2, 1, 3]),
         writes=st.just(MAX_STEPS),
         faults=st.just(MAX_STEPS),
         phases=st.sampled_from([all_phases, all_phases, (str(Phase.HEADER), str(Phase.REPLY)), ()]),
         extras=st.sampled_from([without_entries, EXTRAS, EXTRAS]),
-    )
+    ).filter(lambda bounds: bounds.masters + bounds.slaves + bounds.soft_masters + bounds.soft_slaves <= MAXCLUSTER)
 
 
 def step_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> Step:
@@ -72,7 +73,7 @@ def _preferences(now: Situation) -> dict[str, Choices]:
     fail: Choices
     if undecided:
         fail = {"node": undecided, "during": [None]}
-    elif _is_commit_next(now):
+    elif _is_commit_next(now) or now.expected.soft_writes:
         fail = {"node": now.seen.nodes_in(NodeState.IN_SYNC), "during": COMMIT_PHASES}
     else:
         fail = {"node": now.seen.masters, "during": [None]}
@@ -122,6 +123,8 @@ def _weights(now: Situation) -> dict[str, float]:
         "rename": OFTEN if is_change_next else RARE,
         "rollback": RARE,
         "restart": RARE / 2,
+        "soft_write": OFTEN,
+        "merge": OFTEN if now.expected.soft_writes and is_lock_next else RARE,
     }
 
 

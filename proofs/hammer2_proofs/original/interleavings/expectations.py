@@ -3,10 +3,11 @@
 The specification of the file, and that of the directory, is a register with atomic writes.
 """
 
-from collections.abc import Iterable
-from typing import NamedTuple
+from collections.abc import Collection, Iterable, Sequence
+from itertools import pairwise
+from typing import NamedTuple, cast
 
-from hammer2_proofs.original.interleavings.subject import Answer, Content, Reply, Target
+from hammer2_proofs.original.interleavings.subject import Answer, Content, Merge, Reply, SoftWrite, Target
 from hammer2_spec.transition_system import replaced
 
 
@@ -55,6 +56,8 @@ class Expectations(NamedTuple):
     """By Target."""
     attempts: tuple[Attempt | None, ...]
     """By client."""
+    soft_writes: tuple[SoftWrite, ...] = ()
+    """Those that the quorum is not known to have, the oldest first."""
 
     @classmethod
     def at_start(cls, contents: Iterable[Content], clients: int) -> "Expectations":
@@ -70,6 +73,10 @@ class Expectations(NamedTuple):
 
     def after(self, answer: Answer) -> "Expectations":
         """Return the expectations after one more answer."""
+        if answer.reply is Reply.SOFT_WRITTEN:
+            return self._replace(soft_writes=(*self.soft_writes, cast("SoftWrite", answer.content)))
+        if answer.reply in (Reply.MERGED, Reply.MERGE_UNKNOWN):
+            return self._after_merge(cast("Merge", answer.content))
         if answer.client is None:
             return self
         register = self.registers[answer.target]
@@ -85,6 +92,41 @@ class Expectations(NamedTuple):
                 attempt = None
             case _:
                 attempt = None
+        is_read = answer.reply is Reply.GRANTED and answer.target is Target.FILE
         return Expectations(
-            replaced(self.registers, answer.target, register), replaced(self.attempts, answer.client, attempt)
+            replaced(self.registers, answer.target, register),
+            replaced(self.attempts, answer.client, attempt),
+            _without_effective(self.soft_writes, [answer.content]) if is_read else self.soft_writes,
         )
+
+    def unmerged(self, merge: Merge) -> list[SoftWrite]:
+        """Return the soft writes that a merge must deal with."""
+        return [
+            write for write in _without_effective(self.soft_writes, merge.before.copies) if write.node == merge.node
+        ]
+
+    def _after_merge(self, merge: Merge) -> "Expectations":
+        register = self.registers[Target.FILE]
+        read = merge.before.content
+        if merge.after is not None:
+            register = register.after_commit(Attempt(Target.FILE, read, merge.after.content), is_acknowledged=True)
+            soft_writes = tuple(write for write in self.soft_writes if write.node != merge.node)
+        else:
+            soft_writes = _without_effective(self.soft_writes, merge.before.copies)
+            writes = self.unmerged(merge)
+            for content in last_contents(writes) if any(write.base == read for write in writes) else ():
+                if content not in register.possible:
+                    register = register.after_commit(Attempt(Target.FILE, read, content), is_acknowledged=False)
+        return self._replace(registers=replaced(self.registers, Target.FILE, register), soft_writes=soft_writes)
+
+
+def last_contents(writes: Sequence[SoftWrite]) -> list[Content]:
+    """Return the contents of one node's writes that their writer has not replaced."""
+    replaced_contents = {write.content for write, following in pairwise(writes) if following.base == write.content}
+    return [write.content for write in writes if write.content not in replaced_contents]
+
+
+def _without_effective(writes: tuple[SoftWrite, ...], committed: Collection[Content]) -> tuple[SoftWrite, ...]:
+    """Leave out the writes whose contents the quorum has, and the earlier ones of their nodes."""
+    last_effective = {write.node: index for index, write in enumerate(writes) if write.content in committed}
+    return tuple(write for index, write in enumerate(writes) if index > last_effective.get(write.node, -1))

@@ -170,11 +170,11 @@ class _Search:
 
 def _is_healthy(state: State) -> bool:
     all_equal = all(node.is_up and node.disk == state.nodes[0].disk for node in state.nodes)
-    return all_equal and not any(state.holders) and state.copy is None
+    return all_equal and not any(state.holders) and state.copy is None and not state.outbox
 
 
 def _described(step: Step, outcome: Outcome) -> str:
     (_, client_or_node), *options = step.arguments
-    arguments = [str(client_or_node), *(name for name, value in options if value)]
+    arguments = [str(client_or_node), *(name for name, value in options if value is True)]
     faults = f"[{', '.join(outcome.faults)}]" if outcome.faults else ""
     return " ".join(filter(None, [f"{step.rule}({', '.join(arguments)})", outcome.route, faults]))

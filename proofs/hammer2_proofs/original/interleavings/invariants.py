@@ -1,19 +1,24 @@
 """The invariants of every subject. Each yields a sentence for each violation that it finds."""
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
 from itertools import combinations
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar, cast
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import NodeState
-from hammer2_proofs.original.interleavings.expectations import Expectations, Register
+from hammer2_proofs.original.interleavings.expectations import Expectations, Register, last_contents
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
     Feature,
+    FileState,
     Member,
+    Merge,
     Node,
     Observation,
     Reply,
+    SoftWrite,
     Vote,
     majority_of,
 )
@@ -31,6 +36,7 @@ class Situation(NamedTuple):
     """The answers of the step, each with the expectations just before it."""
     running_before: Sequence[int] = ()
     """The masters that were up when the step began."""
+    nodes_before: Sequence[Node] = ()
 
     def after(self, answers: Sequence[Answer], seen: Observation) -> "Situation":
         """Return the situation after the next step."""
@@ -39,7 +45,7 @@ class Situation(NamedTuple):
         for answer in answers:
             history.append((answer, expected))
             expected = expected.after(answer)
-        return Situation(seen, expected, history, self.seen.running_masters)
+        return Situation(seen, expected, history, self.seen.running_masters, self.seen.nodes)
 
     @property
     def majority(self) -> int:
@@ -147,8 +153,11 @@ def nothing_is_written_without_a_quorum(now: Situation) -> Iterator[str]:
 def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
     """While a majority of the masters stays in sync, no call fails, and a lock waits only for a lock or a resync."""
     for answer, _ in now.answers:
-        if answer.reply in (Reply.REFUSED, Reply.UNKNOWN) and len(answer.sound_masters) >= now.majority:
-            call = "a resync" if answer.client is None else f"a call of client {answer.client}"
+        if (
+            answer.reply in (Reply.REFUSED, Reply.UNKNOWN, Reply.MERGE_UNKNOWN)
+            and len(answer.sound_masters) >= now.majority
+        ):
+            call = "a resync or a merge" if answer.client is None else f"a call of client {answer.client}"
             yield f"{call} has failed, although masters {sorted(answer.sound_masters)} are sound"
     seen = now.seen
     if seen.locks and not seen.held_locks and not seen.nodes_in(NodeState.RESYNCING):
@@ -200,6 +209,53 @@ def a_resynchronized_node_equals_the_quorum(now: Situation) -> Iterator[str]:
                 yield f"node {number} counts as in sync with {node.contents}, but the quorum has {quorum.contents}"
 
 
+# ---- the invariants of soft writes
+
+
+def a_soft_write_never_votes(now: Situation) -> Iterator[str]:
+    """A soft write changes the version of no node, not even that of its own."""
+    if [answer.reply for answer, _ in now.answers] == [Reply.SOFT_WRITTEN]:
+        for number, (before, node) in enumerate(zip(now.nodes_before, now.seen.nodes, strict=True)):
+            if (before.tid, before.contents) != (node.tid, node.contents):
+                yield f"a soft write has changed node {number} to {node.contents} at tid {node.tid}"
+
+
+def a_soft_write_stays_readable(now: Situation) -> Iterator[str]:
+    """A soft master shows its last write, until the quorum has it or a merge has brought it back as a conflict copy."""
+    for write in {write.node: write for write in now.expected.soft_writes}.values():
+        node = now.seen.nodes[write.node]
+        if write.content not in (node.soft_content, *node.copies):
+            yield f"soft master {write.node} shows {node.soft_content!r}, expected {write.content!r}"
+
+
+def _committed_merges(now: Situation) -> Iterator[tuple[Merge, FileState, list[SoftWrite]]]:
+    """Yield each acknowledged merge, with its result and the writes that it had to deal with."""
+    for answer, before in now.answers:
+        if answer.reply is Reply.MERGED:
+            merge = cast("Merge", answer.content)
+            yield merge, deref(merge.after), before.unmerged(merge)
+
+
+def a_soft_write_takes_effect_once(now: Situation) -> Iterator[str]:
+    """A merge stores each write that is left, as the file or as a copy that it names, and stores nothing else."""
+    for merge, after, writes in _committed_merges(now):
+        new_file = [] if after.content == merge.before.content else [after.content]
+        if Counter([*new_file, *after.copies]) != Counter([*last_contents(writes), *merge.before.copies]):
+            yield f"a merge of {last_contents(writes)} has turned {merge.before} into {after}"
+        if untold := set(after.copies).difference(merge.before.copies, merge.told):
+            yield f"a merge has not named its copies of {untold}"
+
+
+def a_merge_overwrites_only_what_was_seen(now: Situation) -> Iterator[str]:
+    """A merge replaces the file only if a soft writer has seen its content, and does so if the first one has."""
+    for merge, after, writes in _committed_merges(now):
+        present = merge.before.content
+        if after.content != present and all(write.base != present for write in writes):
+            yield f"a merge has overwritten {present!r}, but its writers saw {[write.base for write in writes]}"
+        if after.content == present and writes and writes[0].base == present:
+            yield f"a merge has found a conflict with {present!r}, which its writer saw"
+
+
 # ---- checking
 
 OF_A_VOTE: Final = (the_focus_is_at_the_quorums_tid, the_flags_match_the_vote)
@@ -215,6 +271,13 @@ OF_THE_DISKS: Final = (
     every_majority_has_the_last_write,
     a_resynchronized_node_equals_the_quorum,
 )
+OF_SOFT_WRITES: Final = (
+    a_soft_write_never_votes,
+    a_soft_write_stays_readable,
+    a_soft_write_takes_effect_once,
+    a_merge_overwrites_only_what_was_seen,
+)
+"""The rules of a merge are ours, so only the model and the reference cluster have steps that these apply to."""
 HEALING: Final = "every_state_can_heal"
 """Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""
 
@@ -241,7 +304,8 @@ def check(now: Situation) -> None:
     """Raise AssertionError for the first invariant that is violated."""
     for vote in now.votes:
         check_vote(vote)
-    for invariant in OF_THE_CLIENTS:
+    has_soft_writes = any(node.soft_content is not None for node in now.seen.nodes)
+    for invariant in (*OF_THE_CLIENTS, *OF_SOFT_WRITES) if has_soft_writes else OF_THE_CLIENTS:
         require(invariant, now)
     _check_disks(now.seen.nodes, now.expected.registers)
 

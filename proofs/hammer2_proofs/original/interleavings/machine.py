@@ -20,7 +20,7 @@ from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, step_f
 from hammer2_proofs.original.interleavings.expectations import Expectations
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
-from hammer2_proofs.original.interleavings.subject import Step, Subject
+from hammer2_proofs.original.interleavings.subject import Step, Subject, Target
 
 _EMPTY_CONTENTS: Final = (b"", ())
 
@@ -101,6 +101,14 @@ class Machine(RuleBasedStateMachine):
         """The holder of the directory gives its last entry a new name."""
         self.take(Step.of("rename", client=client))
 
+    def soft_write(self, client: int, node: int) -> None:
+        """A client locks a soft master alone, writes the text "soft N", and unlocks."""
+        self.take(Step.of("soft_write", client=client, node=node))
+
+    def merge(self, client: int, node: int) -> None:
+        """A client merges the writes of a soft master."""
+        self.take(Step.of("merge", client=client, node=node))
+
     # ---- taking and checking steps
 
     def enabled_steps(self) -> Iterator[Step]:
@@ -140,9 +148,11 @@ class Machine(RuleBasedStateMachine):
 
     def _with_data(self, step: Step) -> Step:
         """A subject's ``modify`` gets the data itself, while the program shows only its size."""
+        arguments = dict(step.arguments)
+        if step.rule == "soft_write":
+            return Step.of(step.rule, **arguments, data=b"soft %d" % self.count("soft_write"))
         if step.rule != "modify":
             return step
-        arguments = dict(step.arguments)
         data = b"write %d" % self.count("modify")
         if (size := arguments.get("size")) is not None:
             data = shake_128(data).digest(size)
@@ -158,12 +168,24 @@ class Machine(RuleBasedStateMachine):
         for node in self._now.seen.nodes_in(NodeState.FAILED):
             self.reconnect(node)
         self._catch_up()  # before any write, which would hide a wrong copy
+        for node in self._now.seen.soft_masters:
+            self._require_merge(node)
         for client in range(self.bounds.clients):
             self._get_lock(client)
             self.modify(client)
             self._require_lock(client)
             self.unlock(client)
             self._catch_up()
+
+    def _require_merge(self, node: int) -> None:
+        self._get_lock(0)  # a merge does not wait for the copies that a new session needs
+        self.unlock(0)
+        self.merge(0, node)
+        self._catch_up()
+        soft_master = self._now.seen.nodes[node]
+        is_unmerged = any(write.node == node for write in self._now.expected.soft_writes)
+        if is_unmerged or soft_master.soft_content != soft_master.contents[Target.FILE]:
+            raise violation(HEALING, f"soft master {node} keeps writes of its own")
 
     def _get_lock(self, client: int) -> None:
         self.lock(client)

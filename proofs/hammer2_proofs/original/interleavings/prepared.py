@@ -59,6 +59,9 @@ _ORPHANED_COPY: Final = (
     + _nodes("fail", 0)
     + _nodes("reconnect", 2)
 )
+_SOFT_WRITE: Final = _client("soft_write", node=3)
+_MERGE: Final = _client("merge", node=3)
+_LAPTOP: Final = Bounds(soft_masters=1, clients=1, phases=("header",))
 
 BASIC: Final = (
     Prepared("a stale master", _STALE, Bounds(phases=())),
@@ -75,4 +78,7 @@ PREPARED: Final = (
     Prepared("a restart after a write on a minority", (*_only_on_master_0(_WRITE), Step.of("restart"))),
     Prepared("a master with stale entries", _TWO_ENTRIES + _missed_by_master_0(_NEW_NAMES)),
     Prepared("a master with lost entries", _TWO_ENTRIES + _lost(_NEW_NAMES)),
+    Prepared("a soft write without a quorum", _nodes("fail", 0, 1) + _SOFT_WRITE, _LAPTOP),
+    Prepared("a soft write in conflict", _SOFT_WRITE + _WRITE + _client("unlock"), _LAPTOP),
+    Prepared("a merge that its node has missed", _SOFT_WRITE + _nodes("fail", 3, during="header") + _MERGE, _LAPTOP),
 )

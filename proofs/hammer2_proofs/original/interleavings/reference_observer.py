@@ -12,21 +12,31 @@ Entries = dict[bytes, bytes]
 
 
 def content_of(entries: Entries) -> tuple[tuple[bytes, bytes], ...]:
-    """Return the content of the directory. The file is a target of its own."""
-    return tuple((name, data) for name, data in sorted(entries.items()) if name != FILE_NAME)
+    """Return the content of the directory. The file is a target of its own, and its conflict copies go with it."""
+    return tuple((name, data) for name, data in sorted(entries.items()) if not name.startswith(FILE_NAME))
+
+
+def copies_in(entries: Mapping[bytes, bytes]) -> tuple[bytes, ...]:
+    """Return the contents of the file's conflict copies."""
+    return tuple(sorted(data for name, data in entries.items() if name.startswith(FILE_NAME + b".")))
 
 
 def observation_of(cluster: reference.ReferenceCluster, listings: Mapping[int, Entries | None]) -> Observation:
     """Observe a cluster. A scan is a step, so the caller supplies each client's last listing of the directory."""
-    late_nodes = cluster.late_nodes
-    nodes = tuple(
-        Node(node.type, node.state, node.tid, (node.data, content_of(cluster.entries(number))), number in late_nodes)
-        for number, node in enumerate(cluster.nodes)
-    )
+    nodes = tuple(_node(cluster, number, node) for number, node in enumerate(cluster.nodes))
     masters = sum(node.type == PfsType.MASTER for node in nodes)
     locks = tuple(_lock(lock, masters, listings.get(lock.client)) for lock in cluster.locks)
     leaks = () if locks else tuple(cluster.leaks())
     return Observation(nodes, locks, _root_votes(cluster, nodes, masters), leaks)
+
+
+def _node(cluster: reference.ReferenceCluster, number: int, node: reference.Node) -> Node:
+    entries = cluster.entries(number)
+    soft_content = cluster.pending(number).get(FILE_NAME, node.data) if node.type == PfsType.SOFT_MASTER else None
+    contents = node.data, content_of(entries)
+    return Node(
+        node.type, node.state, node.tid, contents, number in cluster.late_nodes, copies_in(entries), soft_content
+    )
 
 
 def _root_votes(cluster: reference.ReferenceCluster, nodes: Sequence[Node], masters: int) -> tuple[Vote, ...]:

@@ -9,6 +9,7 @@ from typing import Final, cast
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, UnknownOutcomeError, WouldBlockError
+from hammer2_proofs.original.interleavings import reference_soft
 from hammer2_proofs.original.interleavings.invariants import quorum_of
 from hammer2_proofs.original.interleavings.reference_observer import Entries, content_of, observation_of
 from hammer2_proofs.original.interleavings.subject import Answer, Feature, Observation, Reply, Step, Target
@@ -45,12 +46,13 @@ class ReferenceSubject:
 
     def take(self, step: Step) -> Sequence[Answer]:
         """See ``Subject``."""
-        answer = getattr(self, f"_{step.rule}")(**dict(step.arguments))
+        result = getattr(self, f"_{step.rule}")(**dict(step.arguments))
+        answers: list[Answer] = [result] if isinstance(result, Answer) else result or []
         self._list_directories()
         failed = self.look_again().nodes_in(NodeState.FAILED)
         for request in self._requests.values():
             request.sound_masters = request.sound_masters.difference(failed)
-        direct = [answer._replace(sound_masters=answer.sound_masters.difference(failed))] if answer else []
+        direct = [answer._replace(sound_masters=answer.sound_masters.difference(failed)) for answer in answers]
         return [*direct, *self._ended_locks(), *self._granted_locks()]
 
     def observe(self) -> Observation:
@@ -122,6 +124,12 @@ class ReferenceSubject:
         if is_unhindered and not is_in_sync and self._cluster.nodes[node].state is not NodeState.FAILED:
             return Answer(Reply.REFUSED, None, sound_masters=self._masters_in_sync())
         return None
+
+    def _soft_write(self, client: int, node: int, data: bytes) -> list[Answer]:
+        return reference_soft.soft_write(self._cluster, client, node, data)
+
+    def _merge(self, client: int, node: int) -> list[Answer]:
+        return reference_soft.merge(self._cluster, client, node, self._masters_in_sync())
 
     # ---- the rules on the directory. Each also applies its change to the last listing, which gives the expected one.
 

@@ -14,7 +14,7 @@ from hammer2_spec.vocabulary import EMBEDDED_BYTES
 Choices = dict[str, Sequence[object]]
 """The values that each argument of a rule may take. The simplest value comes first."""
 
-WRITES: Final = ("modify", "create", "delete", "rename")
+WRITES: Final = ("modify", "create", "delete", "rename", "soft_write")
 FAULTS: Final = ("fail", "restart")
 SIZES: Final = (None, 0, 1, 65, 300, EMBEDDED_BYTES)
 ENTRIES_AT_ONCE: Final = (1, 2, 9)
@@ -59,6 +59,8 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
         rules["rename"] = {"client": with_entries}
     if Feature.ROLLBACK in features:
         rules["rollback"] = {"client": [lock.client for lock in exclusive]}
+    if Feature.SOFT_WRITES in features:  # idle clients are alike
+        rules["soft_write"] = rules["merge"] = {"client": idle_clients[:1], "node": seen.soft_masters}
     if Feature.RESTART in features and running_nodes:
         rules["restart"] = {}
 

@@ -26,6 +26,7 @@ class Feature(StrEnum):
     ENTRIES = "entries"
     ROLLBACK = "rollback"
     RESTART = "restart"
+    SOFT_WRITES = "soft_writes"
 
     DISKS = "disk"
     VOTES = "vote"
@@ -55,7 +56,7 @@ class Step(NamedTuple):
 
 
 class Reply(Enum):
-    """The kinds of answer. All but the first two end the client's lock."""
+    """The kinds of answer. All but the first two end the client's lock, if they have a client."""
 
     GRANTED = auto()
     MODIFIED = auto()
@@ -67,6 +68,38 @@ class Reply(Enum):
     """The call has failed, and the client's changes never take effect."""
     RELEASED = auto()
     """The client has given up the lock without a commit."""
+    SOFT_WRITTEN = auto()
+    """The content is a SoftWrite, which is durable on its node."""
+    MERGED = auto()
+    """The content is a Merge, which is committed."""
+    MERGE_UNKNOWN = auto()
+    """The content is a Merge without its result. The commit has failed, but may still take effect."""
+
+
+class SoftWrite(NamedTuple):
+    """A write to one soft master. No other write has its content."""
+
+    node: int
+    base: Content
+    """The content that the node has shown before it."""
+    content: Content
+
+
+class FileState(NamedTuple):
+    """The file in one version, and the contents of its conflict copies."""
+
+    content: Content
+    copies: tuple[Content, ...] = ()
+
+
+class Merge(NamedTuple):
+    """The quorum's version before and after the merge of one soft master."""
+
+    node: int
+    before: FileState
+    after: FileState | None = None
+    told: tuple[Content, ...] = ()
+    """The conflict copies that the call has named."""
 
 
 class Answer(NamedTuple):
@@ -74,7 +107,7 @@ class Answer(NamedTuple):
 
     reply: Reply
     client: int | None
-    """None for a resync."""
+    """None for a resync, a soft write and a merge."""
     content: Content = None
     """The content that a new lock shows, or that the client has asked to write."""
     target: Target = Target.FILE
@@ -126,6 +159,10 @@ class Node(NamedTuple):
     """By Target."""
     may_lag: bool = False
     """Whether a commit may still be on its way to the node, although the node is in sync."""
+    copies: tuple[Content, ...] = ()
+    """The contents of the conflict copies on its disk."""
+    soft_content: Content = None
+    """For a soft master that takes writes: the result of a soft read."""
 
 
 @dataclass(frozen=True)
@@ -158,6 +195,12 @@ class Observation:
     def lagging_nodes(self) -> list[int]:
         """The numbers of the nodes that are up, but not in sync."""
         return self.nodes_in(NodeState.OUT_OF_SYNC, NodeState.RESYNCING)
+
+    @property
+    def soft_masters(self) -> list[int]:
+        """The numbers of the soft masters that are up, and take writes."""
+        running = (node for node in range(len(self.nodes)) if self.nodes[node].state is not NodeState.FAILED)
+        return [node for node in running if self.nodes[node].soft_content is not None]
 
     def nodes_in(self, *states: NodeState) -> list[int]:
         """Return the numbers of the nodes that are in one of the states."""

@@ -116,6 +116,16 @@ class Connection:
         self._holders = set()
         self.nodes.begin(mode)
 
+    def begin_alone(self, node: int) -> None:
+        """Begin an operation on one soft member. Only a served one needs the locks."""
+        self._holders = set()
+        self.nodes.try_again(node)
+        if self.nodes.is_remote(node):
+            self.nodes.readmit(())  # another client may have written to it alone
+            self.nodes.begin(Mode.USUAL)
+            self.nodes.members()
+        self.nodes.set_mode(Mode.PATIENT)
+
     def end(self) -> None:
         """End an operation, and note the faults that it has met."""
         self.nodes.unlock()

@@ -22,7 +22,7 @@ from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.read_ahead import Lookup, ReadAhead
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.runners.inline import Inline
-from hammer2_cluster.store.tree.members import Members
+from hammer2_cluster.store.tree.members import NOT_THERE, Members
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.store.protocol.state import Setup, majority
@@ -237,6 +237,31 @@ class NodeSet:
             self.media.require_same_store(members)
             self._members = members
         return self._members
+
+    def device_alone(self, node: int) -> tuple[Device | None, str]:
+        """Return a member's device, or else why it takes no part. For a local image, no other node is asked."""
+        if self._opened is None:
+            self.open()
+        if self._members is not None or node in self._locks.remote:
+            members = self.members()
+        else:
+            devices, trouble = deref(self._opened)
+            members = Opened(
+                [device if slot == node else None for slot, device in enumerate(devices)], trouble
+            ).members()
+            self.media.require_same_store(members)
+        if node >= len(members.devices):
+            return None, NOT_THERE
+        return None if members.trouble[node] else members.devices[node], members.trouble[node]
+
+    def try_again(self, node: int) -> None:
+        """Open or readmit one node, if it is out."""
+        if node in self.failed() | self.missing() | self._unrecognized() | self.changed():
+            self.retry([node])
+
+    def is_remote(self, node: int) -> bool:
+        """Return whether a node is served."""
+        return node in self._locks.remote
 
     def devices(self) -> list[Device | None]:
         """Return the device of each node, or None if the node takes no part."""

@@ -12,9 +12,11 @@ from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.store.api.client.long_work import await_queues, catch_up
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Operation, SharedConnection
+from hammer2_cluster.store.api.client.soft_access import merge_all
 from hammer2_cluster.store.api.errors import ClusterError, DamagedError, DivergedError, NoQuorumError, StoreError
 from hammer2_cluster.store.api.maintenance.repair import Repair
 from hammer2_cluster.store.api.maintenance.repair_schedule import RepairSchedule
+from hammer2_cluster.store.api.maintenance.soft_watch import SoftWatch
 from hammer2_cluster.store.api.monitoring.health import look_at
 from hammer2_cluster.store.api.monitoring.node_health import Observation, Problem, judge
 from hammer2_cluster.store.api.storage import notes
@@ -34,6 +36,8 @@ class _Sample(NamedTuple):
     nodes: list[Observation]
     contents: Hashable
     """Changes with each write and each new disk, but not with the restamp of a repair's own session."""
+    mergeable: frozenset[int] = frozenset()
+    """The soft masters with writes that a quorum could take."""
 
     @property
     def answering(self) -> frozenset[int]:
@@ -52,8 +56,8 @@ class Healer:
     """Heals one store until it is stopped. It waits for no node that a majority can do without.
 
     Each round reads the headers without a lock, so watching a healthy store delays no client. Lagging nodes get a copy
-    of the last version, and damaged nodes a check of every block. The two kinds of repair have separate schedules, so
-    that one which keeps failing does not hold up the other.
+    of the last version, damaged nodes a check of every block, and soft writes a merge. The three kinds of work have
+    separate schedules, so that one which keeps failing does not hold up the others.
     """
 
     def __init__(
@@ -65,6 +69,8 @@ class Healer:
         self._stop: Final = stop
         self._copies: Final = RepairSchedule(timing.COPY_PAUSE_SECONDS)
         self._repairs: Final = RepairSchedule(timing.REPAIR_PAUSE_SECONDS)
+        self._merges: Final = RepairSchedule(timing.COPY_PAUSE_SECONDS)
+        self._soft_watch: Final = SoftWatch()
         self._last: _Sample | None = None
         self._inspected: _Sample | None = None
         """The last sample after which the store was searched for damage."""
@@ -98,6 +104,7 @@ class Healer:
         with self._media.observe() as members:
             # A node lags until it has confirmed a version, as in ``status``.
             headers = {node: found.current(NOTHING_CONFIRMED) for node, found in enumerate(members.found) if found}
+            mergeable = self._soft_watch.mergeable(members)
         unwritable = self._media.notes(notes.UNWRITABLE)
         unreadable = self._media.notes(notes.UNREADABLE)
         nodes = []
@@ -107,7 +114,8 @@ class Healer:
                 nodes.append(Observation(headers[node].mirror_tid, faults))
             else:
                 nodes.append(Observation(None, {Problem.ABSENT: error}))
-        return _Sample(nodes, tuple((header.volume_id, last_write(header.lineage)) for header in headers.values()))
+        contents = tuple((header.volume_id, last_write(header.lineage)) for header in headers.values())
+        return _Sample(nodes, contents, mergeable)
 
     def _heal(self, sample: _Sample) -> None:
         before = self._last or sample
@@ -128,6 +136,10 @@ class Healer:
                 self._repairs.observe((faults, damaged), sample.contents)
                 if damaged and self._repairs.is_due:
                     self._repair_damage(sample, damaged)
+                waiting = before.mergeable & sample.mergeable if before is not sample else frozenset()
+                self._merges.observe((faults, waiting), sample.contents)
+                if waiting and self._merges.is_due:
+                    self._merge(sample, waiting)
 
     def _log_absences(self, absent: dict[int, str]) -> None:
         for node in sorted(absent.keys() - self._absent):
@@ -167,6 +179,15 @@ class Healer:
                 self._media.note(notes.UNWRITABLE, {}, [node])  # even if its full queue had it evicted afterwards
                 _LOG.info("node %d is in sync", node)
 
+    def _merge(self, sample: _Sample, nodes: frozenset[int]) -> None:
+        with self._connected(self._merges) as shared:
+            causes = _attempt(shared, self._merges, sample, partial(_merge, sample, nodes), may_be_futile=False)
+        for node, cause in causes.items():
+            if cause:
+                _LOG.warning("the writes of node %d are not merged: %s", node, cause)
+            else:
+                _LOG.info("the writes of node %d are merged", node)
+
     def _repair_damage(self, sample: _Sample, nodes: frozenset[int]) -> None:
         _LOG.info("checking every block, because of faults on %s", _named(nodes))
         self._inspected = None
@@ -180,8 +201,13 @@ class Healer:
                 _LOG.info("node %d is repaired", node)
 
 
-def _attempt(shared: SharedConnection, schedule: RepairSchedule, sample: _Sample, work: _Work) -> dict[int, str]:
-    """Run a repair, and tell its schedule how it has ended."""
+def _attempt(
+    shared: SharedConnection, schedule: RepairSchedule, sample: _Sample, work: _Work, *, may_be_futile: bool = True
+) -> dict[int, str]:
+    """Run a repair, and tell its schedule how it has ended.
+
+    may_be_futile: False if a change that no header shows can remove the cause of a failure.
+    """
     nodes = shared.connection.nodes
     errors_before = {queue: queue.errors for queue in nodes.queues.values()}
     operation = Operation(shared, Mode.HEALING)
@@ -197,7 +223,7 @@ def _attempt(shared: SharedConnection, schedule: RepairSchedule, sample: _Sample
         is_disturbed = operation.was_displaced or any(
             queue is None or queue.problem or queue.errors != errors_before.get(queue, 0) for queue in queues
         )
-        schedule.attempted(has_failed_undisturbed=has_failed and not is_disturbed)
+        schedule.attempted(has_failed_undisturbed=may_be_futile and has_failed and not is_disturbed)
     return causes
 
 
@@ -223,6 +249,11 @@ def _copy_to(sample: _Sample, nodes: frozenset[int], turn: Operation) -> dict[in
 def _repair(sample: _Sample, nodes: frozenset[int], turn: Operation) -> dict[int, str]:
     reports = Repair(turn.connection, turn=turn, nodes=_answering(turn, sample)).resync()
     return {node: reports[node].why for node in sorted(nodes)}
+
+
+def _merge(sample: _Sample, nodes: frozenset[int], turn: Operation) -> dict[int, str]:
+    turn.connection.nodes.retry(_answering(turn, sample))
+    return dict.fromkeys(nodes, "") | merge_all(turn, nodes)
 
 
 def _named(nodes: frozenset[int]) -> str:

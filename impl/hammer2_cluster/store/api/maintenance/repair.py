@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 import icontract
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.store.api.client.connection import Connection, peek
@@ -18,11 +19,12 @@ from hammer2_cluster.store.api.client.long_work import (
 )
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Turn
+from hammer2_cluster.store.api.client.soft_access import ConnectedMember, merge_all
 from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots
-from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, StoreError
+from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
 from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
 from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
+from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, Device, DeviceError
 from hammer2_cluster.store.device.frozen_queue import lost_views
 from hammer2_cluster.store.files import kept
 from hammer2_cluster.store.files.directory import about, printable, shown
@@ -31,13 +33,16 @@ from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.disks.scrub import Verified, is_damaged, recount
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.failure.failures import ROOT
+from hammer2_cluster.store.replication.outbox.member import Purpose
 from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
+from hammer2_cluster.store.tree.members import NOT_THERE
+from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations, read_headers
 from hammer2_spec.store.participation import Member, may_go_on_without
+from hammer2_spec.vocabulary import PfsType
 
 HAS_OLDER_COPIES: Final = (
     "it may have the last copies of lost files, and cannot catch up to keep them; "
@@ -56,6 +61,12 @@ def _has_older_copies(view: View, node: int, *, is_whole: bool) -> bool:
         return False
     changed = kept.changed_files(at_once(replicas.children({node: own})).found, files)
     return at_once(kept.has_whole_file(Replicas(replicas.read), changed.values()))
+
+
+def _has_lost_its_headers(device: Device) -> bool:
+    """Return whether a disk answers, and nothing on it can be found any more."""
+    headers, errors, _ = at_once(read_headers(device))
+    return not errors and not any(headers)
 
 
 class NodeReport(NamedTuple):
@@ -239,6 +250,7 @@ class Repair:
         self._scrub()  # first: a lagging node may hold the last good copy of a block
         if not self._is_healing:
             compact_nodes(self._connection)
+        unmerged = {} if self._is_healing else self._merge_all()  # the healer has a schedule for that
         self._catch_up()
         if not self._is_healing and drop_deleted_snapshots(self._connection):
             self._catch_up()
@@ -264,7 +276,38 @@ class Repair:
             media.note(topic, {}, [report.node for report in self._reports if report.in_step])
         for number in sound:
             media.retire(number)
+        for number, cause in unmerged.items():
+            if reports[number].in_step:
+                reports[number] = reports[number]._replace(in_step=False, why=f"its writes are not merged: {cause}")
         return reports
+
+    def _merge_all(self) -> dict[int, str]:
+        """Merge the writes of the soft members, and return the cause of each failure. Raises UnavailableError."""
+        try:
+            engine = self._connection.engine
+        except QuorumLostError:  # the next step recovers from that, or explains it
+            return {}
+        return merge_all(self._turn, filter(engine.failures.is_mounted, engine.soft_types), self._worked)
+
+    def _merge_for_the_last_time(self, node: int) -> None:
+        """Merge a soft member's writes before its disk goes. Raises StoreError if a readable disk may keep any."""
+        connection = self._connection
+        members = connection.nodes.members()
+        if node not in connection.engine.soft_types or members.trouble[node] == NOT_THERE:
+            return
+        device = members.devices[node]
+        if device is not None and _has_lost_its_headers(device):
+            return
+        try:
+            ConnectedMember(self._turn, node).merge_unasked(Purpose.LAST)
+        except (StoreError, DamagedError, NoSpaceError) as error:
+            connection.nodes.unmount()
+            if connection.engine.soft_types.get(node) == PfsType.SOFT_MASTER:
+                raise StoreError(
+                    f"node {node} cannot be replaced, its soft writes are not merged: {about(f'node {node}', error)}; "
+                    "to give them up, move its image away first"
+                ) from None
+        connection.open_session()
 
     def _need_for(self, node: int, repaired: Collection[int] = ()) -> str:
         """Return why the other nodes cannot do without this one, or the empty string. See ``_quorum_without``."""
@@ -358,6 +401,7 @@ class Repair:
             raise type(error)(f"node {node} cannot be replaced, the others need it: {error}") from None
         if need:
             raise StoreError(f"node {node} cannot be replaced, the others need it: {need}")
+        self._merge_for_the_last_time(node)  # it keeps the turn, so no soft write can follow
         in_sync = self._in_sync()
         if node in in_sync:
             connection.media.retire(node)  # of an earlier replacement
@@ -370,11 +414,11 @@ class Repair:
 
     def _check_size(self, size: int | None) -> None:
         if size is not None and (size % MAX_BLOCK_BYTES or size > MAX_VOLUME_BYTES):
-            raise StoreError(f"--size: an image has a multiple of {MAX_BLOCK_BYTES} bytes, up to {MAX_VOLUME_BYTES}")
+            raise StoreError(f"the size of an image is a multiple of {MAX_BLOCK_BYTES} bytes, up to {MAX_VOLUME_BYTES}")
         view = self._connection.view()
         if size is None:
             return
         volumes = self._connection.volumes(view.tid)
         current = [volumes[node] for node, root in view.live.items() if root.mirror_tid == view.tid]
         if size <= (used_bytes := min(volume.header.size - volume.freemap.free_bytes for volume in current)):
-            raise StoreError(f"--size: the files, snapshots and tables take {used_bytes} bytes")
+            raise StoreError(f"the size is too small: the files, snapshots and tables take {used_bytes} bytes")

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import deadline, host, timing
@@ -11,12 +12,13 @@ from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.changes import changes_since
-from hammer2_cluster.store.files.directory import shown
+from hammer2_cluster.store.files.directory import about, shown
 from hammer2_cluster.store.files.file_data import room_on
 from hammer2_cluster.store.files.pfs import LABEL, Root
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.local import NodeStatus, Store, labels_in
 from hammer2_cluster.store.replication.failure.restores import Evidence
+from hammer2_cluster.store.replication.outbox.batches import MemberError, SoftView
 from hammer2_cluster.store.tree.chains import at_once, dirhash
 from hammer2_cluster.store.tree.images import unique_id
 from hammer2_cluster.store.tree.inode_data import InodeData
@@ -47,14 +49,26 @@ class NodeHealth(NamedTuple):
     """Empty if the node is in sync and has no known fault."""
 
 
-class Status(NamedTuple):
-    """The state of a store. It includes damage that was noticed; only ``resync`` and fsck read every block."""
-
+class _StatusFields(NamedTuple):
     readable: bool
     writable: bool
     nodes: list[NodeHealth]
     conflict: str = ""
     """Evidence of a restored image that stops all operations, if any."""
+
+
+class Status(_StatusFields):
+    """The state of a store. It includes damage that was noticed; only ``resync`` and fsck read every block.
+
+    Attributes:
+        readable: whether files can be read.
+        writable: whether they can be written.
+        nodes: the state of each node.
+        conflict: evidence of a restored image that stops all operations, if any.
+    """
+
+    pending: Mapping[int, list[str]] = MappingProxyType({})
+    """For each soft master with pending writes, their names. It is no field, because programs unpack the other four."""
 
     @property
     def healthy(self) -> bool:
@@ -74,6 +88,7 @@ class Findings(NamedTuple):
     """Evidence of two histories, if any."""
     outrun: frozenset[int] = frozenset()
     """The nodes whose blocks a writer has reused before they were read. Only their tids are certain."""
+    pending: Mapping[int, list[str]] = MappingProxyType({})
 
 
 class Look(NamedTuple):
@@ -125,6 +140,7 @@ def _examine(store: Store) -> Findings:
         stranded = _stranded_masters(store, view)
         snapshots = labels_in(view)
     disks = []
+    pending = {}
     for number, (node, volume) in enumerate(zip(nodes, store.volumes, strict=True)):
         faults = {Problem.ABSENT: node.trouble, Problem.LACKS_SNAPSHOT: lacking.get(number, "")}
         if number in stranded:
@@ -132,11 +148,17 @@ def _examine(store: Store) -> Findings:
         if volume is not None:
             faults[Problem.UNWRITABLE] = at_once(obstacle(volume))
             faults[Problem.DAMAGED] = volume.unreadable
+        if volume is not None and node.root is not None and node.root.inode.pfs_type == PfsType.SOFT_MASTER:
+            try:
+                if names := SoftView(volume).pending_names():
+                    pending[number] = [name.decode("utf-8", "surrogateescape") for name in names]
+            except (DamagedError, MemberError) as error:
+                faults[Problem.DAMAGED] = about(volume.name, error)
         disks.append(_observation(node, faults, last_write(volume.header.lineage) if volume else 0))
     try:
-        return Findings(nodes, disks, store.masters, snapshots, store.evidence())
+        return Findings(nodes, disks, store.masters, snapshots, store.evidence(), pending=pending)
     except DivergedError as error:
-        return Findings(nodes, disks, store.masters, snapshots, conflict=str(error))
+        return Findings(nodes, disks, store.masters, snapshots, conflict=str(error), pending=pending)
 
 
 def _observation(node: NodeStatus, faults: Mapping[Problem, str], written: int = 0) -> Observation:
@@ -167,7 +189,9 @@ def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[
         NodeHealth(number, observation.tid, node.free, problems.get(number, ""))
         for number, (observation, node) in enumerate(zip(observations, findings.nodes, strict=True))
     ]
-    return Status(health.readable and not conflict, health.writable and not conflict, rows, conflict)
+    status = Status(health.readable and not conflict, health.writable and not conflict, rows, conflict)
+    status.pending = findings.pending
+    return status
 
 
 def assess(store: Store, unwritable: dict[int, str], unreadable: dict[int, str]) -> Status:

@@ -5,7 +5,7 @@ A missed write disables the whole node: its dirty state is discarded, its disk s
 with its root queued.
 """
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import replace
 from enum import Enum
 from typing import Final
@@ -51,6 +51,7 @@ class Cause(Enum):
     BEHIND = "it lacks the last version"
     REPLACED = "its medium is new"
     COMPACTION = "its free space was being compacted"
+    SOFT_ACCESS = "it was used as a soft member"
 
 
 class DisabledError(WriteError):
@@ -106,6 +107,7 @@ class Failures:
         *,
         evidence: Evidence | None = None,
         resumes_queues: bool = True,
+        soft_types: Mapping[int, int] | None = None,
     ) -> None:
         """Connect to the nodes' failure callbacks.
 
@@ -120,6 +122,7 @@ class Failures:
             successors: the known replacements of media.
             evidence: what the disks proved when they were opened.
             resumes_queues: False leaves a failed queue to the engine's owner, which may have to lock the node first.
+            soft_types: the type that a new disk of each soft member gets.
         """
         self._control: Final = control
         self._shared: Final = shared
@@ -131,6 +134,7 @@ class Failures:
         self.successors: Final = Successors() if successors is None else successors
         self._roots: Final = dict(root.members())
         self._inode: Final = inode
+        self._soft_types: Final = soft_types or {}
         self.queue: Final[dict[int, Point]] = {}
         """For each node that needs a resync: the point to start from."""
         self.causes: Final[dict[int, Cause]] = {}
@@ -141,6 +145,8 @@ class Failures:
         """Nodes that are not retried until ``returned`` is called (L1383-1385, L1431-1433)."""
         self.excluded: Final[set[int]] = set()
         """Nodes that are never mounted again."""
+        self.lent: Final[set[int]] = set()
+        """Soft members that their workers leave unmounted, because a caller uses their disks."""
         self.making_room: Final[list[int]] = []
         """Nodes that wait to do without a snapshot, one at a time."""
         self.compacting: Final[set[int]] = set()
@@ -256,6 +262,15 @@ class Failures:
         """Never mount a node again."""
         self.excluded.add(n)
 
+    def lend(self, n: int) -> None:
+        """Keep a node's worker from beginning another mount."""
+        self.lent.add(n)
+
+    def take_back(self, n: int) -> None:
+        """Let the worker of a lent node mount it again."""
+        self.lent.discard(n)
+        self.another_chance()
+
     def returned(self, n: int) -> None:
         """Report that an unreachable node is back."""
         if n not in self.excluded:
@@ -305,7 +320,8 @@ class Failures:
     async def open_again(self, n: int) -> Volume:
         """Open the disk of a node that is out of service, and undo a flush that completed after its eviction.
 
-        Only the node's resync worker may call this. Raises BadVolumeError, DeviceError, UnavailableError.
+        Only the node's resync worker, or the borrower of a lent node, may call this.
+        Raises BadVolumeError, DeviceError, UnavailableError.
         """
         device = await self._idle_device(n)
         return await self._open(n, device, is_certain=self._is_certain(n))
@@ -314,7 +330,7 @@ class Failures:
         """Return a node's device once its last step has ended."""
         device = self.devices[n]
         node = self._shared.nodes[n]
-        if device is None or n in self.excluded:
+        if device is None:
             raise UnavailableError(f"node {n} is not there")
         while node.is_busy:
             one_tick = node.clock() + 1
@@ -342,6 +358,8 @@ class Failures:
         A flush that completed after the node's eviction is undone. A new disk gets an empty root in memory, which
         becomes durable with the copy (P10). Raises BadVolumeError, DeviceError, UnavailableError.
         """
+        if n in self.excluded:
+            raise UnavailableError(f"node {n} is not there")
         was_away = n in self.away
         device = await self._idle_device(n)
         control = self._control
@@ -403,7 +421,8 @@ class Failures:
         """
         if await roots_of(on, self._chains, volume):
             raise UnavailableError(f"node {node} has no {shown(self.label)}")
-        inode = replace(self._inode, pfs_type=self._pmp.pfs_types[node], pfs_fsid=volume.header.volume_id)
+        pfs_type = self._soft_types.get(node, self._pmp.pfs_types[node])
+        inode = replace(self._inode, pfs_type=pfs_type, pfs_fsid=volume.header.volume_id)
         await make_root(on, self._chains, volume, inode)
         return deref(await find_root(on, self._chains, volume, self.label))
 

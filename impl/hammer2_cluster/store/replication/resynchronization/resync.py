@@ -16,6 +16,7 @@ from hammer2_cluster.store.files.catalog import read_catalog
 from hammer2_cluster.store.files.replicas import Copies, leading, with_lenders
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.failure.failures import Cause, Failures, Point
+from hammer2_cluster.store.replication.outbox.writing import keep_released_writes
 from hammer2_cluster.store.replication.resynchronization import checkpoint
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.store.replication.resynchronization.reclaim import Reclaimer
@@ -35,6 +36,7 @@ from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.lineage import Version, committed_tid, last_write, shared_tid
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.modification import modify
+from hammer2_cluster.store.tree.promises import SOFT_WRITE
 from hammer2_spec.store.protocol.resynchronization import needs_sync
 from hammer2_spec.store.protocol.state import Client, Phase, State
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, BrefType, ChainFlag
@@ -273,6 +275,8 @@ class Resync:
             root.volume.is_copied_to = True
         if self._sources is not None and (above := deref(root.volume.super_root)).data is not None:
             self._sources.has_snapshots |= any(_may_be_a_snapshot(entry, root) for entry in above.table())
+        if root.bref.mirror_tid & SOFT_WRITE:
+            await keep_released_writes(root.volume)
         await checkpoint.take_up(root)
 
     async def _copy(self, client: int, sources: Sources, live: Copies) -> SnapshotCopy | None:

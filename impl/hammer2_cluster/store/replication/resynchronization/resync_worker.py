@@ -52,6 +52,8 @@ class SynchronizationThread:
         """Whether it waits for new activity before it retries."""
         self._activity_at_failure: tuple[object, ...] = ()
         self.is_at_work = False
+        self.is_remounting = False
+        """Whether it uses the disk itself, and not through steps at the node."""
         self._resync: Final = resync
         self._on: Final = resync.on
         self._target: Final = resync.target
@@ -127,7 +129,8 @@ class SynchronizationThread:
         return self._activity() != self._activity_at_failure
 
     def _may_go_on(self) -> bool:
-        return self._target not in self._failures.away and self._has_work()
+        is_free = self._target not in self._failures.away and self._target not in self._failures.lent
+        return is_free and self._has_work()
 
     def _has_work(self) -> bool:
         n = self._target
@@ -175,11 +178,15 @@ class SynchronizationThread:
     async def _remount(self) -> None:
         n = self._target
         is_compacting = self._failures.is_compacting(n)
+        self.is_remounting = True  # before the check, because a borrower marks the node and then reads this
         try:
+            if n in self._failures.lent:
+                raise UnavailableError(f"node {n}: {Cause.SOFT_ACCESS.value}")
             if is_compacting:
                 await self._compact()
             await within(self._on.clock, self._resync.patience, self._failures.mount_again(n))
         finally:
+            self.is_remounting = False
             if is_compacting:
                 self._failures.end_compaction(n)
 

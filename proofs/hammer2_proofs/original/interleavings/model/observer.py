@@ -5,6 +5,7 @@ from typing import Final
 
 from hammer2_cluster.original import locking
 from hammer2_cluster.reference import NodeState
+from hammer2_proofs.original.interleavings.model import merging
 from hammer2_proofs.original.interleavings.model.memory import ErrorPlan, Memory
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
 from hammer2_proofs.original.interleavings.model.values import Holder, State, Version, World
@@ -24,6 +25,9 @@ class Observer:
         """Return the observation of a state."""
         disks = tuple((node.is_up, node.disk) for node in state.nodes)
         nodes, root_vote = self._known_nodes(disks, state.copy.node if state.copy else None)
+        if state.outbox is not None:
+            soft_content = merging.shown(state.outbox, state.nodes[-1].disk)
+            nodes = (*nodes[:-1], nodes[-1]._replace(soft_content=soft_content))
         locks = tuple(self._lock(state, client, holder) for client, holder in enumerate(state.holders) if holder)
         leaks = ("a chain is still referenced",) if any(node.chains for node in state.nodes) else ()
         return Observation(nodes, locks, (root_vote,), leaks)
@@ -42,7 +46,7 @@ class Observer:
                 state = NodeState.IN_SYNC
             else:
                 state = NodeState.OUT_OF_SYNC
-            nodes.append(Node(type_of(node), state, disk.tid, (disk.stamp,)))
+            nodes.append(Node(type_of(node), state, disk.tid, (disk.stamp,), copies=disk.copies))
         return tuple(nodes), vote
 
     def _lock(self, state: State, client: int, holder: Holder) -> Lock:

@@ -21,7 +21,7 @@ class Point(NamedTuple):
 
 
 def renumbered(point: Point) -> Point:
-    """Close the gaps between the tids, and those between the stamps."""
+    """Close the gaps between the tids, and those between the stamps unless there are soft writes."""
     state, expected = point
     versions = [node.disk for node in state.nodes] + ([state.copy.version] if state.copy else [])
     used_tids = {version.tid for version in versions} | {holder.write_tid for holder in state.holders if holder}
@@ -29,7 +29,7 @@ def renumbered(point: Point) -> Point:
     for attempt in filter(None, expected.attempts):
         used_stamps.update(stamp for stamp in (attempt.read, attempt.written) if isinstance(stamp, int))
     tids = tuple(sorted(used_tids | {0}))
-    stamps = tuple(sorted(used_stamps | {NO_STAMP}))
+    stamps = tuple(sorted(used_stamps | {NO_STAMP})) if state.outbox is None else tuple(range(max(used_stamps) + 1))
 
     has_gaps = tids[-1] >= len(tids) or stamps[-1] >= len(stamps)
     if has_gaps:
@@ -40,7 +40,7 @@ def renumbered(point: Point) -> Point:
             ),
             copy=state.copy and Copy(state.copy.node, _version(state.copy.version, tids, stamps)),
         )
-    return Point(state, _expectations(expected, stamps))
+    return Point(state, _expectations(expected, stamps) if state.outbox is None else expected)
 
 
 def with_sorted_clients(point: Point) -> Point:
@@ -62,7 +62,7 @@ def with_sorted_clients(point: Point) -> Point:
 
 
 def _version(version: Version, tids: Order, stamps: Order) -> Version:
-    return Version(tids.index(version.tid), stamps.index(version.stamp))
+    return version._replace(tid=tids.index(version.tid), stamp=stamps.index(version.stamp))
 
 
 @cache

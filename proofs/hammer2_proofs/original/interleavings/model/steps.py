@@ -1,10 +1,11 @@
-"""The six rules on the model. A step can end in several ways, so each rule yields all its outcomes."""
+"""The rules on the model. A step can end in several ways, so each rule yields all its outcomes."""
 
 from collections.abc import Iterator
 from itertools import combinations
 from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_proofs.original.interleavings.model import merging
 from hammer2_proofs.original.interleavings.model.calls import Call, Calls, Outcome
 from hammer2_proofs.original.interleavings.model.client import Client, LockRoute, WriteRoute
 from hammer2_proofs.original.interleavings.model.values import (
@@ -16,7 +17,16 @@ from hammer2_proofs.original.interleavings.model.values import (
     Version,
     World,
 )
-from hammer2_proofs.original.interleavings.subject import Answer, Feature, Reply, Step, majority_of
+from hammer2_proofs.original.interleavings.subject import (
+    Answer,
+    Feature,
+    FileState,
+    Merge,
+    Reply,
+    SoftWrite,
+    Step,
+    majority_of,
+)
 from hammer2_spec.transition_system import replaced
 from hammer2_spec.vocabulary import ChainFlag, PfsType
 
@@ -32,6 +42,8 @@ class Model:
         self.offers = frozenset({Feature.SHARED_LOCKS, Feature.DISKS, Feature.VOTES, Feature.LEAKS})
         if world.half_copies:
             self.offers |= {Feature.HALF_COPIES}
+        if world.merges:
+            self.offers |= {Feature.SOFT_WRITES}
         self._calls: Final = Calls(world)
         self._majority: Final = majority_of(world.masters)
 
@@ -55,8 +67,7 @@ class Model:
         if holder.write_tid:
             return
         tid = _new_tid(state)
-        # Without renumbering, the clients remember a lost write, so its stamp must not be used again.
-        stamp = NEW if state.writes_left is None else NEW + deref(self.world.writes) - state.writes_left
+        stamp = self._new_stamp(state)
         for route in WriteRoute if self.world.all_routes else [WriteRoute.IN_PLACE]:
             call = Call(Client.modify, (route, stamp), holder.nodes)
             for outcome in self._calls.outcomes(state.spending(writes=1), client, call, route):
@@ -64,6 +75,10 @@ class Model:
                 if writer := holders[client]:
                     holders = replaced(holders, client, writer._replace(write_tid=tid))
                 yield outcome._replace(state=outcome.state._replace(holders=holders))
+
+    def _new_stamp(self, state: State) -> int:
+        """Without renumbering, the clients remember a lost write, so its stamp must not be used again."""
+        return NEW if state.writes_left is None else NEW + deref(self.world.writes) - state.writes_left
 
     def unlock(self, state: State, client: int) -> Iterator[Outcome]:
         """Release the lock, and commit the chains that the operations have modified."""
@@ -73,7 +88,7 @@ class Model:
             yield released
             return
         versions = {
-            node: Version(holder.write_tid, chain.stamp)
+            node: state.nodes[node].disk._replace(tid=holder.write_tid, stamp=chain.stamp)
             for node, chain in state.chains_of(holder.file).items()
             if chain.flags & ChainFlag.MODIFIED and not chain.error
         }
@@ -120,6 +135,8 @@ class Model:
             yield from self._recover(state)
         if node not in _free_nodes(state, shared=False):
             return
+        if state.outbox is not None and node == len(state.nodes) - 1 and state.faults_left != 0:
+            yield from self._copy_in_recovery(state, node)
         if state.copy is None:
             yield from self._begin_copy(state, node, halfway)
         elif state.copy.node == node and not halfway:
@@ -136,7 +153,7 @@ class Model:
         elif reader := locked.state.holders[0]:
             focus = locked.state.chains_of(reader.file)[reader.file.focus]
             if state.nodes[node].disk.tid < focus.tid:
-                copy = Copy(node, Version(focus.tid, focus.stamp))
+                copy = Copy(node, state.nodes[reader.file.focus].disk._replace(tid=focus.tid, stamp=focus.stamp))
                 yield Outcome(state._replace(copy=copy) if halfway else _after_copy(state, copy))
 
     def _recover(self, state: State) -> Iterator[Outcome]:
@@ -144,8 +161,54 @@ class Model:
         masters = [node for node in _free_nodes(state, shared=False) if self.world.type_of(node) == PfsType.MASTER]
         disks = [state.nodes[node].disk for node in masters]
         if len(disks) >= self._majority > disks.count(max(disks)):
-            recovered = Version(_new_tid(state), max(disks).stamp)
+            recovered = max(disks)._replace(tid=_new_tid(state))
             yield Outcome(_with_disks(state, dict.fromkeys(masters, recovered)), route="by a new session")
+
+    def _copy_in_recovery(self, state: State, node: int) -> Iterator[Outcome]:
+        """A session that fails, as one fault, has given a slave a version that only a minority has."""
+        disks = [master.disk for master in state.nodes[: self.world.masters] if master.is_up]
+        if len(disks) >= self._majority > disks.count(max(disks)) and max(disks) > state.nodes[node].disk:
+            after = _with_disks(state, {node: max(disks)}).spending(faults=1)
+            yield Outcome(after, faults=("it copies from a session that then fails",))
+
+    # ---- soft writes
+
+    def soft_write(self, state: State, client: int, node: int) -> Iterator[Outcome]:  # noqa: ARG002 - any client will do
+        """Write a new stamp to the outbox."""
+        outbox, disk = deref(state.outbox), state.nodes[node].disk
+        write = SoftWrite(node, merging.shown(outbox, disk), stamp := self._new_stamp(state))
+        after = state._replace(outbox=merging.with_write(outbox, disk, stamp)).spending(writes=1)
+        yield Outcome(after, (Answer(Reply.SOFT_WRITTEN, None, write),))
+
+    def merge(self, state: State, client: int, node: int) -> Iterator[Outcome]:
+        """Seal the outbox, lock the file with the real operations, and commit the merged version on their quorum."""
+        if not state.outbox:
+            return
+        for locked in self.lock(state._replace(outbox=merging.sealed(state.outbox)), client, shared=False):
+            if locked.error or (holder := locked.state.holders[client]) is None:
+                yield locked
+                continue
+            version = state.nodes[holder.file.focus].disk
+            chains = locked.state.chains_of(holder.file)
+            masters = [
+                n for n in chains if n < self.world.masters and not chains[n].error and chains[n].tid == version.tid
+            ]
+            [released] = self.unlock(locked.state, client)
+            for outcome in self._commit_merge(released.state, node, version, masters):
+                answers = (*locked.answers, *released.answers, *outcome.answers)
+                yield Outcome(outcome.state, answers, "", (*locked.faults, *outcome.faults), released.error)
+
+    def _commit_merge(self, state: State, node: int, version: Version, masters: list[int]) -> Iterator[Outcome]:
+        outbox = deref(state.outbox)
+        new = merging.merged(outbox, version)._replace(tid=_new_tid(state))
+        merge = Merge(node, FileState(version.stamp, version.copies))
+        for outcome in self._commit(state, 0, dict.fromkeys(masters, new)):
+            if outcome.answers[0].reply is Reply.UNKNOWN:
+                yield outcome._replace(answers=(Answer(Reply.MERGE_UNKNOWN, None, merge),))
+            else:
+                after = outcome.state._replace(outbox=merging.without_merged(outbox, new, state.nodes[node].disk))
+                result = merge._replace(after=FileState(new.stamp, new.copies), told=new.copies)
+                yield Outcome(after, (Answer(Reply.MERGED, None, result),), faults=outcome.faults)
 
 
 def _new_tid(state: State) -> int:

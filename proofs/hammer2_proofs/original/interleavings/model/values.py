@@ -32,6 +32,8 @@ class World(NamedTuple):
     pfs_nmasters: int | None = None
     """A wrong number of masters in the PFS."""
     semantics: str = "repaired-2"
+    merges: bool = False
+    """Whether the last node, a slave, is a soft master that takes writes and merges them. The writes need a limit."""
 
     @property
     def masters(self) -> int:
@@ -54,6 +56,8 @@ class World(NamedTuple):
             parts.append("half-done copies")
         if self.all_routes:
             parts.append("all routes")
+        if self.merges:
+            parts.append("soft writes on the slave")
         if self.pfs_nmasters is not None:
             parts.append(f"pfs_nmasters {self.pfs_nmasters}")
         return ", ".join(parts)
@@ -70,6 +74,18 @@ class Version(NamedTuple):
 
     tid: int
     stamp: int
+    mark: int = NO_STAMP
+    """The id of the last batch that was merged."""
+    copies: tuple[int, ...] = ()
+    """The stamps of the conflict copies."""
+
+
+class Batch(NamedTuple):
+    """The last of the soft writes between two merges, and the stamp that the first of them has replaced."""
+
+    base: int
+    stamp: int
+    is_sealed: bool = False
 
 
 class ChainValue(NamedTuple):
@@ -146,18 +162,20 @@ class State(NamedTuple):
     copy: Copy | None
     writes_left: int | None
     faults_left: int | None
+    outbox: tuple[Batch, ...] | None = None
+    """None in a world without merges."""
 
     @classmethod
     def at_start(cls, world: World) -> "State":
         """Return a cluster whose nodes are all up and equal."""
         nodes = (NodeValue(True, Version(FIRST, FIRST)),) * len(world.nodes)
-        return cls(nodes, (None,) * world.clients, None, world.writes, world.faults)
+        return cls(nodes, (None,) * world.clients, None, world.writes, world.faults, () if world.merges else None)
 
     def spending(self, *, writes: int = 0, faults: int = 0) -> "State":
         """Count writes and faults against the limits."""
         writes_left = None if self.writes_left is None else self.writes_left - writes
         faults_left = None if self.faults_left is None else self.faults_left - faults
-        return State(self.nodes, self.holders, self.copy, writes_left, faults_left)
+        return State(self.nodes, self.holders, self.copy, writes_left, faults_left, self.outbox)
 
     def chains_of(self, cluster: ClusterValue) -> dict[int, ChainValue]:
         """Return the members of a cluster, by node."""

@@ -1,0 +1,212 @@
+"""The soft members of a reference cluster: a lock on one node's file, which needs no quorum, and the merge."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import Final, Self, TypeVar
+
+from icontract import ViolationError
+
+from hammer2_cluster.core.errors import NotFoundError
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.reference.arguments import check_data
+from hammer2_cluster.reference.contents import FILE_NAME
+from hammer2_cluster.reference.status import Decision, decision_of
+from hammer2_cluster.reference.stepping import Request, SteppedEngine
+from hammer2_cluster.reference.transaction import LockState, Transaction
+from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, UnknownOutcomeError
+from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.outbox.marks import Conflict
+from hammer2_cluster.store.replication.outbox.member import Merge, Mount, Purpose, flushed_volume, mount_directly
+from hammer2_cluster.store.replication.outbox.writing import NewFile
+from hammer2_cluster.store.replication.session.sessions import Unwritten
+from hammer2_cluster.store.replication.soft import EngineMember
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import ClusterFlag
+
+Result = TypeVar("Result")
+
+
+class SteppedMember(EngineMember):
+    """A soft member of a stepped engine. ``begin`` locks the quorum's directory for a merge."""
+
+    def __init__(self, engine: SteppedEngine, node: int, begin: Callable[[], Transaction]) -> None:
+        super().__init__(engine, node)
+        self._stepped: Final = engine
+        self._begin: Final = begin
+
+    def _look(self, work: Callable[[Volume], Result]) -> Result:
+        try:
+            return work(at_once(flushed_volume(self._stepped.disks[self.node], self.node)))
+        finally:
+            self._stepped.step()  # the node may have crashed
+
+    @contextmanager
+    def _alone(self) -> Iterator[Mount]:
+        try:
+            with super()._alone() as mount:
+                self._stepped.step()
+                yield mount
+        finally:
+            self._stepped.step()
+
+    def _require_quorum(self) -> None:
+        if not self._stepped.has_quorum():
+            raise NoQuorumError("too few masters are connected")
+
+    def _commit(self, merge: Merge) -> None:
+        with self._disk_errors():
+            volume = self._look(lambda volume: volume)
+        transaction = self._begin()
+        transaction.perform(partial(merge, volume, transaction.filesystem))
+        transaction.release()
+
+    def _follow(self) -> bool:
+        self._stepped.resyncs[self.node].request = Request.WHOLE
+        self._stepped.step()
+        return self._has_space()
+
+    def _new_id(self) -> bytes:
+        return self._stepped.chains.uuids(self.node, 0)
+
+    def merge(self, purpose: Purpose = Purpose.REQUESTED) -> list[Conflict]:
+        """See ``Member.merge``. Dropping the merged writes remounts the node, so it follows once more."""
+        conflicts = super().merge(purpose)
+        self._follow()
+        return conflicts
+
+    def vote(self, access: ClusterFlag) -> Decision:
+        """Return the result of ``resolve`` on the member's root. Raises StoreError unless it grants this access."""
+        with self._disk_errors():
+            files = self._look(lambda volume: mount_directly(volume, SoftView(volume), access))
+        return decision_of(files.root, REPAIRED_2)
+
+
+def _data_in(view: SoftView) -> bytes:
+    content = bytearray()
+    try:
+        view.copy(FILE_NAME, content.extend)
+    except NotFoundError:
+        raise NotFoundError("the file was deleted or renamed") from None
+    return bytes(content)
+
+
+class SoftLock:
+    """The result of ``ReferenceCluster.lock`` with ``soft``. As a context manager it works like a ``Lock``.
+
+    An exclusive one keeps its node out of the replication, so that a write replaces the content that the lock shows.
+    """
+
+    def __init__(self, engine: SteppedEngine, member: SteppedMember, client: int, *, shared: bool) -> None:
+        self._engine: Final = engine
+        self._member: Final = member
+        self._decision: Final = member.vote(ClusterFlag.RDSOFT if shared else ClusterFlag.WRSOFT)
+        self._data = member.read(_data_in)
+        self._is_modified = False
+        self._hold: Final = ExitStack()
+        self.client: Final = client
+        """The client that has asked for the lock."""
+        self.shared: Final = shared
+        """Whether the lock is shared, and so allows only reading."""
+        self.node: Final = member.node
+        """The soft member."""
+        self.state = LockState.HELD
+        """Whether the lock is held, released or failed."""
+        self.error: Exception | None = None
+        """The error that has ended the lock, if any."""
+        if not shared:
+            self._hold.enter_context(engine.lending(self.node))
+            engine.step()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        if error_type is not None:
+            self.rollback()
+        elif self.state is LockState.HELD:
+            self.unlock()
+        elif self.error is not None:
+            raise self.error
+
+    def __repr__(self) -> str:
+        return f"client {self.client}: {'shared' if self.shared else 'exclusive'} lock, {self.state} (soft {self.node})"
+
+    @property
+    def decision(self) -> Decision:
+        """The result of ``resolve`` on the member alone: no quorum, itself as the focus, and soft access."""
+        return self._decision if self.state is LockState.HELD else Decision(quorum=(), focus=None, flags=())
+
+    @property
+    def focus(self) -> int | None:
+        """The node that is read. None without the lock."""
+        return self.decision.focus
+
+    @property
+    def flags(self) -> tuple[str, ...]:
+        """The names of the flags that the same vote sets."""
+        return self.decision.flags
+
+    @property
+    def data(self) -> bytes:
+        """The member's last pending write, or else its copy of the file. Raises ViolationError without the lock."""
+        self._require_lock("reading")
+        return self._data
+
+    def modify(self, data: bytes) -> None:
+        """Replace the content. It becomes durable at ``unlock``, on this node alone.
+
+        Args:
+            data: at most 512 bytes.
+
+        Raises:
+            ViolationError: the file is not locked, or its lock is shared.
+        """
+        check_data(data)
+        self._require_lock("modify")
+        if self.shared:
+            raise ViolationError("modify requires an exclusive lock")
+        self._data = bytes(data)
+        self._is_modified = True
+
+    def unlock(self) -> None:
+        """Release the lock, and store its change.
+
+        Raises:
+            ViolationError: the lock is not held.
+            StoreError: the node has failed before the write became durable.
+            UnknownOutcomeError: it has failed meanwhile. The write takes effect as a whole or not at all.
+        """
+        self._require_lock("unlock")
+        try:
+            if self._is_modified:
+                self._member.write(FILE_NAME, NewFile([self._data], len(self._data)))
+        except ClusterError as error:
+            self._end(UnknownOutcomeError(*error.args) if isinstance(error, Unwritten) else error)
+        self.rollback()
+        if self.error is not None:
+            raise self.error
+
+    def rollback(self) -> None:
+        """Release the lock, and discard its change. This does nothing to a lock that has ended."""
+        self._end(None)
+
+    def _end(self, error: Exception | None) -> None:
+        if self.state is LockState.HELD:
+            self.state = LockState.RELEASED if error is None else LockState.FAILED
+            self.error = error
+            self._hold.close()
+            self._engine.step()
+
+    def _require_lock(self, operation: str) -> None:
+        if self.state is not LockState.HELD:
+            violation = ViolationError(f"{operation} requires a locked cluster")
+            if self.error is not None:
+                violation.add_note(f"The lock has failed: {self.error}")
+            raise violation
+
+
+def end_lock(lock: SoftLock, error: Exception) -> None:
+    """Make a lock fail, because its node or its client has."""
+    lock._end(error)  # noqa: SLF001 - only the cluster may do this, so it is no public method

@@ -1,0 +1,122 @@
+"""The soft members of a connection. A local image is used without a word to any other node."""
+
+import logging
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Final, TypeVar
+
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.store.api.client.long_work import Worked, catch_up
+from hammer2_cluster.store.api.client.nodes import Mode
+from hammer2_cluster.store.api.client.operation import Operation, SharedConnection, Turn
+from hammer2_cluster.store.api.client.space import with_all_space
+from hammer2_cluster.store.api.errors import DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
+from hammer2_cluster.store.device.device import Device
+from hammer2_cluster.store.files.directory import about, with_name
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.outbox.batches import MemberError
+from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
+from hammer2_cluster.store.replication.outbox.writing import NewFile
+from hammer2_cluster.store.replication.session.sessions import Unwritten
+from hammer2_cluster.store.tree.making import open_volume
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+
+Result = TypeVar("Result")
+CONFLICT_LOG: Final = logging.getLogger("hammer2_cluster.soft")
+"""Each record has the attribute ``conflict``: the node, and the conflict."""
+
+
+class SoftOperation(Operation):
+    """A call that uses one soft member alone."""
+
+    def __init__(self, shared: SharedConnection, node: int) -> None:
+        super().__init__(shared, Mode.PATIENT)
+        self._node: Final = node
+
+    def enter(self) -> None:
+        """Wait for this thread's turn, and try the node again if it has failed."""
+        self._shared.lock.acquire(self.ticket)
+        self.connection.begin_alone(self._node)
+
+
+class ConnectedMember(Member):
+    """A soft member, for one turn of a connection."""
+
+    def __init__(self, turn: Turn, node: int, worked: Worked = lambda _: None) -> None:
+        super().__init__(node)
+        self._turn: Final = turn
+        self._worked: Final = worked
+        self._connection: Final = turn.connection
+
+    def _device(self) -> Device:
+        device, cause = self._connection.nodes.device_alone(self.node)
+        if device is None:
+            raise MemberError(with_name(f"node {self.node}", cause))
+        return device
+
+    def _look(self, work: Callable[[Volume], Result]) -> Result:
+        return work(at_once(flushed_volume(self._device(), self.node)))
+
+    @contextmanager
+    def _alone(self) -> Iterator[Mount]:
+        nodes = self._connection.nodes
+        self._connection.diagnosis.take_notes()
+        nodes.unmount()
+        device = self._device()
+        mode = nodes.mode
+        nodes.set_mode(Mode.REWRITING if mode is Mode.HEALING else Mode.PATIENT)
+        try:
+            yield partial(_mount, device, self.node)
+        finally:
+            nodes.set_mode(mode)
+
+    def _require_quorum(self) -> None:
+        self._connection.view()
+
+    def _commit(self, merge: Merge) -> None:
+        async def change(filesystem: Filesystem) -> None:
+            with self._disk_errors():  # opened for each attempt, because a compaction between two moves the blocks
+                volume = await flushed_volume(self._device(), self.node)
+            await merge(volume, filesystem)
+
+        with_all_space(self._connection, lambda: self._connection.write(change))
+
+    def _follow(self) -> bool:
+        catch_up(self._turn, self._worked)
+        return self._connection.engine.failures.causes.get(self.node) is not Cause.FULL
+
+    def write(self, name: bytes, file: NewFile | None) -> int:
+        """See ``Member.write``. Raises UnknownOutcomeError."""
+        try:
+            return super().write(name, file)
+        except Unwritten as error:
+            raise UnknownOutcomeError(*error.args) from None
+
+    def merge_unasked(self, purpose: Purpose = Purpose.AUTOMATIC) -> None:
+        """Merge as part of a repair, and log the conflicts. Raises as ``merge`` does."""
+        for conflict in self.merge(purpose):
+            CONFLICT_LOG.warning(
+                "node %d: conflict: %s", self.node, conflict, extra={"conflict": (self.node, conflict)}
+            )
+
+
+def merge_all(turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None) -> dict[int, str]:
+    """Merge the writes of soft members as part of a repair, and return the cause of each failure.
+
+    Raises NoQuorumError, TimedOutError.
+    """
+    causes = {}
+    for node in sorted(nodes):
+        try:
+            ConnectedMember(turn, node, worked).merge_unasked()
+        except (StoreError, DamagedError, NoSpaceError, UnknownOutcomeError) as error:
+            causes[node] = about(f"node {node}", error)
+            turn.connection.nodes.unmount()
+    return causes
+
+
+async def _mount(device: Device, node: int) -> Volume:
+    return await open_volume(device, node, confirmed_tid=confirmed_tid([await generations(device)]))

@@ -1,0 +1,146 @@
+"""A soft master or soft slave of an open store."""
+
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import Final, NamedTuple, TypeVar
+
+from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.store.api.client.operation import Operation, SharedConnection
+from hammer2_cluster.store.api.client.soft_access import ConnectedMember, SoftOperation
+from hammer2_cluster.store.api.content import Content, files_of
+from hammer2_cluster.store.api.reader import Name, Reader, decoded, encoded, sought
+from hammer2_cluster.store.files.directory import check_name
+from hammer2_cluster.store.replication.outbox import marks
+from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.outbox.writing import NewFile
+
+Result = TypeVar("Result")
+
+
+class Conflict(NamedTuple):
+    """A soft write that a merge did not apply, because the quorum had changed the file too."""
+
+    name: str
+    """The file that keeps the quorum's content, or stays removed."""
+    copy: str | None
+    """The new file with the soft content. None if the soft write was a removal."""
+
+    def __str__(self) -> str:
+        return str(marks.Conflict(encoded(self.name), None if self.copy is None else encoded(self.copy)))
+
+
+class SoftMember(Reader):
+    """One node of an open cluster, from ``Cluster.soft``. Only ``merge`` needs a quorum. Threads may share it.
+
+    It shows the last version that the node has received, which may be stale, with the node's own writes on top.
+    Every method raises StoreError if the node cannot be used, and TimedOutError after its timeout.
+
+    Examples:
+        >>> import hammer2_cluster
+        >>> with hammer2_cluster.create(soft_masters=1, size=1 << 20) as cluster:
+        ...     soft = cluster.soft(3)
+        ...     soft.put("draft", b"written offline")
+        ...     soft.pending(), cluster.names(), soft.merge(), cluster.names()
+        (['draft'], [], [], ['draft'])
+    """
+
+    def __init__(
+        self,
+        shared: SharedConnection,
+        node: int,
+        deadline: Callable[[float | None], Deadline],
+        with_quorum: Callable[[float | None, Callable[[Operation], list[Conflict]]], list[Conflict]],
+        timeout: float | None,
+    ) -> None:
+        """Use a cluster's connection, its default timeout, and its way to run a change. Raises StoreError."""
+        self.node: Final = node
+        """The node's number."""
+        self._shared: Final = shared
+        self._deadline: Final = deadline
+        self._with_quorum: Final = with_quorum
+        self._read(timeout, lambda _: None)
+
+    def close(self) -> None:
+        """Do nothing. The images stay open until the cluster is closed."""
+
+    def _read(self, timeout: float | None, look: Callable[[SoftView], Result]) -> Result:
+        def read() -> Result:
+            return SoftOperation(self._shared, self.node).read(lambda turn: ConnectedMember(turn, self.node).read(look))
+
+        return self._deadline(timeout).run(read)
+
+    def _write(self, name: bytes, file: NewFile | None) -> None:
+        SoftOperation(self._shared, self.node).write(lambda turn: ConnectedMember(turn, self.node).write(name, file))
+
+    def put(
+        self, name: Name, data: Content, *, timeout: float | None = None, progress: Callable[[int], None] | None = None
+    ) -> None:
+        """Store a file atomically and durably, on this node alone. It replaces the file that the node shows now.
+
+        Args:
+            name: as for ``Cluster.put``.
+            data: as for ``Cluster.put``.
+            timeout: the limit in seconds, or None for the default.
+            progress: called with the length of each piece written.
+
+        Raises:
+            StoreError: the node is a soft slave, or the cluster is read-only.
+            NoSpaceError: the node cannot hold its pending writes twice, which it must until it has followed the merge.
+            UnknownOutcomeError: the disk failed while the write became durable.
+        """
+        check_name(stored_name := encoded(name))
+
+        def put() -> None:
+            with ExitStack() as stack:
+                (file,) = files_of({stored_name: data}, progress, stack)
+                self._write(stored_name, NewFile(file.pieces(), file.size, file.hole_bytes))
+
+        self._deadline(timeout).run(put)
+
+    def remove(self, name: Name, *, timeout: float | None = None) -> None:
+        """Remove a file, on this node alone.
+
+        Args:
+            name: the file's name.
+            timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            NotFoundError: the node shows no such file.
+            StoreError: the node is a soft slave, or the cluster is read-only.
+            UnknownOutcomeError: the disk failed while the removal became durable.
+        """
+        stored_name = sought(name)
+        self._deadline(timeout).run(lambda: self._write(stored_name, None))
+
+    def pending(self, *, timeout: float | None = None) -> list[str]:
+        """Return the sorted names whose writes or removals the node does not know to be merged.
+
+        Args:
+            timeout: the limit in seconds, or None for the default.
+        """
+        return [*map(decoded, self._read(timeout, SoftView.pending_names))]
+
+    def merge(self, *, timeout: float | None = None) -> list[Conflict]:
+        """Commit all pending writes as one version, and let the node catch up. It can be repeated after any error.
+
+        A write takes effect if the quorum still has the content that it replaced. Otherwise the quorum's file stays,
+        and the written content is stored as ``NAME.conflict-ID``.
+
+        Args:
+            timeout: the limit in seconds, or None for the default.
+
+        Returns:
+            The conflicts, after those of the automatic merges since the last call.
+
+        Raises:
+            NoQuorumError: too few masters are usable. The errors of ``Cluster`` apply too.
+            NoSpaceError: too few masters have space. Remove files there, or pending ones here.
+            DamagedError: a pending file is damaged. Overwrite or remove it here.
+        """
+
+        def merge(turn: Operation) -> list[Conflict]:
+            turn.connection.nodes.try_again(self.node)
+            conflicts = ConnectedMember(turn, self.node).merge()
+            return [Conflict(decoded(name), None if copy is None else decoded(copy)) for name, copy in conflicts]
+
+        return self._with_quorum(timeout, merge)

@@ -1,0 +1,69 @@
+"""The mark of a soft member: a hidden inode in the live tree, which is committed and resynchronized like a file.
+
+Releases up to 0.5.0 take it for the tombstone of a snapshot, and leave it alone.
+"""
+
+from typing import NamedTuple
+
+from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.store.files.catalog import MARKS
+from hammer2_cluster.store.files.directory import shown
+from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.files.replicas import Copies, Replicas
+from hammer2_cluster.store.tree.chains import UUID_BYTES
+from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
+from hammer2_spec.vocabulary import EMBEDDED_BYTES, OpFlag
+
+
+class Conflict(NamedTuple):
+    """A soft write that a merge did not apply, because the quorum had changed the file too."""
+
+    name: bytes
+    """The file that keeps the quorum's content."""
+    copy: bytes | None
+    """The new file with the soft content. None if the soft write was a removal."""
+
+    def __str__(self) -> str:
+        if self.copy is None:
+            return f"{shown(self.name)} was not removed, because the masters have a newer version"
+        return f"{shown(self.name)} was changed on both sides; the soft master's version is {shown(self.copy)}"
+
+
+class Mark(NamedTuple):
+    """The quorum's record of a soft member."""
+
+    pfs_type: int
+    """It outlives the member's disk, so that a new disk gets the same type."""
+    batch_id: bytes = bytes(UUID_BYTES)
+    """The last batch that was merged."""
+    conflicts: tuple[Conflict, ...] = ()
+    """Those of that merge, after any earlier ones that no caller had been given."""
+
+
+async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | None:
+    """Return a node's mark in a live tree, or None. Merging again loses nothing, so a lost mark counts as none."""
+    key = MARKS[node]
+    file = (await replicas.children(live, key, key)).found.get(key)
+    if file is None:
+        return None
+    try:
+        inode = InodeData.read(await replicas.inode(file))
+        names = b"".join([piece async for piece in replicas.pieces(file)]).split(b"\0")[:-1]
+    except DamagedError:
+        return None
+    conflicts = tuple(Conflict(name, copy or None) for name, copy in zip(names[::2], names[1::2], strict=True))
+    return Mark(inode.pfs_type, inode.pfs_fsid, conflicts)
+
+
+async def write_mark(filesystem: Filesystem, node: int, mark: Mark) -> None:
+    """Store a node's mark. Raises NoSpaceError, UnavailableError."""
+    content = b"".join(b"%s\0%s\0" % (name, copy or b"") for name, copy in mark.conflicts)
+    inode = InodeData(
+        type=REGULAR_FILE,
+        op_flags=OpFlag.DIRECTDATA if len(content) <= EMBEDDED_BYTES else 0,
+        size=len(content),
+        pfs_type=mark.pfs_type,
+        pfs_fsid=mark.batch_id,
+        name=b"soft member %d" % node,
+    )
+    await filesystem.replace_entry(MARKS[node], inode, content)
