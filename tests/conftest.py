@@ -23,7 +23,7 @@ from hammer2_cluster.store import service
 from hammer2_cluster.store.api.client import connection
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.device import delays
-from hammer2_cluster.store.replication import soft
+from hammer2_cluster.store.replication import engine, soft
 from hammer2_cluster.store.runners import threaded
 from hammer2_oracle.selfcheck.claims import evidence, ledger
 from tests.support.clock_kit import CLOCK
@@ -132,7 +132,7 @@ def run_seed(request: pytest.FixtureRequest) -> str:
 def store_ignores_the_load() -> Generator[None]:
     """Measure the store's leases, grace periods and timeouts on a clock that the machine's load does not advance."""
     with pytest.MonkeyPatch.context() as patch:
-        for module in (host, service, soft, threaded):
+        for module in (host, service, soft, engine, threaded):
             patch.setattr(module, "time", CLOCK.as_time_module())
         patch.setattr(delays, "time", CLOCK)  # an injected delay must outlast a timeout on the same clock
         yield

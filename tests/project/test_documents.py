@@ -56,6 +56,7 @@ def test_all_links_resolve(document: Path) -> None:
     [
         "README.md",
         "docs/how-to/use-a-cluster-from-python.md",
+        "docs/how-to/work-offline.md",
         "docs/reference/reference-cluster.md",
         "docs/tutorial/first-steps.md",
     ],

@@ -34,3 +34,5 @@ RESYNC_KEEPS_A_NEWER_ELEMENT = Bug(
     "(self.what, self.tid) == (element_of(entry), entry.mirror_tid)",
     "self.what == element_of(entry) and entry.mirror_tid <= self.tid < UNDER_WAY",
 )
+UNSEEN_CONTENT_IS_OVERWRITTEN = Bug("hammer2_spec.store.merging:verdict", "write.base == present", "True")
+MARK_IS_IGNORED = Bug("hammer2_spec.store.merging:covered", "ids.index(mark) + 1 if mark in ids else 0", "0")

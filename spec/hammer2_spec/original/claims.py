@@ -421,14 +421,18 @@ class Gap(NamedTuple):
 
 
 GAPS: dict[str, Gap] = {
-    "C03": Gap("left undefined by the original", "the cache-coherency state in chains; nothing here has or checks it"),
+    "C03": Gap(
+        "implemented differently",
+        "the cache-coherency state in chains; a client's caches are coherent by the stamps of whole nodes, which "
+        "each lock compares (`verify locking`)",
+    ),
     "C05": Gap("left undefined by the original", "the management modes; here the caller passes a retry policy"),
     "C07": Gap(
         "implemented differently",
-        "the chain operations for a network node run in the client, which sends it whole commits and reads its blocks",
+        "the chain operations for a network node run in the client, which sends it whole commits and reads its blocks; "
+        "messages at the level of chains took more round trips",
     ),
-    "C31": Gap("only modelled", "CACHE members; the specification never trusts one, and a store cannot run one"),
-    "C37": Gap("left undefined by the original", "merging a soft master's own writes; they stay on that node"),
+    "C31": Gap("only modelled", "CACHE members; resolve ignores them, so a store refuses to make one"),
     "C85": Gap("left undefined by the original", "cluster types and operating states; only the quorum decides here"),
 }
 """All other claims, and the remaining parts of these, are implemented."""

@@ -139,8 +139,8 @@ class SoftMember(Reader):
         """
 
         def merge(turn: Operation) -> list[Conflict]:
-            turn.connection.nodes.try_again(self.node)
-            conflicts = ConnectedMember(turn, self.node).merge()
+            with turn.connection.nodes.relying_on(self.node):
+                conflicts = ConnectedMember(turn, self.node).merge()
             return [Conflict(decoded(name), None if copy is None else decoded(copy)) for name, copy in conflicts]
 
         return self._with_quorum(timeout, merge)

@@ -261,16 +261,6 @@ class Engine(Generic[Scheduler]):
                 queue.writes_through = False
             self.failures.take_back(n)
 
-    def wait_for_worker(self, n: int) -> None:
-        """Wait until a node is in sync, or its resync has stopped making progress. This needs threads."""
-        worker = self.watchers[n]
-        pulse, idle_ticks = None, 0
-        while not (self.is_in_sync(n) or n in self.failures.away or (worker.has_given_up and worker.is_idle)):
-            pulse, idle_ticks = self._pulse(n), idle_ticks + 1 if pulse == self._pulse(n) else 0
-            if idle_ticks > self.grace:
-                return
-            time.sleep(TICK_SECONDS)
-
     def has_quorum(self) -> bool:
         """Return whether a majority of the masters is connected and holds a version."""
         masters = self.control.state.nodes[: self.control.setup.masters]

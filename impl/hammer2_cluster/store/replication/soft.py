@@ -1,6 +1,7 @@
 """The soft members of a running engine. The engine lends a member's disk for each write, and resynchronizes it anew."""
 
 import threading
+import time
 from abc import ABC
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -16,7 +17,7 @@ from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, flushed_volume
 from hammer2_cluster.store.replication.outbox.writing import NewFile
-from hammer2_cluster.store.runners.threaded import Threads
+from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.tree.volume import Volume
 
 Result = TypeVar("Result")
@@ -89,7 +90,15 @@ class _ThreadedMember(EngineMember):
             engine.write(0, partial(merge, volume, engine.clients[0].filesystem))
 
     def _follow(self) -> bool:
-        self._engine.wait_for_worker(self.node)
+        """Wait for the node's worker, for as long as that copies blocks."""
+        engine = self._engine
+        worker = engine.watchers[self.node]
+        copied = worker.progress.copied
+        idle_ticks = 0
+        while idle_ticks <= engine.grace and not (engine.is_in_sync(self.node) or self.node in engine.failures.away):
+            time.sleep(TICK_SECONDS)
+            idle_ticks = idle_ticks + 1 if worker.progress.copied == copied else 0
+            copied = worker.progress.copied
         return self._has_space()
 
 

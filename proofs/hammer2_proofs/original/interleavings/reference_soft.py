@@ -39,14 +39,17 @@ def merge(cluster: reference.ReferenceCluster, client: int, node: int, sound_mas
     if cluster.locks or any(other.state is NodeState.RESYNCING for other in cluster.nodes):
         sound_masters = frozenset()  # a merge does not wait
     answers = []
+    planned_failures = cluster.planned_failures  # they are meant for the merge
+    cluster.cancel_planned_failures()
     try:
         with cluster.lock_directory(client) as directory:
             before = _state_of(directory.entries())
             answers += [Answer(Reply.GRANTED, client, before.content, is_final=True), Answer(Reply.RELEASED, client)]
     except (NoQuorumError, UnknownOutcomeError, WouldBlockError):
         return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
-    if cluster.nodes[node].state is NodeState.FAILED:
-        return answers
+    finally:
+        for failing, phase in planned_failures.items():
+            cluster.fail(failing, during=phase)
     try:
         conflicts = cluster.merge(node, client)
     except UnknownOutcomeError:

@@ -39,6 +39,7 @@ _SHAPES_OF_DISKS: Final = {
     "unequal": ((3, 1), (3, 1), (3, 0), (4, 1)),
     "one small": ((3, 0),),
     "aged": ((3, 0), (1, 0)),
+    "laptop": ((3, 1), (3, 1), (3, 2), (2, 1), (1, 1)),
 }
 _FOREVER: Final = 1e9
 _BLOCK: Final = 1 << 16
@@ -53,6 +54,8 @@ _SIZES: Final = (700, 8, 0, 512, 513, 3000, _BLOCK, _BLOCK + 1, 70_000, 2 * _BLO
 _LARGE_SIZES: Final = (70_000, 140_000, 140_000, 200_000)
 _INDIRECT_SIZE: Final = 8 * _BLOCK + 8
 """The inode of a file of this size has no room for all its blocks."""
+_SOFT_FILES: Final = (0, 0, 0, 1)
+_SOFT_SIZES: Final = (8, 8, 700, 70_000, 0)
 _ROTTING_NODES: Final = (1, 2, 4, 0b11110, 0b11101, 0b11011, 0b11111)
 _WAITS: Final = (0, 0.0005, 0.002, 0.01, 0.05, 0.3, 30)
 _TIMEOUTS: Final = (None, None, 0.003, 0.02, 0.1, 1)
@@ -181,6 +184,10 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
         "timeout": _REPAIR_TIMEOUTS,
     },
     "delete_image": {"node": _NODES, "client": _CLIENTS, "writes": _EITHER},
+    "soft_write": {"client": _CLIENTS, "which": _SOFT_FILES, "size": _SOFT_SIZES},
+    "soft_read": {"client": _CLIENTS, "which": _SOFT_FILES},
+    "rival_put": {"client": _CLIENTS, "which": _SOFT_FILES, "size": _SOFT_SIZES},
+    "merge": {"client": _CLIENTS, "wait": _REPAIR_WAITS, "timeout": _REPAIR_TIMEOUTS},
     "recover": {},
     "heal": {},
 }
@@ -207,7 +214,9 @@ _KEPT: Final = (False, *[True] * 31)
 def choose_setup(choose: Choose) -> Setup:
     """Return the store of a program."""
     layout = choose(("local", "local", "network", "network", "network", "mixed"))
-    disks = choose(("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow", "one small", "aged"))
+    disks = choose(
+        ("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow", "one small", "aged", "laptop", "laptop")
+    )
     masters, slaves = choose(_SHAPES_OF_DISKS.get(disks, SHAPES))
     return Setup(masters, slaves, choose(range(256)) * 256 + choose(range(256)), layout, disks)
 
@@ -686,6 +695,35 @@ def waiting_for_a_quorum(scene: Scene) -> None:
 
 
 Scenario = Callable[[Scene], None]
+
+
+def soft_writes(scene: Scene) -> None:
+    """A soft master is written, often without a quorum, while faults strike its writes and its merges."""
+    soft_node = scene.nodes[-1]
+
+    def perhaps_a_fault() -> None:
+        node = scene.pick((soft_node, soft_node, scene.node))
+        if scene.pick(_EITHER):
+            scene.add("cut_power", "cut_power", "glitch", "aim", "interrupt", *scene.faults, node=node)
+
+    scene.add("soft_write", "rival_put")
+    for _ in range(3):
+        if is_offline := scene.pick((False, False, True)):
+            for master in range((scene.setup.masters + 1) // 2):
+                scene.add("fail", node=master, how="gone", after=0)
+        for _ in range(2):
+            perhaps_a_fault()
+            scene.add("soft_write")
+            scene.add("soft_read", "soft_read", "rival_put", client=scene.pick((scene.client, scene.other_client)))
+        if is_offline:
+            scene.end_faults()
+        perhaps_a_fault()
+        scene.add("merge", "merge", "merge", "resync", "replace", "idle", node=soft_node)
+        scene.add("soft_read", "rival_put")
+    scene.end_faults()
+    scene.add("soft_write")  # the later scenarios meet a pending write
+
+
 ANYWHERE: Final = (
     fault_free_use,
     random_faults,
@@ -720,6 +758,7 @@ _OPENINGS: Final = {
     "slow": timeout_on_slow_disks,
     "one small": rotating_absences,
     "aged": large_files,
+    "laptop": soft_writes,
 }
 """The scenarios that need such disks."""
 

@@ -18,6 +18,7 @@ from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.faults import fault
 from hammer2_proofs.store.stateful.rules.inspection import Inspection
 from hammer2_proofs.store.stateful.rules.outages import Outages
+from hammer2_proofs.store.stateful.rules.soft import SoftCalls
 from hammer2_proofs.store.stateful.rules.traffic import Traffic
 from hammer2_proofs.store.stateful.simulator.contents import SIZE, markers_of
 from hammer2_proofs.store.stateful.simulator.events import Rare
@@ -25,7 +26,7 @@ from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.world import Call
 
 
-class System(Inspection, Traffic, Outages):
+class System(Inspection, Traffic, Outages, SoftCalls):
     """All rules. This class adds those that repair the store."""
 
     def resync(self, client: int = 0, wait: float = math.inf, timeout: float | None = None) -> None:
@@ -177,6 +178,8 @@ class System(Inspection, Traffic, Outages):
         self.recover()
         self.restart()
         self._repair_as_an_operator()
+        self.merge()
+        self.soft_read(0, 0)
         self._status(0)
         self.read()
 

@@ -1,9 +1,12 @@
 """Soft masters and soft slaves in a service."""
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from functools import partial
 
 import pytest
 
+from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.directory import FilesystemError, NotFoundError, UnavailableError
 from hammer2_cluster.store.local import Store
@@ -40,23 +43,52 @@ def test_soft_members_follow_the_quorum_and_work_without_it_but_never_vote(devic
         assert service.soft[MASTER].names() == [b"hard", b"soft"]
 
 
-def test_quorum_neither_sees_nor_changes_the_writes_of_a_soft_master(devices):
+def test_a_soft_master_keeps_following_and_its_writes_wait_for_a_merge(devices):
     with closing(Service(devices)) as service:
         put(service, b"before")
         service.soft[MASTER].put(b"soft", b"x")
         service.soft[MASTER].remove(b"before")
-        service.failures.returned(MASTER)
-        assert put(service, b"after") == [MASTER]
+        assert put(service, b"after") == []
     store = Store.open(devices, Ids())
-    with suppress(UnavailableError):  # the buffered interface must not erase the mark either
+    with suppress(UnavailableError):  # the buffered interface must not erase the writes either
         store.run(store.mount().flush())
     with closing(Service(devices)) as service:
-        assert put(service, b"restarted") == [MASTER]
-        assert "writes of its own" in service.why(MASTER)
-        assert service.soft[MASTER].names() == [b"soft"]
+        assert put(service, b"restarted") == []
+        assert service.soft[MASTER].follows
+        assert service.soft[MASTER].names() == [b"after", b"restarted", b"soft"]
         assert service.soft[SLAVE].names() == [b"after", b"before", b"restarted"]
         with pytest.raises(NotFoundError):
             service.read(0, lambda: read_all(service.clients[0].filesystem, b"soft"))
+        assert (service.soft[MASTER].merge(), service.soft[MASTER].pending()) == ([], [])
+        assert service.read(0, lambda: read_all(service.clients[0].filesystem, b"soft")) == b"x"
+
+
+def test_a_soft_master_that_returns_keeps_its_writes(devices):
+    with closing(Service(devices)) as service:
+        service.soft[MASTER].put(b"soft", b"x")
+    with closing(Service(devices, faults=[[], [], [], [Fault(Kind.READ_ERROR)]])) as service:
+        put(service, b"hard")
+        service.devices[MASTER].faults.clear()
+        service.failures.returned(MASTER)
+        assert service.wait_for_nodes(20) == []
+        assert service.soft[MASTER].names() == [b"hard", b"soft"]
+
+
+@pytest.mark.slow
+def test_soft_writes_and_merges_run_beside_another_client_and_the_resync(devices):
+    names = [b"%d" % number for number in range(20)]
+    with closing(Service(devices, clients=2)) as service, ThreadPoolExecutor(1) as pool:
+        files = service.clients[1].filesystem
+        writes = [pool.submit(service.write, 1, partial(files.put, b"hard", [name], len(name))) for name in names * 3]
+        for name in names:
+            service.soft[MASTER].put(name, name)
+            assert service.soft[MASTER].get(name) == name
+            if name.endswith(b"9"):
+                assert service.soft[MASTER].merge() == []
+        for write in writes:
+            write.result()
+        assert service.wait_for_nodes(20) == []
+        assert service.soft[MASTER].names() == service.soft[SLAVE].names() == sorted([*names, b"hard"])
 
 
 def test_refused_soft_write_leaves_the_member_following(devices):

@@ -151,8 +151,9 @@ def test_a_damaged_node_file_costs_only_its_node(store):
 
 
 @pytest.mark.slow
-def test_how_to_matches_the_output_of_the_commands(tmp_path):
-    page = (ROOT / "docs" / "how-to" / "run-nodes-on-the-network.md").read_text().partition("## Use several")[0]
+@pytest.mark.parametrize("name", ["run-nodes-on-the-network.md", "work-offline.md"])
+def test_how_to_matches_the_output_of_the_commands(tmp_path, name):
+    page = (ROOT / "docs" / "how-to" / name).read_text().partition("## Use several")[0]
     lines = re.findall(r"^    (.*)$", page, re.MULTILINE)
     script = "\n".join(line.removeprefix("$ ") for line in lines if line.startswith("$ "))
     path = f"{COMMAND.parent}{os.pathsep}{os.environ['PATH']}"
@@ -171,7 +172,7 @@ def test_how_to_matches_the_output_of_the_commands(tmp_path):
             with suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
     shown = "".join(f"{line}\n" for line in lines if not line.startswith("$ "))
-    assert re.sub(r"\d{3,}", "N", printed) == re.sub(r"\d{3,}", "N", shown)
+    assert re.sub(r"conflict-\w+|\d{3,}", "N", printed) == re.sub(r"conflict-\w+|\d{3,}", "N", shown)
 
 
 @pytest.mark.slow

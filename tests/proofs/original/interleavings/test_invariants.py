@@ -5,7 +5,16 @@ import pytest
 from hammer2_cluster.reference import Decision, NodeState
 from hammer2_proofs.original.interleavings.expectations import Expectations
 from hammer2_proofs.original.interleavings.invariants import Situation, check, check_vote
-from hammer2_proofs.original.interleavings.subject import Answer, Lock, Member, Node, Observation, Reply, Vote
+from hammer2_proofs.original.interleavings.subject import (
+    Answer,
+    Lock,
+    Member,
+    Node,
+    Observation,
+    Reply,
+    SoftWrite,
+    Vote,
+)
 from hammer2_spec.vocabulary import PfsType
 
 MASTER = Node(PfsType.MASTER, NodeState.IN_SYNC)
@@ -34,7 +43,18 @@ def lock(client, *nodes, shared=False, **more):
 COMMIT, DOUBT = write(Reply.ACKNOWLEDGED), write(Reply.UNKNOWN)
 RESYNCING = (MASTER, MASTER, MASTER._replace(state=NodeState.RESYNCING))
 WAITING = (lock(0, is_waiting=True),)
+SOFT = OLD._replace(type=PfsType.SOFT_MASTER, soft_content="old")
+SOFT_WRITTEN = Answer(Reply.SOFT_WRITTEN, None, SoftWrite(1, "old", "soft"))
+
+
+def after_soft_write(*answers, **soft_master):
+    before = Situation(Observation((OLD, SOFT), ()), Expectations.at_start(["old"], 2))
+    return before.after([SOFT_WRITTEN, *answers], Observation((OLD, SOFT._replace(**soft_master)), ()))
+
+
 CASES = {
+    "a_soft_write_never_votes": [(after_soft_write(soft_content="soft"), after_soft_write(soft_content="soft", tid=2))],
+    "a_soft_write_stays_readable": [(after_soft_write(copies=("soft",)), after_soft_write(copies=("other",)))],
     "an_acknowledged_write_survives": [
         (after(*DOUBT, read("old")), after(*COMMIT, read("old"))),
         (after(*DOUBT, read("new")), after(*write(Reply.REFUSED), read("new"))),

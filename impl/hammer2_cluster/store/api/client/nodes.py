@@ -1,9 +1,9 @@
 """The nodes of one client: it opens, probes, locks and mounts them, and it alone decides to go on without one."""
 
 import math
-from collections.abc import Collection, Hashable, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from enum import Enum, auto
 from functools import partial
 from typing import Final
@@ -72,6 +72,7 @@ class NodeSet:
         self._settings: dict[int, Hashable] = {}
         """The settings with which each node was opened."""
         self._followed_at = -math.inf
+        self._relied_on: Final[list[int]] = []
 
     # ---- opening and closing
 
@@ -330,7 +331,19 @@ class NodeSet:
             return False
         return self._can_do_without(node)
 
+    @contextmanager
+    def relying_on(self, node: int) -> Iterator[None]:
+        """Try one node again if it is out, and give it its full time, although a majority could do without it."""
+        self.try_again(node)
+        self._relied_on.append(node)
+        try:
+            yield
+        finally:
+            self._relied_on.remove(node)
+
     def _can_do_without(self, node: int) -> bool:
+        if node in self._relied_on:
+            return False
         if self.engine is not None:
             return self.engine.can_do_without(node)
         # The versions are unknown before a mount. If the others prove too few, the connection tries again patiently.

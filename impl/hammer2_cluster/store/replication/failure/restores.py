@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from hammer2_cluster.store.files.directory import DivergedError
 from hammer2_cluster.store.tree.lineage import Receipt, contradicts
+from hammer2_cluster.store.tree.promises import SOFT_WRITE
 
 
 class History(NamedTuple):
@@ -37,7 +38,8 @@ def examine(nodes: Mapping[int, History]) -> Evidence:
     receipts = {number: node.receipt for number, node in nodes.items() if node.receipt is not None}
     for number, receipt in receipts.items():
         for other, node in nodes.items():
-            if node.tid >= receipt.tid and contradicts(node.lineage, receipt):
+            is_version = not node.tid & SOFT_WRITE  # releases up to 0.5.0 gave soft writes a tid above later versions
+            if is_version and node.tid >= receipt.tid and contradicts(node.lineage, receipt):
                 raise _refusal(number, f"are not in the history of node {other}")
     newest = max((node.tid for node in nodes.values() if node.is_master), default=0)
     committed, witness = max(((receipt.tid, number) for number, receipt in receipts.items()), default=(0, 0))

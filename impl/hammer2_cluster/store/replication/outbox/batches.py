@@ -26,6 +26,7 @@ from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
 from hammer2_cluster.store.tree.inode_data import WHITEOUT, InodeData
+from hammer2_cluster.store.tree.lineage import last_write
 from hammer2_cluster.store.tree.promises import SOFT_WRITE
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.merging import covered
@@ -56,6 +57,8 @@ class Batch(NamedTuple):
     is_sealed: bool
     space: int
     """The bytes that its files need in the live tree. It is 0 only if the batch has no writes."""
+    followed_tid: int = 0
+    """For a former live tree, the last write that it had from the quorum. It has removed the older files that it lacks."""
 
 
 class Summary(NamedTuple):
@@ -102,15 +105,18 @@ def pieces_of(replicas: Replicas, file: Copies) -> Iterator[bytes]:
         yield piece
 
 
-async def read_batches(replicas: Replicas, node: int, super_root: Entry) -> list[Batch]:
+async def read_batches(replicas: Replicas, volume: Volume) -> list[Batch]:
     """Return a node's batches, the oldest first. Raises DamagedError."""
+    node = volume.hmp
+    super_root = super_root_entry(volume)
     roots, gaps = await replicas.children({node: super_root}, 0, LAST_KEY)
     batches = []
     for key, root in roots.items():
         if (content := await replicas.content(root)) is None:
             raise _lost_outbox(node)
         inode = InodeData.read(content)
-        batches.append(Batch(key, root, inode.pfs_fsid, inode.pfs_subtype == PfsSubtype.SNAPSHOT, inode.size))
+        is_sealed = inode.pfs_subtype == PfsSubtype.SNAPSHOT
+        batches.append(Batch(key, root, inode.pfs_fsid, is_sealed, inode.size, inode.origin.tid))
     live_roots, live_gaps = await replicas.children({node: super_root}, dirhash(LABEL), dirhash(LABEL))
     if gaps or live_gaps:
         raise _lost_outbox(node)
@@ -118,7 +124,8 @@ async def read_batches(replicas: Replicas, node: int, super_root: Entry) -> list
     if live is not None and leading(live).mirror_tid & SOFT_WRITE:
         batch_id = blake2b(b"%d" % leading(live).mirror_tid, digest_size=UUID_BYTES).digest()
         if all(batch.id != batch_id for batch in batches):
-            batches.append(Batch(dirhash(LABEL), live, batch_id, is_sealed=True, space=1))
+            followed_tid = last_write(volume.header.lineage)
+            batches.append(Batch(dirhash(LABEL), live, batch_id, is_sealed=True, space=1, followed_tid=followed_tid))
     return batches
 
 
@@ -133,7 +140,7 @@ class SoftView(View):
         """Read the roots of a flushed volume. Raises MemberError, DamagedError."""
         replicas = reader_of(volume)
         self.node: Final = volume.hmp
-        self.batches: Final = at_once(read_batches(replicas, self.node, super_root_entry(volume)))
+        self.batches: Final = at_once(read_batches(replicas, volume))
         try:
             super().__init__({self.node: volume}, replicas=replicas)
         except DamagedError:

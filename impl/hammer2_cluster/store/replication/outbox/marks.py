@@ -25,7 +25,7 @@ class Conflict(NamedTuple):
 
     def __str__(self) -> str:
         if self.copy is None:
-            return f"{shown(self.name)} was not removed, because the masters have a newer version"
+            return f"{shown(self.name)} was not removed, because the masters' version may be newer"
         return f"{shown(self.name)} was changed on both sides; the soft master's version is {shown(self.copy)}"
 
 

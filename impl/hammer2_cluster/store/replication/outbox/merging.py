@@ -21,6 +21,7 @@ from hammer2_cluster.store.replication.outbox.batches import (
 from hammer2_cluster.store.replication.outbox.marks import Conflict, Mark, read_mark, write_mark
 from hammer2_cluster.store.tree.inode_data import NAME_MAX, WHITEOUT
 from hammer2_spec.store.merging import Verdict, Write, covered, verdicts
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 MAX_UNTOLD: Final = 1000
 """The most conflicts of earlier automatic merges that a mark keeps."""
@@ -65,6 +66,8 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
         if old_mark is not None and not batches:
             return Merged(old_mark, old_mark.conflicts)
         steps, conflicts = await _plan(version, await _writes_by_name(source, batches))
+        for batch in batches:
+            conflicts += await _released_removals(version, source, batch)
     for name, old_key, write in steps:
         if old_key is not None:  # a put would have to read the inode, which may be damaged on some masters
             await filesystem.replace_entry(old_key)
@@ -119,6 +122,20 @@ async def _plan(version: Flushed, writes_by_name: dict[bytes, list[_SoftWrite]])
                 steps[copy] = _Step(copy, None, write)
                 conflicts.append(Conflict(name, copy))
     return [*steps.values()], conflicts
+
+
+async def _released_removals(version: Flushed, source: SoftView, batch: Batch) -> list[Conflict]:
+    """Return the removals of a release up to 0.5.0. It kept no record of the removed content, so none is applied."""
+    if not batch.followed_tid:
+        return []
+    own_files = (await source.replicas.children(batch.root, DIRHASH_VISIBLE)).found
+    files = (await version.replicas.children(version.live, DIRHASH_VISIBLE)).found
+    removed = (file for key, file in files.items() if key not in own_files)
+    return [
+        Conflict(await version.replicas.name(file), None)
+        for file in removed
+        if leading(file).mirror_tid <= batch.followed_tid
+    ]
 
 
 async def _find(version: Flushed, name: bytes) -> Copies | None:

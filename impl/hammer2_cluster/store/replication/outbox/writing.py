@@ -10,8 +10,7 @@ from hammer2_cluster.core.errors import NoSpaceError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref
-from hammer2_cluster.store.device.device import DeviceError, FullError
-from hammer2_cluster.store.files.blocks import super_root_entry
+from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.directory import with_name
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES, must_fit, radix_for, room_on
 from hammer2_cluster.store.files.pfs import LABEL
@@ -22,7 +21,7 @@ from hammer2_cluster.store.replication.outbox.direct import DirectMount
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.inode_data import DIRECTORY, REGULAR_FILE, WHITEOUT, InodeData
+from hammer2_cluster.store.tree.inode_data import DIRECTORY, REGULAR_FILE, WHITEOUT, FileId, InodeData
 from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, BrefFlag, BrefType, OpFlag, PfsSubtype, PfsType
@@ -78,21 +77,22 @@ async def keep_released_writes(volume: Volume) -> bool:
     Call it before anything replaces that tree. The two roots share all blocks. Raises DeviceError, UnavailableError.
     """
     replicas = reader_of(volume)
-    batches = await read_batches(replicas, volume.hmp, super_root_entry(volume))
+    batches = await read_batches(replicas, volume)
     if not batches or (live := batches[-1]).key != dirhash(LABEL):
         return False
     inode = _root_of(live.id, live.space, is_sealed=True)
+    inode.origin = FileId(0, live.followed_tid)
     await _add_root(volume, _next_key(batches), inode, leading(live.root).mirror_tid, await replicas.inode(live.root))
     return True
 
 
 async def _sync(volume: Volume) -> None:
-    """Make the changes durable. Raises Unwritten."""
+    """Make the changes durable. Raises FullError, Unwritten."""
     try:
         await flush.sync_beside(volume)
-    except FullError:  # it comes before the header
-        raise
     except DeviceError as error:
+        if error is volume.refused:  # the freemap's refusal comes before the header
+            raise
         raise Unwritten(f"unknown outcome, the change may still take effect: {with_name(volume.name, error)}") from None
 
 

@@ -17,6 +17,7 @@ from hammer2_proofs.store.stateful.checks.majorities import Majorities
 from hammer2_proofs.store.stateful.checks.protocol import Page
 from hammer2_proofs.store.stateful.checks.queues import Queues
 from hammer2_proofs.store.stateful.checks.reports import Reports
+from hammer2_proofs.store.stateful.checks.soft_files import SoftFiles
 from hammer2_proofs.store.stateful.checks.versions import Versions
 from hammer2_proofs.store.stateful.checks.views import Views
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
@@ -31,6 +32,7 @@ class Checks:
         for follower in (Headers, Freemaps, Versions, NodeLocks, Views, Page):
             follower(world, history)
         self.last_copies: Final = LastCopies(world, history)
+        self.soft_files: Final = SoftFiles(world, history)
         self.queues: Final = Queues(world)
         self.majorities: Final = Majorities(world, history)
         self.availability: Final = Availability(world, history)

@@ -122,7 +122,8 @@ class Availability:
         return any(other.client != call.client for other in writers)
 
     def _is_irreplaceable(self, call: Call, node: int) -> bool:
-        if node in self._world.site.served and node in self._history.nodes_in_doubt(call):
+        must_answer = node in self._world.site.served or node == self._world.soft_node
+        if must_answer and node in self._history.nodes_in_doubt(call):
             return True
         others = [call.disks[other].version for other in self.sound_masters(call)]
         return all(version.damaged or version.missing_snapshots for version in others)

@@ -21,6 +21,7 @@ from hammer2_proofs.store.stateful.checks.answers import is_refused
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.reads import Read
 from hammer2_proofs.store.stateful.rules.tampering import Tampering
+from hammer2_proofs.store.stateful.simulator.contents import SOFT
 from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.thresholds import MAX_VIEWS
 from hammer2_proofs.store.stateful.simulator.world import Call
@@ -130,7 +131,8 @@ class Inspection(Tampering):
             contents = {key: data or b"" for key, data in version.seen.files.items()}
             for root in version.recovered.values():  # rescue lists their files too
                 for inode in root.files():
-                    contents.setdefault(("", inode.name), b"")
+                    if not inode.name.startswith(SOFT):
+                        contents.setdefault(("", inode.name), b"")
             for read in reads:
                 is_right = read.fits(answers.get(read), lambda *_: False, contents)
                 require(is_right, f"rescue of node {n} gives {read.describe(answers.get(read))}")

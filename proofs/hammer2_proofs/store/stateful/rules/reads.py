@@ -13,7 +13,7 @@ from hammer2_cluster.store.api.errors import DamagedError, NotFoundError
 from hammer2_cluster.store.api.reader import Reader
 from hammer2_proofs.store.stateful.model import Contents, require, shown_content
 from hammer2_proofs.store.stateful.rules.streams import Consumer
-from hammer2_proofs.store.stateful.simulator.contents import RECOVERED
+from hammer2_proofs.store.stateful.simulator.contents import RECOVERED, SOFT
 
 METHODS: Final = ("get", "download", "size", "listing", "names", "snapshots")
 
@@ -49,9 +49,10 @@ class Read(NamedTuple):
                 return reader.size(self.name, snapshot=snapshot, timeout=timeout)
             case "listing":
                 sizes, damaged, _ = reader.listing(snapshot=snapshot, timeout=timeout)
-                return Listed({name.decode(): size for name, size in sizes.items()}, [*map(bytes.decode, damaged)])
+                ordinary = {name.decode(): size for name, size in sizes.items() if not name.startswith(SOFT.encode())}
+                return Listed(ordinary, [*map(bytes.decode, damaged)])
             case "names":
-                return reader.names(snapshot=snapshot, timeout=timeout)
+                return [name for name in reader.names(snapshot=snapshot, timeout=timeout) if not name.startswith(SOFT)]
             case "snapshots":
                 return [label for label in reader.snapshots(timeout=timeout) if not label.startswith(RECOVERED)]
         raise ValueError(f"a read is one of {', '.join(METHODS)}, not {self.method!r}")

@@ -55,13 +55,22 @@ class Run:
 
     def _attempt(self, call: Call, cluster: Cluster, function: Callable[[], Result]) -> Result | ClusterError:
         """In the thread of a call: return the result of a function or its error, once that has been checked."""
+        call.left_out = frozenset(cluster.warnings)
+        called_at = self.world.now  # the client may have been opening the store since the call began
+        outcome = self._outcome_of(call, function)
+        is_answer = isinstance(outcome, NotFoundError | ExistsError)
+        failure = outcome if isinstance(outcome, ClusterError) and not is_answer else None
+        self.checks.answers.judge(call, failure, self.world.now - called_at)
+        call.left_out |= frozenset(cluster.warnings)
+        return outcome
+
+    def _outcome_of(self, call: Call, function: Callable[[], Result]) -> Result | ClusterError:
+        """Call a function with any Ctrl-C that a rule has planned, and return its result or its error."""
         thread = self.world.scheduler.running
         interrupts = call.process.interrupts
         if will_be_interrupted := call.client in self._interrupts:
             interrupts[thread] = self._interrupts.pop(call.client)
             self.history.begin(FaultKind.INTERRUPT, client=call.client)
-        call.left_out = frozenset(cluster.warnings)
-        called_at = self.world.now  # the client may have been opening the store since the call began
         outcome: Result | ClusterError
         try:
             outcome = function()
@@ -77,8 +86,4 @@ class Run:
         if will_be_interrupted:
             interrupts.pop(thread, None)
             self.history.end(FaultKind.INTERRUPT, client=call.client)
-        is_answer = isinstance(outcome, NotFoundError | ExistsError)
-        failure = outcome if isinstance(outcome, ClusterError) and not is_answer else None
-        self.checks.answers.judge(call, failure, self.world.now - called_at)
-        call.left_out |= frozenset(cluster.warnings)
         return outcome

@@ -21,7 +21,7 @@ from hammer2_cluster.store.tree.check_codes import matches
 from hammer2_cluster.store.tree.freemap import RESERVED
 from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
 from hammer2_cluster.store.tree.layout import PROMISE_OFFSET, RESERVED_BYTES, UNIT_BYTES, ZONE_BYTES
-from hammer2_cluster.store.tree.promises import promised_in
+from hammer2_cluster.store.tree.promises import SOFT_WRITE, promised_in
 from hammer2_cluster.store.tree.volume_header import (
     NOTHING_CONFIRMED,
     BadVolumeError,
@@ -29,12 +29,13 @@ from hammer2_cluster.store.tree.volume_header import (
     VolumeHeader,
     generations,
 )
-from hammer2_proofs.store.stateful.simulator.contents import MARKER_BYTES, RECOVERED, Seen
+from hammer2_proofs.store.stateful.simulator.contents import MARKER_BYTES, RECOVERED, SOFT, Seen
 from hammer2_proofs.store.stateful.simulator.images import CHUNK_BYTES, Image
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, OFF_MASK_RADIX, BrefType
 
 _LIVE_KEY: Final = dirhash(LABEL)
 _CHECKPOINT_KEY: Final = _LIVE_KEY & ~DIRHASH_VISIBLE
+_LAST_BATCH_KEY: Final = 0xFFFF_FFFF
 _BYTES_FOR_TABLES: Final = 1 << 15
 
 
@@ -124,7 +125,10 @@ class Version:
         self.references: Final = Counter[int]()
         """For each media offset, the entries that refer to it."""
         super_roots = self._read_table(bytes(header.sroot))
-        self._roots: Final = super_roots[0].inodes() if super_roots else {}
+        roots = super_roots[0].inodes() if super_roots else {}
+        self.batches: Final = [root for key, root in roots.items() if key <= _LAST_BATCH_KEY]
+        """The roots of a soft master's own writes."""
+        self._roots: Final = {key: root for key, root in roots.items() if key > _LAST_BATCH_KEY}
         self.live: Final = self._roots.get(_LIVE_KEY)
         self.checkpoint: Final = self._roots.get(_CHECKPOINT_KEY)
         self.tid: Final = self.live.entry.mirror_tid if self.live else 0
@@ -231,8 +235,16 @@ class Version:
         """Its files and snapshots."""
         seen = Seen({(label, ""): b"" for label in self.snapshots}, {*self.missing_snapshots})
         for label, inode in self.files():
-            seen.files[label, inode.name] = inode.content()
+            if not inode.name.startswith(SOFT):
+                seen.files[label, inode.name] = inode.content()
         return seen
+
+    @cached_property
+    def soft_files(self) -> dict[str, bytes | None]:
+        """The live files that ``seen`` leaves out. None stands for a damaged one."""
+        return {
+            inode.name: inode.content() for label, inode in self.files() if not label and inode.name.startswith(SOFT)
+        }
 
     @property
     def shares_files(self) -> bool:
@@ -320,10 +332,10 @@ class Version:
 
     @cached_property
     def data_blocks(self) -> Counter[tuple[bytes, bytes]]:
-        """The bytes in intact blocks of file data, by check code and marker."""
+        """The bytes in intact blocks of file data, by check code and marker. Pending soft writes are left out."""
         sizes = Counter[tuple[bytes, bytes]]()
         for block in self.blocks.values():
-            if block.is_good and block.entry.type == BrefType.DATA:
+            if block.is_good and block.entry.type == BrefType.DATA and not block.entry.mirror_tid & SOFT_WRITE:
                 sizes[block.entry.check, block.data[:MARKER_BYTES]] += len(block.data)
         return sizes
 

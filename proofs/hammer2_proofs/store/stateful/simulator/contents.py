@@ -32,6 +32,8 @@ TWINS: Final = {"aa": TWIN_OF_AA, TWIN_OF_AA: "aa"}
 ANY_LABEL: Final = "*"
 RECOVERED: Final = "recovered-"
 """The start of the label of a snapshot that the store has made by itself. The model leaves those out."""
+SOFT: Final = "soft-"
+"""The start of the names that soft writes touch. The model leaves those out too; ``SoftFiles`` checks them."""
 LIKENESSES: Final = ("equal CRCs", "equal", "sparse")
 MARKER_BYTES: Final = 8
 """Each block of a file starts with a marker, which tells the change that wrote it and its place in the file."""
@@ -84,11 +86,14 @@ def first_contents(crowded: bool) -> Contents:
 
 
 @lru_cache(maxsize=128)
-def first_images(masters: int, slaves: int, crowded: bool, sizes: tuple[int, ...] = (SIZE,)) -> tuple[Image, ...]:
+def first_images(
+    masters: int, slaves: int, crowded: bool, sizes: tuple[int, ...] = (SIZE,), last_type: int | None = None
+) -> tuple[Image, ...]:
     """Return the images of a store with the first contents. Callers must copy them. The sizes repeat."""
     images = [Image(sizes[n % len(sizes)]) for n in range(masters + slaves)]
     ids = count(1)
-    Store.make(images, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, lambda: next(ids).to_bytes(16, "big"))
+    types: list[int] = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves
+    Store.make(images, [*types[:-1], last_type or types[-1]], lambda: next(ids).to_bytes(16, "big"))
     with Cluster(Connection(Devices(images))) as cluster:
         for (_, name), data in first_contents(crowded).items():
             cluster.put(name, data)
@@ -180,6 +185,8 @@ def read_all(view: View) -> Seen:
         for name in (*sizes, *damaged):
             if name.startswith(UNNAMED):
                 seen.incomplete.add(label.decode())
+                continue
+            if name.startswith(SOFT.encode()):
                 continue
             key = (label.decode(), name.decode())
             content = bytearray()

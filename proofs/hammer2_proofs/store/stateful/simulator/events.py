@@ -61,6 +61,8 @@ class Rare(Enum):
     OUTLASTED_OUTAGE = "a call waits until the quorum is back"
     HEALED_LAG = "the healer copies to a lagging node"
     HEALED_DAMAGE = "the healer repairs damage"
+    OFFLINE_WRITE = "a soft write without a majority of the masters"
+    SOFT_CONFLICT = "a merge leaves a conflict copy"
 
 
 class Exchange:

@@ -25,6 +25,7 @@ from hammer2_proofs.store.stateful.simulator.deployment import LONGEST_SECONDS, 
 from hammer2_proofs.store.stateful.simulator.drives import Fuse
 from hammer2_proofs.store.stateful.simulator.process import Process
 from hammer2_proofs.store.stateful.simulator.thresholds import applied, draw_thresholds
+from hammer2_spec.vocabulary import PfsType
 
 Result = TypeVar("Result")
 
@@ -35,8 +36,12 @@ DISKS: Final = {
     "slow": (4 * SIZE,),
     "one small": (2 * SIZE, 2 * SIZE, 3 * SIZE // 4),
     "aged": (SIZE,),
+    "laptop": (2 * SIZE,),
 }
-"""The sizes of the nodes' disks in turn. Zoned disks allocate from the end of their first zone on."""
+"""The sizes of the nodes' disks in turn. Zoned disks allocate from the end of their first zone on.
+
+With "laptop", the last slave is a soft master.
+"""
 _LAST_UNITS_OF_A_ZONE: Final = 16 * 1024 - 16
 
 
@@ -92,6 +97,7 @@ class World:
         self.masters: Final = range(masters)
         self.nodes: Final = range(masters + slaves)
         self.majority: Final = masters // 2 + 1
+        self.soft_node: Final = self.nodes[-1] if disks == "laptop" and slaves else None
         self.thresholds: Final = draw_thresholds(rng)
         if disks == "zoned":
             self.thresholds["store.tree.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
@@ -101,7 +107,7 @@ class World:
             images = aged_images(masters, slaves)
         else:
             contents = first_contents(is_crowded)
-            images = first_images(masters, slaves, is_crowded, DISKS[disks])
+            images = first_images(masters, slaves, is_crowded, DISKS[disks], self.soft_node and PfsType.SOFT_MASTER)
         self.model: Final = Model(contents)
         self.calls: Final[list[Call]] = []
         self.site: Final = Deployment(

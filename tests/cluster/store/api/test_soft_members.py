@@ -1,0 +1,291 @@
+"""Soft masters and soft slaves of a store: access without a quorum, the merge, and the repairs around it."""
+
+import io
+import os
+import tarfile
+from pathlib import Path
+
+import pytest
+
+import hammer2_cluster as h2
+from hammer2_cluster.core import timing
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.client.soft_access import ConnectedMember
+from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.files.fsck import problems_of
+from hammer2_cluster.store.local import Store
+from hammer2_spec.vocabulary import PfsType
+from tests.support.paths import ROOT
+from tests.support.recovery_kit import data, opened
+from tests.support.store_kit import Ids
+from tests.support.waiting import wait_until
+
+SOFT_MASTER, SOFT_SLAVE = 3, 4
+TYPES = [*[PfsType.MASTER] * 3, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE]
+MASTERS = (0, 1, 2)
+
+
+def new_disks(master_bytes=1 << 20, soft_bytes=1 << 20):
+    disks = [MemoryDevice(master_bytes if pfs_type == PfsType.MASTER else soft_bytes) for pfs_type in TYPES]
+    Store.make(disks, TYPES, Ids())
+    return disks
+
+
+@pytest.fixture
+def disks():
+    disks = new_disks()
+    with h2.Cluster(Connection(Devices(disks))) as cluster:
+        cluster.put("file", b"old")
+    return disks
+
+
+def files_of(reader):
+    return {name: reader.get(name) for name in reader.names()}
+
+
+def change(files, content):
+    if content is None:
+        files.remove("file")
+    elif content != b"old":
+        files.put("file", content)
+
+
+def spoil(disk, content):
+    disk.content[disk.content.index(content[:64])] ^= 1
+
+
+@pytest.mark.claims("C37", "C38")
+def test_soft_members_work_without_any_master_and_ordinary_calls_do_not(disks):
+    with opened(disks, *MASTERS) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("draft", io.BytesIO(data(1, 70_000)))
+        soft.remove("file")
+        assert (files_of(soft), soft.pending()) == ({"draft": data(1, 70_000)}, ["draft", "file"])
+        assert files_of(cluster.soft(SOFT_SLAVE)) == {"file": b"old"}
+        for call in (cluster.names, soft.merge, lambda: cluster.put("other", b"")):
+            with pytest.raises(h2.NoQuorumError):
+                call()
+    with opened(disks) as cluster:
+        assert (cluster.names(), cluster.status().pending) == (["file"], {SOFT_MASTER: ["draft", "file"]})
+        assert cluster.soft(SOFT_MASTER).merge() == []
+        assert files_of(cluster) == files_of(cluster.soft(SOFT_SLAVE)) == {"draft": data(1, 70_000)}
+        assert (cluster.status().pending, cluster.snapshots()) == ({}, [])
+    assert not any(at_once(problems_of(disk)) for disk in disks)
+
+
+def test_refused_calls_name_the_cause_and_change_nothing(disks):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        for error, cause, call in [
+            (h2.StoreError, "soft slave", lambda: cluster.soft(SOFT_SLAVE).put("new", b"")),
+            (h2.StoreError, "soft slave", lambda: cluster.soft(SOFT_SLAVE).remove("file")),
+            (h2.StoreError, "node 0 is a master", lambda: cluster.soft(0)),
+            (h2.StoreError, "node 6: not there", lambda: cluster.soft(6)),
+            (h2.StoreError, "no node -1", lambda: cluster.soft(-1)),
+            (h2.NotFoundError, "missing", lambda: soft.remove("missing")),
+            (h2.ClusterError, "a name", lambda: soft.put("", b"")),
+        ]:
+            with pytest.raises(error, match=cause):
+                call()
+        assert soft.pending() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("soft_content", "quorum_content", "result", "copies"),
+    [
+        (b"soft", b"old", b"soft", []),
+        (None, b"old", None, []),
+        (b"same", b"same", b"same", []),
+        (None, None, None, []),
+        (b"soft", b"hard", b"hard", [b"soft"]),
+        (b"soft", None, None, [b"soft"]),
+        (None, b"hard", b"hard", [None]),
+    ],
+)
+def test_a_merge_loses_neither_side(disks, soft_content, quorum_content, result, copies):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("file", b"replaced before the merge")
+        change(soft, soft_content)
+        change(cluster, quorum_content)
+        conflicts = soft.merge()
+        files = files_of(cluster)
+        assert (files_of(soft), soft.pending(), soft.merge()) == (files, [], [])
+        assert [copy and files.pop(copy) for _, copy in conflicts] == copies
+        assert files == ({} if result is None else {"file": result})
+
+
+@pytest.mark.slow
+def test_conflicts_of_the_longest_names_get_copies_of_their_own(disks):
+    names = ["é" * 127 + last for last in "abcd"]
+    with opened(disks) as cluster:
+        for name in names:
+            cluster.soft(SOFT_MASTER).put(name, name.encode())
+            cluster.put(name, b"hard")
+        cluster.resync()
+        conflicts = cluster.soft(SOFT_MASTER).merge()
+        assert {name: cluster.get(copy.encode()).decode() for name, copy in conflicts} == {name: name for name in names}
+        assert cluster.soft(SOFT_MASTER).merge() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_overwritten", [False, True])
+def test_a_merge_whose_caller_died_after_the_commit_is_not_applied_again(disks, monkeypatch, is_overwritten):
+    with opened(disks) as cluster, monkeypatch.context() as patch:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("file", b"soft")
+        soft.put("both", b"soft")
+        cluster.put("both", b"hard")
+        patch.setattr(ConnectedMember, "_follow", lambda _: 1 / 0)
+        with pytest.raises(ZeroDivisionError):
+            soft.merge()
+    with opened(disks, SOFT_MASTER) as cluster:
+        cluster.put("file", b"soft" if is_overwritten else b"old")
+    with opened(disks) as cluster:
+        if is_overwritten:
+            cluster.soft(SOFT_MASTER).put("file", b"later")
+        [(_, copy)] = cluster.soft(SOFT_MASTER).merge()
+        assert files_of(cluster) == {"file": b"later" if is_overwritten else b"old", "both": b"hard", copy: b"soft"}
+
+
+@pytest.mark.slow
+def test_a_soft_master_takes_only_what_it_can_follow(disks):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        with pytest.raises(h2.NoSpaceError):
+            soft.put("large", bytes(500_000))
+        with pytest.raises(h2.NoSpaceError, match="second time"):  # noqa: PT012 - it fills the node
+            for number in range(100):
+                soft.put(f"{number}", data(number, 20_000))
+        soft.remove("0")
+        assert (soft.merge(), soft.pending(), cluster.status().healthy) == ([], [], True)
+        assert files_of(soft) == files_of(cluster)
+        assert len(cluster.names()) > 8
+
+
+@pytest.mark.slow
+def test_a_soft_master_that_the_quorum_has_filled_drops_its_merged_writes_and_follows():
+    with opened(new_disks(master_bytes=2 << 20)) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("soft", data(1, 5 << 16))
+        cluster.put("hard", data(2, 6 << 16))
+        assert (soft.merge(), soft.pending(), soft.names()) == ([], [], ["hard", "soft"])
+
+
+@pytest.mark.slow
+def test_a_write_that_the_masters_cannot_take_can_be_taken_back():
+    with opened(new_disks(soft_bytes=4 << 20)) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("small", b"x")
+        soft.put("large", bytes(1 << 20))
+        with pytest.raises(h2.NoSpaceError):
+            soft.merge()
+        assert "not merged" in cluster.resync()[SOFT_MASTER].why
+        with pytest.raises(h2.StoreError, match="not merged"):
+            cluster.replace(SOFT_MASTER)
+        soft.remove("large")
+        assert (soft.merge(), files_of(cluster)) == ([], {"small": b"x"})
+
+
+@pytest.mark.slow
+def test_damage_is_never_merged_and_never_overwritten(disks):
+    with opened(disks) as cluster:
+        cluster.put("file", data(1))
+        cluster.resync()
+        cluster.soft(SOFT_MASTER).put("file", b"soft")
+        cluster.soft(SOFT_MASTER).put("draft", data(2))
+    for disk in disks:
+        spoil(disk, data(1))
+    spoil(disks[SOFT_MASTER], data(2))
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        with pytest.raises(h2.DamagedError, match="'draft'"):
+            soft.merge()
+        soft.put("draft", b"again")
+        [(name, copy)] = soft.merge()
+        assert (name, cluster.get(copy), cluster.get("draft")) == ("file", b"soft", b"again")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("state", ["sound", "unwritable", "missing", "destroyed"])
+def test_replace_merges_first_and_keeps_the_type(disks, state):
+    with opened(disks) as cluster:
+        cluster.soft(SOFT_MASTER).put("draft", b"soft")
+    disks[SOFT_MASTER] = {
+        "sound": disks[SOFT_MASTER],
+        "unwritable": FaultyDevice(disks[SOFT_MASTER], faults=[Fault(Kind.WRITE_ERROR)]),
+        "missing": None,
+        "destroyed": MemoryDevice(1 << 20),
+    }[state]
+    with opened(disks) as cluster:
+        for node in (SOFT_MASTER, SOFT_SLAVE):
+            assert cluster.replace(node)[node].in_step
+        assert ("draft" in cluster.soft(SOFT_SLAVE).names()) == (state in ("sound", "unwritable"))
+        cluster.soft(SOFT_MASTER).put("another", b"")
+        with pytest.raises(h2.StoreError, match="soft slave"):
+            cluster.soft(SOFT_SLAVE).put("another", b"")
+
+
+@pytest.mark.slow
+def test_replace_refuses_a_soft_master_that_cannot_be_read(disks):
+    disks[SOFT_MASTER] = FaultyDevice(disks[SOFT_MASTER], faults=[Fault(Kind.READ_ERROR)])
+    with opened(disks) as cluster, pytest.raises(h2.StoreError, match="move its image away"):
+        cluster.replace(SOFT_MASTER)
+
+
+@pytest.mark.slow
+def test_the_healer_merges_and_the_next_merge_returns_its_conflicts(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(timing, "LOOK_SECONDS", 0.1)
+    h2.create(tmp_path, soft_masters=1, size=1 << 20).close()
+    with h2.open(tmp_path, auto_resync=False) as cluster:
+        cluster.soft(SOFT_MASTER).put("file", b"soft")
+        cluster.put("file", b"hard")
+    with h2.open(tmp_path) as cluster:
+        wait_until(lambda: "conflict" in caplog.text)
+        [(_, copy)] = cluster.soft(SOFT_MASTER).merge()
+        assert (cluster.get(copy), cluster.soft(SOFT_MASTER).merge()) == (b"soft", [])
+
+
+@pytest.mark.slow
+def test_holes_take_no_space_on_either_side(disks, tmp_path):
+    with (tmp_path / "sparse").open("w+b") as sparse, opened(disks) as cluster:
+        os.pwrite(sparse.fileno(), b"end", 4 << 20)
+        cluster.soft(SOFT_MASTER).put("sparse", sparse)
+        cluster.soft(SOFT_MASTER).merge()
+        assert cluster.get("sparse") == bytes(4 << 20) + b"end"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first_call", ["merge", "resync", "put", "follow"])
+def test_the_soft_writes_of_a_released_service_are_kept(tmp_path, first_call):
+    with tarfile.open(ROOT / "tests/released/7bd7acc/soft-store.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    disks = [MemoryDevice(1 << 20, path.read_bytes()) for path in sorted(Path(tmp_path, "s").glob("?.img"))]
+    with h2.Cluster(Connection(Devices(disks))) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        assert (soft.pending(), soft.names()) == (["changed", "draft"], ["changed", "draft", "same", "theirs"])
+        if first_call == "resync":
+            cluster.resync()
+        elif first_call == "put":
+            soft.put("draft", b"d" * 70_000)
+        elif first_call == "follow":
+            cluster.put("theirs", b"new")
+            assert (soft.get("theirs"), soft.get("changed")) == (b"new", b"soft")
+        (changed, copy), removal = soft.merge()
+        assert (changed, removal) == ("changed", ("removed", None))
+        old = dict.fromkeys(["changed", "removed", "same"], b"old")
+        assert files_of(soft) == files_of(cluster) == old | {"theirs": b"new", "draft": b"d" * 70_000, copy: b"soft"}
+        assert all(report.in_step for report in cluster.replace(SOFT_SLAVE))
+        assert files_of(cluster.soft(SOFT_SLAVE)) == files_of(cluster)
+
+
+@pytest.mark.parametrize("pfs_type", [PfsType.CACHE, PfsType.COPY])
+def test_a_store_with_a_cache_or_a_copy_is_refused_before_any_write(pfs_type):
+    disks = [MemoryDevice(1 << 20), MemoryDevice(1 << 20)]
+    with pytest.raises(ValueError, match=pfs_type.name):
+        Store.make(disks, [PfsType.MASTER, pfs_type], Ids())
+    assert not any(disks[0].content)

@@ -1,0 +1,49 @@
+"""The simulation's checker of soft writes passes on the store, and fails with a bug in the merge."""
+
+import pytest
+
+from hammer2_proofs.store.stateful.model import Violation
+from hammer2_proofs.store.stateful.programs import Program
+from hammer2_proofs.store.stateful.scenarios import Setup
+from tests.support.bug_kit import MARK_IS_IGNORED, UNSEEN_CONTENT_IS_OVERWRITTEN, Bug
+
+LAPTOP = Setup(3, 1, seed=1, layout="mixed", disks="laptop")
+WRITE, READ, RIVAL = ("soft_write", (0, 0, 700)), ("soft_read", (0, 0)), ("rival_put", (0, 0, 8))
+REPLACE_MERGES_NOTHING = Bug(
+    "hammer2_cluster.store.api.maintenance.repair:Repair.swap", "self._merge_for_the_last_time(node)", "pass"
+)
+
+
+def killed_in_a_merge(after):
+    return WRITE, RIVAL, ("cut_power", (after, True)), ("merge", ()), ("restart", ())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "steps", "promise"),
+    [
+        (UNSEEN_CONTENT_IS_OVERWRITTEN, (WRITE, RIVAL), "overwrites nothing"),
+        (MARK_IS_IGNORED, (WRITE, RIVAL, ("merge", ())), "exactly once"),
+        (REPLACE_MERGES_NOTHING, (WRITE, ("replace", (3,)), READ), "stays readable"),
+        (REPLACE_MERGES_NOTHING, (WRITE, ("replace", (3,))), "exactly once"),
+    ],
+)
+def test_a_bug_breaks_its_promise(bug, steps, promise):
+    program = Program(LAPTOP._replace(layout="local"), steps)
+    assert program.failure() is None
+    with bug.injected():
+        failure = program.failure()
+    assert isinstance(failure, Violation)
+    assert promise in str(failure)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("after", range(0, 120, 12))
+def test_a_client_may_die_anywhere_in_a_merge(after):
+    assert Program(LAPTOP, killed_in_a_merge(after)).failure() is None
+
+
+@pytest.mark.slow
+def test_only_an_image_that_was_taken_away_may_lose_its_writes():
+    steps = WRITE, ("fail", (3, "gone")), ("replace", (3,)), READ
+    assert Program(LAPTOP._replace(layout="local"), steps).failure() is None
