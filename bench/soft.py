@@ -14,7 +14,7 @@ from bench import Figure
 FILES = 1000
 ROUNDS = 3
 SOFT_MASTER = 3
-LARGE_BYTES = 32 << 20
+LARGE_BYTES = 64 << 20
 """More than the write queues and the caches hold, so that both merges fill them."""
 
 
@@ -45,7 +45,7 @@ def _seconds(directory: Path) -> tuple[float, float, float]:
 
 
 def _peak_bytes_of_merge(directory: Path, size: int) -> int:
-    with _opened(directory, size=1 << 30) as cluster:
+    with _opened(directory, size=2 << 30) as cluster:
         soft = cluster.soft(SOFT_MASTER)
         soft.put("large", (os.urandom(1 << 20) for _ in range(size >> 20)))
         tracemalloc.start()

@@ -226,6 +226,11 @@ class Freemap:
             else:
                 self._free(data_off)
 
+    @property
+    def keeps_freed_space(self) -> bool:
+        """Whether some extents are free on the device, but were kept from reuse for a reader at the last commit."""
+        return bool(self._kept)
+
     def has_extents(self, radix: int, count: int) -> bool:
         """Return whether ``count`` extents of 2^radix bytes are free."""
         return self.usable_bytes(radix) >= count << radix

@@ -1,8 +1,8 @@
 """A soft master follows a session until it has writes of its own, and is written without a quorum.
 
-No other action reads its state, so it is not part of a quorum, not a resync target, and exempt from convergence. This is
-the original's design, which has no merge, and event logs may use it. To this protocol, the store's own soft masters are
-slaves: they keep their writes outside the replicated tree, by the rules of ``hammer2_spec.store.merging``.
+No other action reads its state, so it is not part of a quorum, not a resync target, and exempt from convergence.
+This is the original's design, which has no merge, and event logs may use it. To this protocol, the store's own soft
+masters are slaves: they keep their writes outside the replicated tree, by the rules of ``hammer2_spec.store.merging``.
 
 ``s`` is the state, ``c`` the index of a client and ``k`` that of a soft master.
 """

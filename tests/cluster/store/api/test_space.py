@@ -172,3 +172,15 @@ def test_service_frees_the_space_of_a_deleted_snapshot():
         service.write(0, lambda: service.clients[0].filesystem.remove_snapshot(b"then"))
     with opened(devices) as cluster:
         assert sum(node.free > MIB // 2 for node in cluster.status().nodes) >= 2
+
+
+@pytest.mark.slow
+def test_space_that_a_resync_has_pinned_is_no_reason_to_refuse_a_put():
+    connection = Connection(Devices(empty(nodes=3)))
+    with h2.Cluster(connection) as cluster:
+        cluster.put("file", bytes(5 << 16))
+        for volume in connection.engine.chains.volumes:
+            volume.pin("a copy in progress")
+        for value in (1, 2):
+            cluster.put("file", bytes([value]) * (5 << 16))
+        assert cluster.get("file") == bytes([2]) * (5 << 16)

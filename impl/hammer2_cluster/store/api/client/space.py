@@ -10,13 +10,19 @@ from hammer2_cluster.store.files.file_data import is_fragmented
 
 
 def with_all_space(connection: Connection, commit: Callable[[], None]) -> None:
-    """Run a commit, and once more if it lacked space that deleted snapshots held. Raises the errors of ``commit``."""
+    """Run a commit, and once more if it lacked space that can be freed. Raises the errors of ``commit``.
+
+    Deleted snapshots hold such space. So does a version that a resync has pinned, until the next mount.
+    """
     try:
         commit()
     except NoSpaceError:
         connection.diagnosis.take_notes()
+        engine = connection.nodes.engine
+        volumes = [] if engine is None else filter(None, engine.chains.volumes)
+        was_pinned = any(volume.freemap.keeps_freed_space for volume in volumes)
         connection.nodes.unmount()
-        if not drop_deleted_snapshots(connection):
+        if not (drop_deleted_snapshots(connection) or was_pinned):
             raise
         commit()
 

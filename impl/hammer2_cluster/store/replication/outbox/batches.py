@@ -58,7 +58,7 @@ class Batch(NamedTuple):
     space: int
     """The bytes that its files need in the live tree. It is 0 only if the batch has no writes."""
     followed_tid: int = 0
-    """For a former live tree, the last write that it had from the quorum. It has removed the older files that it lacks."""
+    """For a former live tree, its last write from the quorum. It has removed the older files that it lacks."""
 
 
 class Summary(NamedTuple):

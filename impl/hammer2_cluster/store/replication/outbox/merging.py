@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from hashlib import blake2b
-from itertools import count
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
@@ -154,12 +153,13 @@ async def _digest_of(version: Flushed, file: Copies) -> bytes:
 
 async def _free_name(version: Flushed, name: bytes, batch_id: bytes, *taken: Collection[bytes]) -> bytes:
     """Return NAME.conflict-ID, which neither the quorum nor this merge uses. A long name loses its end."""
-    for attempt in count():
+    attempt = 0
+    while True:
         suffix = b".conflict-" + blake2b(b"%d %s" % (attempt, name), key=batch_id, digest_size=4).hexdigest().encode()
         copy = _shortened(name, NAME_MAX - len(suffix)) + suffix
         if not any(copy in names for names in taken) and await _find(version, copy) is None:
-            break
-    return copy
+            return copy
+        attempt += 1
 
 
 def _shortened(name: bytes, limit: int) -> bytes:

@@ -92,7 +92,7 @@ def first_images(
     """Return the images of a store with the first contents. Callers must copy them. The sizes repeat."""
     images = [Image(sizes[n % len(sizes)]) for n in range(masters + slaves)]
     ids = count(1)
-    types: list[int] = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves
+    types = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves
     Store.make(images, [*types[:-1], last_type or types[-1]], lambda: next(ids).to_bytes(16, "big"))
     with Cluster(Connection(Devices(images))) as cluster:
         for (_, name), data in first_contents(crowded).items():
