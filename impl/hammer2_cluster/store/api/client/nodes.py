@@ -1,9 +1,9 @@
 """The nodes of one client: it opens, probes, locks and mounts them, and it alone decides to go on without one."""
 
 import math
-from collections.abc import Collection, Hashable, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from enum import Enum, auto
 from functools import partial
 from typing import Final
@@ -22,7 +22,7 @@ from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.read_ahead import Lookup, ReadAhead
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.runners.inline import Inline
-from hammer2_cluster.store.tree.members import Members
+from hammer2_cluster.store.tree.members import NOT_THERE, Members
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.store.protocol.state import Setup, majority
@@ -72,6 +72,7 @@ class NodeSet:
         self._settings: dict[int, Hashable] = {}
         """The settings with which each node was opened."""
         self._followed_at = -math.inf
+        self._relied_on: Final[list[int]] = []
 
     # ---- opening and closing
 
@@ -238,6 +239,31 @@ class NodeSet:
             self._members = members
         return self._members
 
+    def device_alone(self, node: int) -> tuple[Device | None, str]:
+        """Return a member's device, or else why it takes no part. For a local image, no other node is asked."""
+        if self._opened is None:
+            self.open()
+        if self._members is not None or node in self._locks.remote:
+            members = self.members()
+        else:
+            devices, trouble = deref(self._opened)
+            members = Opened(
+                [device if slot == node else None for slot, device in enumerate(devices)], trouble
+            ).members()
+            self.media.require_same_store(members)
+        if node >= len(members.devices):
+            return None, NOT_THERE
+        return None if members.trouble[node] else members.devices[node], members.trouble[node]
+
+    def try_again(self, node: int) -> None:
+        """Open or readmit one node, if it is out."""
+        if node in self.failed() | self.missing() | self._unrecognized() | self.changed():
+            self.retry([node])
+
+    def is_remote(self, node: int) -> bool:
+        """Return whether a node is served."""
+        return node in self._locks.remote
+
     def devices(self) -> list[Device | None]:
         """Return the device of each node, or None if the node takes no part."""
         return [None if cause else device for device, _, cause in zip(*self.members(), strict=True)]
@@ -305,7 +331,19 @@ class NodeSet:
             return False
         return self._can_do_without(node)
 
+    @contextmanager
+    def relying_on(self, node: int) -> Iterator[None]:
+        """Try one node again if it is out, and give it its full time, although a majority could do without it."""
+        self.try_again(node)
+        self._relied_on.append(node)
+        try:
+            yield
+        finally:
+            self._relied_on.remove(node)
+
     def _can_do_without(self, node: int) -> bool:
+        if node in self._relied_on:
+            return False
         if self.engine is not None:
             return self.engine.can_do_without(node)
         # The versions are unknown before a mount. If the others prove too few, the connection tries again patiently.
