@@ -48,6 +48,7 @@ format: environment
 ## make pages            update the generated pages and schemas, without a solver
 pages: environment
 	@$(PY) -m hammer2_oracle.schemas docs/reference
+	@$(PY) -m hammer2_proofs.original.decision.stored_names
 	@$(PY) tools/properties.py
 	@$(PY) tools/operations_table.py
 	@$(PY) tools/repairs_table.py

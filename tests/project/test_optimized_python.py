@@ -10,7 +10,6 @@ import pytest
 from tests.support.paths import ROOT
 
 SOURCES = [path for folder in ("spec", "impl", "proofs", "oracle") for path in (ROOT / folder).rglob("*.py")]
-STORE = ROOT / "impl" / "hammer2_cluster" / "store"
 DECORATORS = {f"icontract.{name}" for name in ("require", "ensure", "snapshot", "invariant")}
 WRONG_PORT = """
 from hypothesis import settings
@@ -79,7 +78,6 @@ def test_the_packages_have_no_check_that_can_be_switched_off():
     found = [
         f"{path.relative_to(ROOT)}:{line}"
         for path in SOURCES
-        if STORE not in path.parents
         for line in checks_that_can_be_switched_off(path.read_text())
     ]
     assert found == []

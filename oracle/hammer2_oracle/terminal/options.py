@@ -41,7 +41,7 @@ class SemanticsType(click.ParamType[Semantics | Repairs]):
         try:
             return value if isinstance(value, Semantics) else parse("seed" if value == "upstream" else str(value))
         except ValueError as error:
-            self.fail(f"{error}; {pasted('findings')} lists the repairs", param, ctx)
+            self.fail(f"{error}; {pasted('findings', '--verbose')} lists the repairs", param, ctx)
 
 
 class FiniteRange(click.FloatRange):

@@ -68,7 +68,10 @@ BAD_USAGE: dict[str, tuple[Sequence[str], str]] = {
     "no such semantics": (["resolve", "--semantics", "seeds", "--no-pfs"], "expected seed, repaired, "),
     "a misspelt repair": (["resolve", "--semantics", "-majorty_tid", "--no-pfs"], "(-majority_tid?); "),
     "a repair without sign": (["resolve", "--semantics", "sound_votes", "--no-pfs"], "(+sound_votes?); "),
-    "a hint to the list of repairs": (["resolve", "--semantics", "+wings", "--no-pfs"], " findings lists the repairs"),
+    "a hint to the list of repairs": (
+        ["resolve", "--semantics", "+wings", "--no-pfs"],
+        " findings --verbose lists the repairs",
+    ),
     "no number of seconds": (["prove", "--timeout", "nan"], "'nan' is not a finite number"),
     "an endless time": (["prove", "--timeout", "inf"], "inf is not in the range 0<x<=1000000"),
     "a time too long to count": (["conform", "--timeout", "1e300", "--", "x"], "is not in the range"),

@@ -4,9 +4,7 @@ import math
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-import icontract
-
-from hammer2_cluster.core import host, timing
+from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.store.device.device import DeviceError
 
 
@@ -72,14 +70,14 @@ class Condition(NamedTuple):
         """Whether the node may lack writes that its queue has accepted."""
         return self.state not in (NodeState.UP, NodeState.EVICTED)
 
-    @icontract.require(lambda self: (self.state is NodeState.UP) == (self.problem is None), "it is out for a reason")
-    @icontract.require(
+    @contracts.require(lambda self: (self.state is NodeState.UP) == (self.problem is None), "it is out for a reason")
+    @contracts.require(
         lambda event, cause: cause is not None or event in (Event.RETURN, Event.RESUME), "bad news has a cause"
     )
-    @icontract.ensure(
+    @contracts.ensure(
         lambda result: (result.state is NodeState.UP) == (result.problem is None), "a node is out for a reason"
     )
-    @icontract.ensure(
+    @contracts.ensure(
         lambda self, event, result: result.has_lost_writes or not self.has_lost_writes or event is Event.RESUME,
         "lost writes are forgotten only on request",
     )

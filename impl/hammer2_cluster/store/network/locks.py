@@ -7,9 +7,7 @@ from functools import partial
 from itertools import count
 from typing import Final, NamedTuple
 
-import icontract
-
-from hammer2_cluster.core import host, timing
+from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import check_deadline, pause
 from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.store.device.device import is_lock_lost
@@ -43,11 +41,11 @@ class Tally(NamedTuple):
     """Of the pending nodes, those that had used up their time before this operation began."""
 
 
-@icontract.ensure(
+@contracts.ensure(
     lambda tally, result: result is not Step.DONE or tally.has_majority or tally.busy + tally.pending == 0,
     "a client settles for a minority only if the other nodes have failed",
 )
-@icontract.ensure(
+@contracts.ensure(
     lambda tally, result: result not in (Step.WAIT, Step.RETRY) or tally.has_majority or tally.busy == 0,
     "a client never waits for another while it holds only a minority",
 )

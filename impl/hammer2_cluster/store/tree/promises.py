@@ -7,9 +7,9 @@ rollback.
 from collections.abc import Sequence
 from typing import Final
 
-import icontract
 from fastcrc import crc32
 
+from hammer2_cluster.core import contracts
 from hammer2_cluster.store.device.device import MIN_BLOCK_BYTES, Device, ReadError, WriteError
 from hammer2_cluster.store.tree.layout import PROMISE_OFFSET
 from hammer2_cluster.store.tree.volume import Volume
@@ -38,7 +38,7 @@ def promised_in(block: bytes) -> int:
     return int.from_bytes(payload[len(_MAGIC) :], "little")
 
 
-@icontract.require(lambda epoch: epoch > 0, "0 stands for no promise")
+@contracts.require(lambda epoch: epoch > 0, "0 stands for no promise")
 async def write_promise(device: Device, epoch: int) -> None:
     """Write a promise durably. Raises WriteError."""
     payload = _MAGIC + epoch.to_bytes(_EPOCH_BYTES, "little")

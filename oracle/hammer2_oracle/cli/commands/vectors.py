@@ -6,7 +6,6 @@ and collect, ``vote.vectors`` generates the files. ITF is a JSON format for trac
 """
 
 import json
-import os
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Literal
@@ -24,7 +23,7 @@ from hammer2_oracle.terminal.options import (
 )
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_option, closing_lines, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.options import seed_option, usable_cores
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.upstream.vote.repairs import Repairs
 
@@ -117,7 +116,7 @@ def vectors(  # noqa: PLR0913 - one for each option
         return ExitStatus.AGREE
     from hammer2_oracle.vectors.strengths import strengths
 
-    found = strengths(made, semantics, every, os.cpu_count() or 1)
+    found = strengths(made, semantics, every, usable_cores())
     result = {name: score.as_json() for name, score in found.items()}
     (out / "strength.json").write_text(json.dumps(result, indent=1) + "\n")
     click.echo("; ".join(f"{name}: {score.summary}" for name, score in found.items()), err=as_json)

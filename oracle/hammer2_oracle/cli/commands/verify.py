@@ -21,7 +21,7 @@ from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
-from hammer2_proofs.support.options import scheduler_option
+from hammer2_proofs.support.options import scheduler_option, usable_cores
 
 FILE = click.Path(dir_okay=False, path_type=Path)
 
@@ -41,7 +41,7 @@ def _require_current_install() -> None:
 @click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing.")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
 @click.option("--list", "listing", is_flag=True, help="List the steps and their commands without running them.")
-@click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2]")
+@click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2, or 1 on one core]")
 @click.option("--verbose", "-v", is_flag=True, help="Print the steps' output, each property and the exact bounds.")
 @click.option(
     "--json",
@@ -104,7 +104,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
             print(f"{step.name}| {line}", end="", file=sys.stderr if report == "-" else sys.stdout, flush=True)
 
     with connected(scheduler) as cluster:
-        jobs = jobs or (sum(cluster.threads.values()) if cluster else 2)
+        jobs = jobs or (sum(cluster.threads.values()) if cluster else min(2, usable_cores()))
         run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed)
     chosen = []
     if not set(tier) <= set(steps):

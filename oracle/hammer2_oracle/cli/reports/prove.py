@@ -17,8 +17,8 @@ import click
 
 from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
-from hammer2_oracle.cli.reports.prove_restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.options import complain, semantics_name
+from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script

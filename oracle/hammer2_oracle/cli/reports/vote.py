@@ -12,6 +12,7 @@ import click
 
 from hammer2_cluster.decisions import Vote
 from hammer2_oracle.terminal.options import reproduce
+from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
@@ -57,7 +58,9 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
     lines = [f"{bounds}: {count:,} states" for bounds, count in states.items()]
     for name in wanted:
         lines += [f"refuted   {name}", *_indented(found[name], repairs)] if name in found else [f"explored  {name}"]
-    lines.append(f"{len(wanted) - len(found)} of {len(wanted)} properties hold within these bounds")
+    restrictions = [Restriction("only the named properties", " ".join(names))] if names else []
+    tally = f"{len(wanted) - len(found)} of {len(wanted)} properties hold within these bounds"
+    lines.append("; ".join([tally, *map(str, restrictions)]))
     status = ExitStatus.DIFFER if found else ExitStatus.AGREE
     again = reproduce("prove", decision, repairs, names)
     summary = {
@@ -68,6 +71,7 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
         "states": states,
         "answers": [{"name": name, "answer": "refuted" if name in found else "explored"} for name in wanted],
         "counterexamples": {name: case_as_json(case, repairs) for name, case in found.items()},
+        "restrictions": restrictions_json(restrictions),
         "reproduce": again if found else None,
     }
     _print([*lines, f"Reproduce with: {again}"] if found else lines, summary, as_json)

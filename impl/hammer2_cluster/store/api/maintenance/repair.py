@@ -4,8 +4,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-import icontract
-
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
@@ -242,7 +241,7 @@ class Repair:
             with suppress(BadVolumeError, DeviceError):  # the final audit reports it
                 at_once(recount(at_once(open_volume(device, confirmed_tid=connection.confirmed_tid()))))
 
-    @icontract.ensure(
+    @contracts.ensure(
         lambda result: all(report.in_step != bool(report.why) for report in result), "a failure has a reason"
     )
     def resync(self) -> list[NodeReport]:
@@ -383,7 +382,7 @@ class Repair:
         connection.nodes.reopen([node])
         connection.nodes.retry()
 
-    @icontract.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
+    @contracts.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
     def swap(self, node: int, size: int | None) -> None:
         """Give a node an empty disk, once the others hold all its data. Raises StoreError, UnavailableError."""
         connection = self._connection
