@@ -62,10 +62,9 @@ class SteppedMember(EngineMember):
         transaction.perform(partial(merge, volume, transaction.filesystem))
         transaction.release()
 
-    def _follow(self) -> bool:
+    def _follow(self) -> None:
         self._stepped.resyncs[self.node].request = Request.WHOLE
         self._stepped.step()
-        return self._has_space()
 
     def _new_id(self) -> bytes:
         return self._stepped.chains.uuids(self.node, 0)
@@ -176,8 +175,11 @@ class SoftLock:
         Raises:
             ViolationError: the lock is not held.
             StoreError: the node has failed before the write became durable.
+            RestartedError: the client was restarted.
             UnknownOutcomeError: it has failed meanwhile. The write takes effect as a whole or not at all.
         """
+        if self.error is not None:
+            raise self.error
         self._require_lock("unlock")
         try:
             if self._is_modified:

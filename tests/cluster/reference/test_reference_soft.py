@@ -66,4 +66,6 @@ def test_a_failure_ends_a_soft_lock(cluster, strike, error):
     with pytest.raises(error), cluster.lock(soft=SOFT_MASTER) as file:  # noqa: PT012 - the end of the block raises
         file.modify(b"soft")
         strike(cluster)
+    with pytest.raises(error):
+        file.unlock()
     assert (file.state, cluster.soft_locks, cluster.pending(SOFT_MASTER)) == (LockState.FAILED, [], {})

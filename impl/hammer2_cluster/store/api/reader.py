@@ -4,6 +4,7 @@ import io
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, Self, TypeVar
@@ -11,6 +12,7 @@ from typing import Final, Self, TypeVar
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import is_interruption, ordinary
 from hammer2_cluster.core.streams import Target, write_all
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.arguments import check_name_length, within_memory
 from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.api.client.dropped import close_when_dropped
@@ -25,6 +27,8 @@ from hammer2_cluster.store.files.file_data import Hole
 from hammer2_cluster.store.files.kept import RescueView
 from hammer2_cluster.store.files.view import Listing, View
 from hammer2_cluster.store.network.pinned import PinnedNode
+from hammer2_cluster.store.replication.outbox.batches import SoftView, read_batches
+from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
 
 Result = TypeVar("Result")
@@ -193,12 +197,25 @@ class Reader(ABC):
         return [decoded(label) for label in self._read(timeout, View.labels)]
 
 
+class _SoftRescueView(SoftView, RescueView):
+    """The rescued files of a soft master, under its pending writes."""
+
+
+def _rescue_view(volume: Volume) -> RescueView:
+    """Return all that a volume can show. Without a readable outbox, that is its live tree and the kept snapshots."""
+    view = RescueView({0: volume}, poll=check_deadline)
+    with suppress(DamagedError):
+        if at_once(read_batches(view.replicas, volume)):
+            return _SoftRescueView(volume)
+    return view
+
+
 class Rescue(Reader):
     """One image, read without a quorum and never written. Its files may be stale, or never acknowledged."""
 
     def __init__(self, image: Path, *, older_copies: bool = True) -> None:
         """Open an image, or the node that an N.node file names. Raises StoreError."""
-        view_type = RescueView if older_copies else View
+        view_of = _rescue_view if older_copies else lambda volume: View({0: volume}, poll=check_deadline)
         try:
             is_remote = NODE_FILE.fullmatch(image.name)
             self._device: Final[Device] = (
@@ -211,13 +228,19 @@ class Rescue(Reader):
             if isinstance(self._device, PinnedNode):
                 self._device.pin()
             self._volume: Final = peek(self._device, NOTHING_CONFIRMED)
-            self._version: Final = self._undisturbed(lambda: view_type({0: self._volume}, poll=check_deadline))
+            self._version: Final = self._undisturbed(lambda: view_of(self._volume))
         except BaseException as error:
             self.close()
             if isinstance(error, BadVolumeError | DamagedError) and not is_interruption(error):
                 raise StoreError(f"{image}: {error}") from None
             raise
         self.tid: Final = self._version.tid
+
+    def pending(self) -> list[str]:
+        """Return the names that show the pending writes or removals of a soft master."""
+        return self._read(
+            None, lambda view: [*map(decoded, view.pending_names())] if isinstance(view, SoftView) else []
+        )
 
     def recovered_snapshots(self) -> list[str]:
         """Return the labels of the snapshots that supply the files which the image's version lacks or cannot read."""

@@ -134,8 +134,8 @@ class SoftMember(Reader):
 
         Raises:
             NoQuorumError: too few masters are usable. The errors of ``Cluster`` apply too.
-            NoSpaceError: too few masters have space. Remove files there, or pending ones here.
-            DamagedError: a pending file is damaged. Overwrite or remove it here.
+            NoSpaceError: too few masters have space. Remove files there, or make pending ones smaller.
+            DamagedError: a pending file is damaged. Put it again, or put the quorum's version to give it up.
         """
 
         def merge(turn: Operation) -> list[Conflict]:

@@ -12,7 +12,6 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, flushed_volume
@@ -46,9 +45,6 @@ class EngineMember(Member, ABC):
     def _require_quorum(self) -> None:
         if not self._engine.has_quorum():
             raise QuorumLostError("too few masters are connected")
-
-    def _has_space(self) -> bool:
-        return self._engine.failures.causes.get(self.node) is not Cause.FULL
 
 
 class _ThreadedMember(EngineMember):
@@ -89,7 +85,7 @@ class _ThreadedMember(EngineMember):
                 volume = at_once(engine.failures.open_again(self.node))
             engine.write(0, partial(merge, volume, engine.clients[0].filesystem))
 
-    def _follow(self) -> bool:
+    def _follow(self) -> None:
         """Wait for the node's worker, for as long as that copies blocks."""
         engine = self._engine
         worker = engine.watchers[self.node]
@@ -99,7 +95,6 @@ class _ThreadedMember(EngineMember):
             time.sleep(TICK_SECONDS)
             idle_ticks = idle_ticks + 1 if worker.progress.copied == copied else 0
             copied = worker.progress.copied
-        return self._has_space()
 
 
 class SoftMember:

@@ -8,6 +8,7 @@ from hammer2_cluster.store.device.device import Device, DeviceError
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, Generations, confirmed_tid, generations
 
 NOT_THERE = "not there"
+OF_ANOTHER_STORE = "it was made for another store"
 
 
 def in_one_line(trouble: Sequence[str]) -> str:
@@ -66,7 +67,7 @@ def _leave_out_strangers(members: Members) -> None:
         if header is None:
             continue
         if top_votes > runner_up_votes and header.clid != store:
-            cause = "it was made for another store"
+            cause = OF_ANOTHER_STORE
         elif header.slot != slot:
             cause = f"it is node {header.slot}, or a copy of it"
         elif top_votes == runner_up_votes:

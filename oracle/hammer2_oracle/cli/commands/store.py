@@ -205,6 +205,8 @@ def rescue(
         complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
         if label is None and (recovered := image.recovered_snapshots()):
             complain(f"damaged and removed files come in older copies from {', '.join(map(repr, recovered))}")
+        if label is None and (pending := image.pending()):
+            complain(f"files with soft writes that no other node may have: {len(pending):,}")
         if name is not None:
             copy_out(image, directory, name, file, label)
             return ExitStatus.AGREE

@@ -40,7 +40,7 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
         Bounds,
         masters=st.sampled_from([3, 3, 3, 3, 3, 3, 2, 4, 4, 5, 1]),
         slaves=st.sampled_from([0, 0, 1]),
-        soft_masters=st.sampled_from([0, 0, 0, 0, 1, 1, 1, 2]),
+        soft_masters=st.sampled_from([0, 0, 0, 0, 0, 0, 0, 1, 1, 2]),
         soft_slaves=rarely_one,
         clients=st.sampled_from([2, 2, 1, 3]),
         writes=st.just(MAX_STEPS),
@@ -123,7 +123,7 @@ def _weights(now: Situation) -> dict[str, float]:
         "rename": OFTEN if is_change_next else RARE,
         "rollback": RARE,
         "restart": RARE / 2,
-        "soft_write": OFTEN,
+        "soft_write": SOMETIMES,
         "merge": OFTEN if now.expected.soft_writes and is_lock_next else RARE,
     }
 

@@ -20,7 +20,7 @@ from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, step_f
 from hammer2_proofs.original.interleavings.expectations import Expectations
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
-from hammer2_proofs.original.interleavings.subject import Step, Subject, Target
+from hammer2_proofs.original.interleavings.subject import Reply, Step, Subject, Target
 
 _EMPTY_CONTENTS: Final = (b"", ())
 
@@ -128,6 +128,9 @@ class Machine(RuleBasedStateMachine):
         self._now = self._now.after(answers, self._subject.observe())
         self._unchecked.append(self._now)
         self._commits += sum(bool(before.acknowledged_change(answer)) for answer, before in self._now.answers)
+        self._commits += sum(
+            answer.reply is Reply.MERGED and bool(before.soft_writes) for answer, before in self._now.answers
+        )
         self._faults += len(set(self._now.seen.nodes_in(NodeState.FAILED)) - failed_before)
 
     @invariant()

@@ -60,7 +60,9 @@ _ORPHANED_COPY: Final = (
     + _nodes("reconnect", 2)
 )
 _SOFT_WRITE: Final = _client("soft_write", node=3)
-_MERGE: Final = _client("merge", node=3)
+_FAILED_MERGE: Final = (
+    _SOFT_WRITE + _nodes("fail", 1, 2, during="blocks") + _client("merge", node=3) + _nodes("reconnect", 1, 2)
+)
 _LAPTOP: Final = Bounds(soft_masters=1, clients=1, phases=("header",))
 
 BASIC: Final = (
@@ -80,5 +82,5 @@ PREPARED: Final = (
     Prepared("a master with lost entries", _TWO_ENTRIES + _lost(_NEW_NAMES)),
     Prepared("a soft write without a quorum", _nodes("fail", 0, 1) + _SOFT_WRITE, _LAPTOP),
     Prepared("a soft write in conflict", _SOFT_WRITE + _WRITE + _client("unlock"), _LAPTOP),
-    Prepared("a merge that its node has missed", _SOFT_WRITE + _nodes("fail", 3, during="header") + _MERGE, _LAPTOP),
+    Prepared("a soft write after a merge that reached only a minority", _FAILED_MERGE + _SOFT_WRITE, _LAPTOP),
 )

@@ -168,12 +168,14 @@ def test_a_soft_master_takes_only_what_it_can_follow(disks):
 
 
 @pytest.mark.slow
-def test_a_soft_master_that_the_quorum_has_filled_drops_its_merged_writes_and_follows():
+def test_a_soft_master_that_the_quorum_has_filled_keeps_showing_its_writes():
     with opened(new_disks(master_bytes=2 << 20)) as cluster:
         soft = cluster.soft(SOFT_MASTER)
         soft.put("soft", data(1, 5 << 16))
         cluster.put("hard", data(2, 6 << 16))
-        assert (soft.merge(), soft.pending(), soft.names()) == ([], [], ["hard", "soft"])
+        assert (soft.merge(), soft.merge(), soft.names(), cluster.names()) == ([], [], ["soft"], ["hard", "soft"])
+        assert cluster.replace(SOFT_MASTER)[SOFT_MASTER].in_step
+        assert (soft.pending(), files_of(soft)) == ([], files_of(cluster))
 
 
 @pytest.mark.slow
@@ -211,7 +213,7 @@ def test_damage_is_never_merged_and_never_overwritten(disks):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("state", ["sound", "unwritable", "missing", "destroyed"])
+@pytest.mark.parametrize("state", ["sound", "unwritable", "missing"])
 def test_replace_merges_first_and_keeps_the_type(disks, state):
     with opened(disks) as cluster:
         cluster.soft(SOFT_MASTER).put("draft", b"soft")
@@ -219,20 +221,21 @@ def test_replace_merges_first_and_keeps_the_type(disks, state):
         "sound": disks[SOFT_MASTER],
         "unwritable": FaultyDevice(disks[SOFT_MASTER], faults=[Fault(Kind.WRITE_ERROR)]),
         "missing": None,
-        "destroyed": MemoryDevice(1 << 20),
     }[state]
     with opened(disks) as cluster:
         for node in (SOFT_MASTER, SOFT_SLAVE):
             assert cluster.replace(node)[node].in_step
-        assert ("draft" in cluster.soft(SOFT_SLAVE).names()) == (state in ("sound", "unwritable"))
+        assert ("draft" in cluster.soft(SOFT_SLAVE).names()) == (state != "missing")
         cluster.soft(SOFT_MASTER).put("another", b"")
         with pytest.raises(h2.StoreError, match="soft slave"):
             cluster.soft(SOFT_SLAVE).put("another", b"")
 
 
 @pytest.mark.slow
-def test_replace_refuses_a_soft_master_that_cannot_be_read(disks):
-    disks[SOFT_MASTER] = FaultyDevice(disks[SOFT_MASTER], faults=[Fault(Kind.READ_ERROR)])
+@pytest.mark.parametrize("has_headers", [True, False])
+def test_replace_refuses_a_soft_master_that_cannot_be_read(disks, has_headers):
+    unreadable = FaultyDevice(disks[SOFT_MASTER], faults=[Fault(Kind.READ_ERROR)])
+    disks[SOFT_MASTER] = unreadable if has_headers else MemoryDevice(1 << 20)
     with opened(disks) as cluster, pytest.raises(h2.StoreError, match="move its image away"):
         cluster.replace(SOFT_MASTER)
 
@@ -257,6 +260,33 @@ def test_holes_take_no_space_on_either_side(disks, tmp_path):
         cluster.soft(SOFT_MASTER).put("sparse", sparse)
         cluster.soft(SOFT_MASTER).merge()
         assert cluster.get("sparse") == bytes(4 << 20) + b"end"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("hard_offset", "conflicts"), [(2 << 16, 0), (3 << 16, 1)])
+def test_a_hole_counts_as_zeros_of_its_length(disks, hard_offset, conflicts):
+    with opened(disks) as cluster:
+        cluster.soft(SOFT_MASTER).put("sparse", bytes(2 << 16) + b"end")
+        cluster.put("sparse", b"")
+        cluster.write("sparse", hard_offset, b"end")
+        assert len(cluster.soft(SOFT_MASTER).merge()) == conflicts
+
+
+@pytest.mark.slow
+def test_rescue_shows_the_pending_writes(tmp_path):
+    h2.create(tmp_path, masters=1, soft_masters=1, size=1 << 20).close()
+    with h2.open(tmp_path, auto_resync=False) as cluster:
+        cluster.soft(1).put("draft", b"soft")
+    with h2.rescue(tmp_path / "1.img") as image:
+        assert (image.pending(), files_of(image)) == (["draft"], {"draft": b"soft"})
+
+
+def test_the_image_of_another_store_is_no_soft_member(disks):
+    other = [MemoryDevice(1 << 20) for _ in TYPES]
+    Store.make(other, TYPES, lambda: os.urandom(16))
+    with opened([*disks[:SOFT_MASTER], *other[SOFT_MASTER:]]) as cluster:
+        with pytest.raises(h2.StoreError, match="made for another store"):
+            cluster.soft(SOFT_MASTER)
 
 
 @pytest.mark.slow

@@ -260,7 +260,7 @@ def test_unreadable_blocks_are_queued_and_copied_again(store: Path, reader: list
 def test_a_new_medium_without_room_for_the_files_is_refused_and_the_old_one_stays(store: Path) -> None:
     good("put", store, "-", "big", stdin=bytes(600_000))
     before = (store / "2.img").read_bytes()
-    assert refused("replace", store, "2", "--size", "512K").startswith(f"{store}: --size: the files")
+    assert refused("replace", store, "2", "--size", "512K").startswith(f"{store}: the size is too small: the files")
     assert (store / "2.img").read_bytes() == before
 
 

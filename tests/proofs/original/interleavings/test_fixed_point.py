@@ -61,7 +61,12 @@ def test_the_last_line_of_a_failure_reproduces_it():
     ("function", "right", "wrong", "invariant"),
     [
         ("Model._commit", "self._majority", "1", "every_majority_has_the_last_write"),
-        ("Model._recover", "max(disks).stamp", "min(disks).stamp", "every_majority_has_the_last_write"),
+        (
+            "Model._recover",
+            "max(disks)._replace(tid=_new_tid(state))",
+            "min(disks)._replace(tid=_new_tid(state))",
+            "every_majority_has_the_last_write",
+        ),
         ("Model.resync", "if not halfway:", "if False:", "every_state_can_heal"),
         ("Model._begin_copy", "focus.stamp", "state.nodes[node].disk.stamp", "every_majority|a_resynchronized"),
     ],

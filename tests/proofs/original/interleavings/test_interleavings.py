@@ -37,7 +37,7 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
         return machines[-1]
 
     limits = settings(
-        max_examples=25,
+        max_examples=50,
         deadline=None,
         stateful_step_count=InterleavingMachine.rules_per_run,
         suppress_health_check=list(HealthCheck),
@@ -46,7 +46,7 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
     assert sum(machine.counts["productive runs"] for machine in machines) > len(machines) / 2
     basic = {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
     extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename"}
-    assert {step.rule for machine in machines for step in machine.steps} == basic | extra
+    assert {step.rule for machine in machines for step in machine.steps} == basic | extra | {"soft_write", "merge"}
 
 
 @pytest.mark.slow
@@ -175,7 +175,8 @@ def test_the_prepared_states_are_as_their_names_say():
             disks = map(machine.cluster.entries, range(len(machine.cluster.nodes)))
             return [node for node, entries in enumerate(disks) if entries[b"file"] or b"e2" in entries]
 
-    assert list(map(written_nodes, PREPARED)) == [[1, 2], [0], [0], [1, 2], [0], [], [1, 2], [0, 1], [0], [1, 2], [0]]
+    ordinary = [[1, 2], [0], [0], [1, 2], [0], [], [1, 2], [0, 1], [0], [1, 2], [0]]
+    assert list(map(written_nodes, PREPARED)) == [*ordinary, [], [0, 1, 2], [0]]
 
 
 @pytest.mark.slow

@@ -22,7 +22,7 @@ from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.read_ahead import Lookup, ReadAhead
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.runners.inline import Inline
-from hammer2_cluster.store.tree.members import NOT_THERE, Members
+from hammer2_cluster.store.tree.members import NOT_THERE, OF_ANOTHER_STORE, Members
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.store.protocol.state import Setup, majority
@@ -250,7 +250,9 @@ class NodeSet:
             members = Opened(
                 [device if slot == node else None for slot, device in enumerate(devices)], trouble
             ).members()
-            self.media.require_same_store(members)
+            known_id = self.media.cluster_id  # one image alone must not decide which store this is
+            if any(found and known_id not in (None, found.newest.clid) for found in members.found):
+                return None, OF_ANOTHER_STORE
         if node >= len(members.devices):
             return None, NOT_THERE
         return None if members.trouble[node] else members.devices[node], members.trouble[node]

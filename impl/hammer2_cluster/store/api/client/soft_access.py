@@ -15,7 +15,6 @@ from hammer2_cluster.store.api.errors import DamagedError, NoSpaceError, StoreEr
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.files.directory import about, with_name
 from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.outbox.batches import MemberError
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
 from hammer2_cluster.store.replication.outbox.writing import NewFile
@@ -84,9 +83,8 @@ class ConnectedMember(Member):
 
         with_all_space(self._connection, lambda: self._connection.write(change))
 
-    def _follow(self) -> bool:
+    def _follow(self) -> None:
         catch_up(self._turn, self._worked)
-        return self._connection.engine.failures.causes.get(self.node) is not Cause.FULL
 
     def write(self, name: bytes, file: NewFile | None) -> int:
         """See ``Member.write``. Raises UnknownOutcomeError."""

@@ -23,7 +23,7 @@ from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_s
 from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
 from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
 from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, Device, DeviceError
+from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
 from hammer2_cluster.store.device.frozen_queue import lost_views
 from hammer2_cluster.store.files import kept
 from hammer2_cluster.store.files.directory import about, printable, shown
@@ -39,7 +39,7 @@ from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.members import NOT_THERE
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations, read_headers
+from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.vocabulary import PfsType
 
@@ -60,12 +60,6 @@ def _has_older_copies(view: View, node: int, *, is_whole: bool) -> bool:
         return False
     changed = kept.changed_files(at_once(replicas.children({node: own})).found, files)
     return at_once(kept.has_whole_file(Replicas(replicas.read), changed.values()))
-
-
-def _has_lost_its_headers(device: Device) -> bool:
-    """Return whether a disk answers, and nothing on it can be found any more."""
-    headers, errors, _ = at_once(read_headers(device))
-    return not errors and not any(headers)
 
 
 class NodeReport(NamedTuple):
@@ -276,8 +270,8 @@ class Repair:
         for number in sound:
             media.retire(number)
         for number, cause in unmerged.items():
-            if reports[number].in_step:
-                reports[number] = reports[number]._replace(in_step=False, why=f"its writes are not merged: {cause}")
+            why = "; ".join(filter(None, [f"its writes are not merged: {cause}", reports[number].why]))
+            reports[number] = reports[number]._replace(in_step=False, why=why)
         return reports
 
     def _merge_all(self) -> dict[int, str]:
@@ -289,22 +283,22 @@ class Repair:
         return merge_all(self._turn, filter(engine.failures.is_mounted, engine.soft_types), self._worked)
 
     def _merge_for_the_last_time(self, node: int) -> None:
-        """Merge a soft member's writes before its disk goes. Raises StoreError if a readable disk may keep any."""
+        """Merge a soft member's writes before its disk goes. Raises StoreError if it may keep any."""
         connection = self._connection
         members = connection.nodes.members()
         if node not in connection.engine.soft_types or members.trouble[node] == NOT_THERE:
-            return
-        device = members.devices[node]
-        if device is not None and _has_lost_its_headers(device):
             return
         try:
             ConnectedMember(self._turn, node).merge_unasked(Purpose.LAST)
         except (StoreError, DamagedError, NoSpaceError) as error:
             connection.nodes.unmount()
             if connection.engine.soft_types.get(node) == PfsType.SOFT_MASTER:
+                remedy = (
+                    "detach it and move its image away" if connection.nodes.is_remote(node) else "move its image away"
+                )
                 raise StoreError(
                     f"node {node} cannot be replaced, its soft writes are not merged: {about(f'node {node}', error)}; "
-                    "to give them up, move its image away first"
+                    f"to give them up, {remedy} first"
                 ) from None
         connection.open_session()
 

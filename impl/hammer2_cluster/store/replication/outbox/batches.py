@@ -18,7 +18,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.device.device import DisconnectedError, ReadError
 from hammer2_cluster.store.files.blocks import Block, super_root_entry
 from hammer2_cluster.store.files.directory import shown, with_name
-from hammer2_cluster.store.files.file_data import Hole
+from hammer2_cluster.store.files.file_data import Hole, hole_of
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.store.files.view import Listing, View
@@ -77,20 +77,29 @@ def reader_of(volume: Volume) -> Replicas:
             data, error = await volume.read(entry)
         except DisconnectedError as failure:
             raise MemberError(with_name(volume.name, failure)) from None
-        except ReadError:
+        except ReadError as failure:
+            volume.note_unreadable(f"block {entry.offset:#x}", failure)
             return Block(b"", False)
+        if error:
+            volume.note_unreadable(f"block {entry.offset:#x}")
         return Block(bytes(data), not error)
 
     return Replicas(read)
 
 
 async def summary_of(replicas: Replicas, file: Copies) -> Summary:
-    """Read a file. Raises DamagedError."""
+    """Read a file. A hole and a block of zeros give the same digest, and cost no hashing. Raises DamagedError."""
     digest = blake2b(digest_size=UUID_BYTES)
     hole_bytes = 0
     async for piece in replicas.pieces(file):
-        digest.update(piece)
-        hole_bytes += len(piece) if isinstance(piece, Hole) else 0
+        check_deadline()
+        is_hole = isinstance(piece, Hole)
+        hole_bytes += len(piece) if is_hole else 0
+        if is_hole or piece == hole_of(len(piece)):
+            digest.update(b"zeros %d;" % len(piece))
+        else:
+            digest.update(b"bytes %d;" % len(piece))
+            digest.update(piece)
     return Summary(digest.digest(), hole_bytes)
 
 
@@ -113,13 +122,13 @@ async def read_batches(replicas: Replicas, volume: Volume) -> list[Batch]:
     batches = []
     for key, root in roots.items():
         if (content := await replicas.content(root)) is None:
-            raise _lost_outbox(node)
+            raise _lost_outbox(volume)
         inode = InodeData.read(content)
         is_sealed = inode.pfs_subtype == PfsSubtype.SNAPSHOT
         batches.append(Batch(key, root, inode.pfs_fsid, is_sealed, inode.size, inode.origin.tid))
     live_roots, live_gaps = await replicas.children({node: super_root}, dirhash(LABEL), dirhash(LABEL))
     if gaps or live_gaps:
-        raise _lost_outbox(node)
+        raise _lost_outbox(volume)
     live = live_roots.get(dirhash(LABEL))
     if live is not None and leading(live).mirror_tid & SOFT_WRITE:
         batch_id = blake2b(b"%d" % leading(live).mirror_tid, digest_size=UUID_BYTES).digest()
@@ -129,8 +138,8 @@ async def read_batches(replicas: Replicas, volume: Volume) -> list[Batch]:
     return batches
 
 
-def _lost_outbox(node: int) -> DamagedError:
-    return DamagedError(f"node {node}: the list of its soft writes is damaged; move its image away, and replace it")
+def _lost_outbox(volume: Volume) -> DamagedError:
+    return DamagedError(f"{volume.name}: the list of its soft writes cannot be read: {volume.unreadable}")
 
 
 class SoftView(View):
@@ -139,6 +148,7 @@ class SoftView(View):
     def __init__(self, volume: Volume) -> None:
         """Read the roots of a flushed volume. Raises MemberError, DamagedError."""
         replicas = reader_of(volume)
+        self._volume: Final = volume
         self.node: Final = volume.hmp
         self.batches: Final = at_once(read_batches(replicas, volume))
         try:
@@ -178,7 +188,7 @@ class SoftView(View):
         """Yield the name and the inode of each write of a batch. Raises DamagedError."""
         files, gaps = at_once(self.replicas.children(batch.root, DIRHASH_VISIBLE))
         if gaps:
-            raise _lost_outbox(self.node)
+            raise _lost_outbox(self._volume)
         for file in files.values():
             if leading(file).mirror_tid & SOFT_WRITE:
                 yield at_once(self.replicas.name(file)), file

@@ -28,7 +28,6 @@ from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.images import unique_id
 from hammer2_cluster.store.tree.making import find_super_root, open_volume
-from hammer2_cluster.store.tree.promises import SOFT_WRITE
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_spec.store.merging import covered, droppable
@@ -111,8 +110,8 @@ class Member(ABC):
         """Commit an ordinary write. The blocks of the member's batches must stay in place during each attempt."""
 
     @abstractmethod
-    def _follow(self) -> bool:
-        """Let the node catch up if it can. Return False if it lacks the space."""
+    def _follow(self) -> None:
+        """Let the node catch up if it can."""
 
     def _new_id(self) -> bytes:
         """Return 16 bytes that no batch of this member has had."""
@@ -192,7 +191,8 @@ class Member(ABC):
         mark, new_conflicts = attempts[-1]  # the earlier ones had no effect
         if purpose is not Purpose.LAST:
             with suppress(FilesystemError):  # the merge is committed, and the next one drops what is left
-                self._drop_merged(mark, has_space=self._follow(), purpose=purpose)
+                self._follow()
+                self._drop_merged(mark, purpose)
         if last_id is None:
             return []
         return [*(new_conflicts if purpose is Purpose.AUTOMATIC else mark.conflicts)]
@@ -212,20 +212,16 @@ class Member(ABC):
                 ids = self._look(lambda volume: SoftView(volume).ids)
         return ids[-1] if ids else None
 
-    def _drop_merged(self, committed: Mark, *, has_space: bool, purpose: Purpose) -> None:
-        """Drop the batches that the node has followed. A full one may need their space to follow, and drops all."""
+    def _drop_merged(self, committed: Mark, purpose: Purpose) -> None:
+        """Drop the batches that the node has followed."""
         with self._disk_errors(), self._alone() as mount:
             volume, view = self._open(mount)
-            has_released_writes = view.tid & SOFT_WRITE  # its live tree would become a pending batch again
-            own = view.mark if has_space or has_released_writes else committed
-            batches = view.batches[: droppable(view.ids, committed.batch_id, own and own.batch_id)]
+            batches = view.batches[: droppable(view.ids, committed.batch_id, view.mark and view.mark.batch_id)]
             if not batches:
                 return
             is_untold = purpose is Purpose.AUTOMATIC and bool(committed.conflicts)
             is_last = len(batches) == covered(view.ids, committed.batch_id)
             at_once(writing.drop(volume, batches, leaves_id=is_untold and is_last))
-        if not has_space:
-            self._follow()
 
 
 def _type_to_merge(volume: Volume, purpose: Purpose) -> int | None:

@@ -110,8 +110,11 @@ async def _plan(version: Flushed, writes_by_name: dict[bytes, list[_SoftWrite]])
             if verdict is Verdict.SKIP:
                 continue
             if write.rule_input.content == UNREADABLE:
-                node = next(iter(write.file))
-                raise DamagedError(f"node {node}: its write to {shown(name)} is damaged; overwrite or remove it there")
+                undo = "remove it" if file is None else "put the masters' version"
+                raise DamagedError(
+                    f"node {next(iter(write.file))}: its write to {shown(name)} cannot be read; "
+                    f"put the file there again, or {undo} there to give the write up"
+                )
             if verdict is Verdict.APPLY:
                 steps[name] = _Step(name, None if file is None else leading(file).key, write)
             elif write.rule_input.content is None:
