@@ -158,7 +158,7 @@ class ReferenceCluster:
         self._locks[client] = directory
         return directory
 
-    def merge(self, node: int, client: int = 0) -> list[Conflict]:
+    def merge(self, node: int, client: int = 0, *, halfway: bool = False) -> list[Conflict]:
         """Commit the pending writes of a soft master under a lock on the directory, and resync the node.
 
         A write takes effect if the quorum still has the content that it replaced. Otherwise it becomes a new entry,
@@ -167,6 +167,7 @@ class ReferenceCluster:
         Args:
             node: a soft member that is up.
             client: a client without a lock.
+            halfway: stop after the commit, before the node follows. It keeps its writes until a later merge.
 
         Raises:
             NoQuorumError: too few masters are up.
@@ -175,6 +176,8 @@ class ReferenceCluster:
             StoreError: the node is no soft member, or it crashes meanwhile.
         """
         member = self._soft_member(node, client, shared=False)
+        check_switches(halfway=halfway)
+        member.follows = not halfway
         member.vote(ClusterFlag.RDSOFT)
         return member.merge()
 

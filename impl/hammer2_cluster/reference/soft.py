@@ -35,6 +35,8 @@ class SteppedMember(EngineMember):
         super().__init__(engine, node)
         self._stepped: Final = engine
         self._begin: Final = begin
+        self.follows = True
+        """Whether a merge requests the node's resync."""
 
     def _look(self, work: Callable[[Volume], Result]) -> Result:
         try:
@@ -63,8 +65,9 @@ class SteppedMember(EngineMember):
         transaction.release()
 
     def _follow(self) -> None:
-        self._stepped.resyncs[self.node].request = Request.WHOLE
-        self._stepped.step()
+        if self.follows:
+            self._stepped.resyncs[self.node].request = Request.WHOLE
+            self._stepped.step()
 
     def _new_id(self) -> bytes:
         return self._stepped.chains.uuids(self.node, 0)

@@ -221,7 +221,14 @@ def a_soft_write_never_votes(now: Situation) -> Iterator[str]:
 
 
 def a_soft_write_stays_readable(now: Situation) -> Iterator[str]:
-    """A soft master shows its last write, until the quorum has it or a merge has brought it back as a conflict copy."""
+    """A soft master shows its last write, until the quorum has it or a merge has brought it back as a conflict copy.
+
+    It shows another content only after a soft write, or with another version.
+    """
+    if all(answer.reply is not Reply.SOFT_WRITTEN for answer, _ in now.answers):
+        for number, (before, node) in enumerate(zip(now.nodes_before, now.seen.nodes, strict=False)):
+            if before.tid == node.tid and before.soft_content != node.soft_content:
+                yield f"soft master {number} goes from {before.soft_content!r} to {node.soft_content!r} by itself"
     for write in {write.node: write for write in now.expected.soft_writes}.values():
         node = now.seen.nodes[write.node]
         if write.content not in (node.soft_content, *node.copies):

@@ -105,9 +105,9 @@ class Machine(RuleBasedStateMachine):
         """A client locks a soft master alone, writes the text "soft N", and unlocks."""
         self.take(Step.of("soft_write", client=client, node=node))
 
-    def merge(self, client: int, node: int) -> None:
-        """A client merges the writes of a soft master."""
-        self.take(Step.of("merge", client=client, node=node))
+    def merge(self, client: int, node: int, halfway: bool = False) -> None:
+        """A client merges the writes of a soft master, which follows unless the merge stops halfway."""
+        self.take(Step.of("merge", client=client, node=node, halfway=halfway))
 
     # ---- taking and checking steps
 

@@ -63,6 +63,7 @@ _SOFT_WRITE: Final = _client("soft_write", node=3)
 _FAILED_MERGE: Final = (
     _SOFT_WRITE + _nodes("fail", 1, 2, during="blocks") + _client("merge", node=3) + _nodes("reconnect", 1, 2)
 )
+_HALF_MERGE: Final = _client("merge", node=3, halfway=True)
 _LAPTOP: Final = Bounds(soft_masters=1, clients=1, phases=("header",))
 
 BASIC: Final = (
@@ -82,5 +83,6 @@ PREPARED: Final = (
     Prepared("a master with lost entries", _TWO_ENTRIES + _lost(_NEW_NAMES)),
     Prepared("a soft write without a quorum", _nodes("fail", 0, 1) + _SOFT_WRITE, _LAPTOP),
     Prepared("a soft write in conflict", _SOFT_WRITE + _WRITE + _client("unlock"), _LAPTOP),
+    Prepared("a merge that its node has not followed", _SOFT_WRITE + _WRITE + _client("unlock") + _HALF_MERGE, _LAPTOP),
     Prepared("a soft write after a merge that reached only a minority", _FAILED_MERGE + _SOFT_WRITE, _LAPTOP),
 )

@@ -34,7 +34,9 @@ def soft_write(cluster: reference.ReferenceCluster, client: int, node: int, data
     return [Answer(Reply.SOFT_WRITTEN, None, write)]
 
 
-def merge(cluster: reference.ReferenceCluster, client: int, node: int, sound_masters: frozenset[int]) -> list[Answer]:
+def merge(
+    cluster: reference.ReferenceCluster, client: int, node: int, sound_masters: frozenset[int], *, halfway: bool
+) -> list[Answer]:
     """Read the quorum's files under a lock, which decides all earlier commits, and then merge."""
     if cluster.locks or any(other.state is NodeState.RESYNCING for other in cluster.nodes):
         sound_masters = frozenset()  # a merge does not wait
@@ -51,7 +53,7 @@ def merge(cluster: reference.ReferenceCluster, client: int, node: int, sound_mas
         for failing, phase in planned_failures.items():
             cluster.fail(failing, during=phase)
     try:
-        conflicts = cluster.merge(node, client)
+        conflicts = cluster.merge(node, client, halfway=halfway)
     except UnknownOutcomeError:
         return [*answers, Answer(Reply.MERGE_UNKNOWN, None, Merge(node, before), sound_masters=sound_masters)]
     except (NoQuorumError, WouldBlockError):

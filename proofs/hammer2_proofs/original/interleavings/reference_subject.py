@@ -128,8 +128,8 @@ class ReferenceSubject:
     def _soft_write(self, client: int, node: int, data: bytes) -> list[Answer]:
         return reference_soft.soft_write(self._cluster, client, node, data)
 
-    def _merge(self, client: int, node: int) -> list[Answer]:
-        return reference_soft.merge(self._cluster, client, node, self._masters_in_sync())
+    def _merge(self, client: int, node: int, halfway: bool = False) -> list[Answer]:
+        return reference_soft.merge(self._cluster, client, node, self._masters_in_sync(), halfway=halfway)
 
     # ---- the rules on the directory. Each also applies its change to the last listing, which gives the expected one.
 

@@ -60,7 +60,8 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
     if Feature.ROLLBACK in features:
         rules["rollback"] = {"client": [lock.client for lock in exclusive]}
     if Feature.SOFT_WRITES in features:  # idle clients are alike
-        rules["soft_write"] = rules["merge"] = {"client": idle_clients[:1], "node": seen.soft_masters}
+        rules["soft_write"] = {"client": idle_clients[:1], "node": seen.soft_masters}
+        rules["merge"] = {**rules["soft_write"], "halfway": halfway}
     if Feature.RESTART in features and running_nodes:
         rules["restart"] = {}
 

@@ -17,6 +17,7 @@ from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.fsck import problems_of
 from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
 from tests.support.recovery_kit import data, opened
@@ -284,9 +285,39 @@ def test_rescue_shows_the_pending_writes(tmp_path):
 def test_the_image_of_another_store_is_no_soft_member(disks):
     other = [MemoryDevice(1 << 20) for _ in TYPES]
     Store.make(other, TYPES, lambda: os.urandom(16))
-    with opened([*disks[:SOFT_MASTER], *other[SOFT_MASTER:]]) as cluster:
-        with pytest.raises(h2.StoreError, match="made for another store"):
-            cluster.soft(SOFT_MASTER)
+    mixed = [*disks[:SOFT_MASTER], *other[SOFT_MASTER:]]
+    with opened(mixed) as cluster, pytest.raises(h2.StoreError, match="made for another store"):
+        cluster.soft(SOFT_MASTER)
+
+
+@pytest.mark.slow
+def test_no_mark_covers_a_write_to_a_restored_image(disks):
+    with opened(disks) as cluster:
+        cluster.soft(SOFT_MASTER).put("before the backup", b"")
+        backup = MemoryDevice(1 << 20, disks[SOFT_MASTER].content)
+        cluster.soft(SOFT_MASTER).merge()
+    disks[SOFT_MASTER] = backup
+    with opened(disks) as cluster:
+        cluster.soft(SOFT_MASTER).put("after the restore", b"")
+        assert cluster.soft(SOFT_MASTER).merge() == []
+        assert cluster.names() == ["after the restore", "before the backup", "file"]
+
+
+@pytest.mark.slow
+def test_a_write_between_the_seal_and_the_commit_waits_for_the_next_merge(disks, monkeypatch):
+    commit = ConnectedMember._commit
+
+    def write_and_commit(member, merge):
+        member.write(b"late", NewFile([b"x"], 1))
+        commit(member, merge)
+
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("early", b"x")
+        with monkeypatch.context() as patch:
+            patch.setattr(ConnectedMember, "_commit", write_and_commit)
+            soft.merge()
+        assert (soft.pending(), soft.merge(), cluster.names()) == (["late"], [], ["early", "file", "late"])
 
 
 @pytest.mark.slow

@@ -176,7 +176,7 @@ def test_the_prepared_states_are_as_their_names_say():
             return [node for node, entries in enumerate(disks) if entries[b"file"] or b"e2" in entries]
 
     ordinary = [[1, 2], [0], [0], [1, 2], [0], [], [1, 2], [0, 1], [0], [1, 2], [0]]
-    assert list(map(written_nodes, PREPARED)) == [*ordinary, [], [0, 1, 2], [0]]
+    assert list(map(written_nodes, PREPARED)) == [*ordinary, [], [0, 1, 2], [0, 1, 2], [0]]
 
 
 @pytest.mark.slow

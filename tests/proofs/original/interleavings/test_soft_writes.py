@@ -12,6 +12,7 @@ from tests.support.bug_kit import MARK_IS_IGNORED, UNSEEN_CONTENT_IS_OVERWRITTEN
 RULES = "hammer2_spec.store.merging"
 OUTBOX = "hammer2_cluster.store.replication.outbox"
 SOFT_WRITE, MERGE = (Step.of(rule, client=0, node=1) for rule in ("soft_write", "merge"))
+HALF_MERGE = Step.of("merge", client=0, node=1, halfway=True)
 WRITE = [Step.of(rule, client=0) for rule in ("lock", "modify", "unlock")]
 
 
@@ -38,13 +39,18 @@ def test_the_fixed_point_finds_a_wrong_rule(bug, invariant):
         (Bug(f"{OUTBOX}.direct:DirectMount.annotate", "inode.pfs_clid = base", "pass"), "a_merge_overwrites_only"),
         (Bug(f"{OUTBOX}.merging:_plan", "conflicts.append(Conflict(name, copy))", "pass"), "takes_effect_once"),
         (Bug(f"{OUTBOX}.writing:write", "await _sync(volume)", "pass"), "a_soft_write_stays_readable"),
+        (Bug(f"{OUTBOX}.merging:merge_into", "old_mark and old_mark.batch_id", "None"), "takes_effect_once"),
+        (
+            Bug(f"{OUTBOX}.member:Member._drop_merged", "view.mark and view.mark.batch_id", "committed.batch_id"),
+            "stays_readable",
+        ),
     ],
 )
 def test_the_reference_cluster_shows_a_bug_of_the_outbox(bug, invariant):
     def run():
         machine = InterleavingMachine()
         machine.start(Bounds(masters=1, soft_masters=1, clients=1))
-        return machine.replay([], prepared=[SOFT_WRITE, MERGE, SOFT_WRITE, *WRITE, MERGE])
+        return machine.replay([], prepared=[SOFT_WRITE, MERGE, SOFT_WRITE, *WRITE, HALF_MERGE, MERGE])
 
     assert not isinstance(run(), Failure)
     with bug.injected():

@@ -180,9 +180,12 @@ class Model:
         after = state._replace(outbox=merging.with_write(outbox, disk, stamp)).spending(writes=1)
         yield Outcome(after, (Answer(Reply.SOFT_WRITTEN, None, write),))
 
-    def merge(self, state: State, client: int, node: int) -> Iterator[Outcome]:
-        """Seal the outbox, lock the file with the real operations, and commit the merged version on their quorum."""
-        if not state.outbox:
+    def merge(self, state: State, client: int, node: int, halfway: bool) -> Iterator[Outcome]:
+        """Seal the outbox, lock the file with the real operations, and commit the merged version on their quorum.
+
+        The node follows only by ``resync``, so every merge stops halfway.
+        """
+        if halfway or not state.outbox:
             return
         for locked in self.lock(state._replace(outbox=merging.sealed(state.outbox)), client, shared=False):
             if locked.error or (holder := locked.state.holders[client]) is None:
