@@ -5,7 +5,6 @@ The engine, the schedule explorer and the tests all use this wiring, each with i
 
 from collections.abc import AsyncIterator, Callable, Collection, Hashable, Mapping, Sequence
 from contextlib import asynccontextmanager
-from types import MappingProxyType
 from typing import Final, NamedTuple, cast
 
 from hammer2_cluster.core.outcomes import deref
@@ -46,7 +45,7 @@ class Mounted(NamedTuple):
     """The epoch that each node has promised."""
     evidence: Evidence = Evidence()
     successors: Successors | None = None
-    soft_types: Mapping[int, int] = MappingProxyType({})
+    soft_types: Mapping[int, int] | None = None
     """The type of each soft member."""
 
     @property

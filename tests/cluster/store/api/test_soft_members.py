@@ -305,7 +305,7 @@ def test_no_mark_covers_a_write_to_a_restored_image(disks):
 
 @pytest.mark.slow
 def test_a_write_between_the_seal_and_the_commit_waits_for_the_next_merge(disks, monkeypatch):
-    commit = ConnectedMember._commit
+    commit = ConnectedMember._commit  # noqa: SLF001 - the moment has no public hook
 
     def write_and_commit(member, merge):
         member.write(b"late", NewFile([b"x"], 1))

@@ -87,7 +87,10 @@ class Diagnosis:
         for node, state in enumerate(states):
             is_master = node < masters
             tid = state.durable_tid if is_master else None  # a slave lags after every write
-            observations.append(Observation(tid, _faults_of(engine, node), is_master))
+            faults = _faults_of(engine, node)
+            if not is_master:  # another client's soft write ends its lock, and the next operation takes it back
+                faults.pop(Problem.LOCKED_OUT, None)
+            observations.append(Observation(tid, faults, is_master))
         return judge(observations, current_tid, masters, engine.failures.evidence.committed)
 
     def left_out(self) -> dict[int, str]:

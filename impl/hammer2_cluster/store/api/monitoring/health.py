@@ -190,7 +190,7 @@ def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[
         for number, (observation, node) in enumerate(zip(observations, findings.nodes, strict=True))
     ]
     status = Status(health.readable and not conflict, health.writable and not conflict, rows, conflict)
-    status.pending = findings.pending
+    status.pending = dict(findings.pending)
     return status
 
 
