@@ -159,5 +159,85 @@ def test_records_without_an_answer_are_undecided(records):
     assert_needs_accept("unanswered", "check", "records.jsonl")
 
 
+def write_history(name, *processes, key="x"):
+    """Write a linearizable history, in which the processes read at the same time."""
+    events = [
+        {"process": process, "type": kind, "f": "read", "key": key, "value": None}
+        for kind in ("invoke", "ok")
+        for process in processes
+    ]
+    Path(name).write_text("".join(json.dumps(event) + "\n" for event in events))
+
+
+@pytest.mark.parametrize(
+    ("first", "second"), [([0], [1]), ([0], [0]), ([0, 1], [2, 3])], ids=["clients", "unnumbered clients", "nodes"]
+)
+def test_the_parts_of_one_history_are_undecided(first, second):
+    write_history("a.jsonl", *first)
+    write_history("b.jsonl", *second)
+    assert_needs_accept("separate-histories", "check", "a.jsonl", "b.jsonl")
+    write_history("b.jsonl", *second, key="y")
+    assert run("check", "a.jsonl", "b.jsonl").exit_code == ExitStatus.AGREE
+
+
+def test_independent_histories_pass_and_a_sequential_one_is_named():
+    write_history("a.jsonl", 0, 1)
+    write_history("b.jsonl", 0, 1)
+    write_history("c.jsonl", 0)
+    concurrent = json.loads(run("check", "--json", "a.jsonl", "b.jsonl").stdout)
+    assert (concurrent["status"], concurrent["restrictions"]) == (ExitStatus.AGREE, [])
+    sequential = run("check", "c.jsonl")
+    assert sequential.exit_code == ExitStatus.AGREE
+    assert "no operations overlapped in c.jsonl" in last_line(sequential)
+
+
+@pytest.mark.slow
+def test_replay_reads_subdirectories():
+    fixed = port("vote_port.py", "upstream")
+    run("conform", *VOTES, "--save", "saved", *port("vote_port.py", "repaired"))
+    assert "went to the port" in last_line(run("replay", "saved", *fixed, "--json"))
+    saved_history.save(History(), saved_history.Rerun([], ["adapter"]), Path("saved/cluster"))
+    assert run("replay", "saved", *fixed).exit_code == ExitStatus.UNDECIDED
+    run("conform", *VOTES, "--semantics", "repaired", "--save", "elsewhere/night", *fixed)
+    Path("saved/link").symlink_to("../elsewhere")
+    Path("saved/loop").symlink_to(".")
+    assert run("replay", "saved", *fixed).exit_code == ExitStatus.DIFFER
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("words", [("--semantics", "repaired"), ("--semantics=repaired",)])
+def test_an_option_that_went_to_the_port_is_named(words):
+    command = ("--", "sh", "-c", shlex.join(port("vote_port.py", "upstream")[1:]), "port", "--of-the-port", *words)
+    result = run("conform", *VOTES, *command)
+    assert result.exit_code == ExitStatus.AGREE
+    assert "--semantics follows the port's command" in last_line(result)
+    assert "--of-the-port" not in last_line(result)
+
+
+@pytest.mark.slow
+def test_a_failed_start_leaves_no_earlier_report():
+    reports = ("--junit", "report.xml", "--html", "report.html")
+    write_history("history.jsonl", 0, 1)
+    for passing, failing in [
+        (("conform", *reports, *VOTES, *port("vote_port.py", "upstream")), ("conform", *reports, "--", "./absent")),
+        (("check", *reports[2:], "history.jsonl"), ("check", *reports[2:], "absent.jsonl")),
+        (
+            ("verify", *reports, "--json", "report.json", "locking"),
+            ("verify", *reports, "--json", "report.json", "absent"),
+        ),
+    ]:
+        files = [Path(word) for word in passing if word.startswith("report.")]
+        assert run(*passing).exit_code == ExitStatus.AGREE
+        assert all(file.read_bytes() for file in files)
+        assert run(*failing).exit_code == ExitStatus.BAD_INPUT
+        assert not any(file.read_bytes() for file in files)
+
+
+def test_a_failed_start_keeps_a_file_that_is_no_report():
+    Path("port").write_text("#!/bin/sh\n")
+    assert run("conform", "--junit", "port", "./absent").exit_code == ExitStatus.BAD_INPUT
+    assert Path("port").read_text() == "#!/bin/sh\n"
+
+
 def test_a_minimum_score_is_not_ignored():
     assert run("vectors", "--out", "vectors", "--min-score", "90").exit_code == ExitStatus.BAD_INPUT

@@ -64,6 +64,8 @@ class Plan(NamedTuple):
     concurrent_only: bool = False
     accept: tuple[str, ...] = ()
     """The restrictions that do not make the run undecided, such as ``skipped``."""
+    misplaced: tuple[Restriction, ...] = ()
+    """The options that went to the port, although they may have been meant for this plan."""
 
     @property
     def examples(self) -> int:
@@ -72,6 +74,7 @@ class Plan(NamedTuple):
 
     def restrictions(self, port: Introduction) -> Iterator[Restriction]:
         """Yield the options that test this port less than the defaults would."""
+        yield from self.misplaced
         default = Plan()
         parts = set() if self.concurrent_only else set(port.parts)
         if self.concurrent_only:

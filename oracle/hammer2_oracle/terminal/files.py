@@ -20,6 +20,8 @@ from hammer2_cluster.core.streams import write_all
 from hammer2_cluster.store.device.file import copy_access, sync_directory, sync_file
 
 _DESCRIPTOR: Final = re.compile(r"(?:/dev|/proc/(?P<process>[0-9]+)(?:/task/[0-9]+)?)/fd/(?P<number>[0-9]{1,9})")
+MARKUP_START: Final = b"<"
+JSON_START: Final = b"{"
 _MAX_LINKS: Final = 40
 _CANNOT_SYNC: Final = {errno.EINVAL, errno.ENOTSUP, errno.EACCES}
 """The filesystem has no sync, or the directory cannot be read."""
@@ -65,6 +67,34 @@ def require_writable(path: Path) -> None:
     if path.is_dir() or not path.exists():
         path.open("a").close()
         path.resolve().unlink()
+
+
+def empty_earlier_report(path: Path | None, start: bytes) -> None:
+    """Empty the report of an earlier run, so that it cannot pass for that of a run which ends without writing one.
+
+    A file that does not begin with ``start`` is left alone, because its name may have been given by mistake.
+    """
+    with suppress(OSError):  # writing the new report will fail too, and say why
+        if path and path.is_file():
+            with path.open("rb") as file:
+                is_report = file.read(len(start)) == start
+            if is_report:
+                write_whole(path, b"")
+
+
+def files_below(directory: Path) -> list[Path]:
+    """List the files in a directory and its subdirectories, also linked ones, in name order. Raise OSError."""
+    files = []
+    visited = set()
+    ahead = [directory]
+    while ahead:
+        path = ahead.pop()
+        if not path.is_dir():
+            files.append(path)
+        elif path.resolve() not in visited:
+            visited.add(path.resolve())
+            ahead += sorted(path.iterdir(), reverse=True)
+    return files
 
 
 def _follow_links(path: Path) -> Path:

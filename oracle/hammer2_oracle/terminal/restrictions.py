@@ -7,7 +7,7 @@ the user accepts the restriction with ``--accept``.
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from enum import StrEnum
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 import click
 
@@ -24,6 +24,7 @@ class Gap(StrEnum):
     UNANSWERED = "unanswered"
     STALE_BASELINE = "stale-baseline"
     SAME_IMAGE = "same-image"
+    SEPARATE_HISTORIES = "separate-histories"
 
 
 class Restriction(NamedTuple):
@@ -38,6 +39,9 @@ class Restriction(NamedTuple):
         if not self.accepted:
             return f"{self.what}; to accept that, use {self.option}"
         return f"{self.what} ({self.option})" if self.option else self.what
+
+
+ONLY_THE_REFERENCE: Final = Restriction("only the reference was tested, and no port")
 
 
 def unless_accepted(what: str, gap: Gap, accepted: Collection[str]) -> Restriction:
@@ -57,6 +61,18 @@ def left_out(count: int, total: int, what: str, gap: Gap, accepted: Collection[s
         yield unless_accepted(text, gap, accepted)
     elif count:
         yield Restriction(text)
+
+
+def misplaced_options(command: Sequence[str]) -> list[Restriction]:
+    """Name the running command's own options among the arguments of a port. The port may have them too."""
+    running = click.get_current_context().command
+    own = {name for option in running.params for name in option.opts if name.startswith("--")}
+    names = dict.fromkeys(word.partition("=")[0] for word in command[1:])
+    return [
+        Restriction(f"{name} follows the port's command, so it went to the port and not to {running.name}")
+        for name in names
+        if name in own
+    ]
 
 
 def restricted(status: ExitStatus, restrictions: Iterable[Restriction]) -> ExitStatus:

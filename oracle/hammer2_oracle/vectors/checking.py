@@ -15,21 +15,27 @@ import msgspec
 from hammer2_cluster.core.program import NAME, from_here, pasted
 from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.records.check import check
+from hammer2_oracle.terminal.files import JSON_START, empty_earlier_report
 from hammer2_oracle.terminal.progress import Silent
 from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, text_as_named
+from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, is_of_the_reference, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.original.semantics import Semantics, parse
 
 
-def run(directory: Path, receipt_file: Path, decision: Decision | Vote, accept: Sequence[str] = ()) -> ExitStatus:
-    """Check the files of a manifest, then write and print the receipt.
+def run(
+    directory: Path, receipt_file: Path | None, decision: Decision | Vote, accept: Sequence[str] = ()
+) -> ExitStatus:
+    """Check the files of a manifest, then print the receipt, and write it if there is a ``receipt_file``.
 
     Raise click.ClickException if a file is unreadable or does not match the manifest.
     """
     if isinstance(decision, Vote):
         raise click.UsageError(f"--vectors does not apply to --decision {decision.name}; name the .jsonl file instead")
+    if receipt_file:
+        _refuse_a_receipt_of_a_port(receipt_file)
+        empty_earlier_report(receipt_file, JSON_START)
     try:
         text = (directory / FILE).read_bytes()
         made = msgspec.json.decode(text, type=Manifest)
@@ -42,6 +48,16 @@ def run(directory: Path, receipt_file: Path, decision: Decision | Vote, accept: 
     receipt = Receipt(checker, place, hashlib.sha256(text).hexdigest(), executed)
     again = pasted("check", "--vectors", from_here(str(directory)), *accept_words(accept))
     return handed_over(receipt, receipt_file, again, accept, [file.kind for file in made.files])
+
+
+def _refuse_a_receipt_of_a_port(file: Path) -> None:
+    try:
+        earlier = msgspec.json.decode(file.read_bytes(), type=Receipt) if file.is_file() else None
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return
+    if earlier and not is_of_the_reference(earlier):
+        cause = f"--vectors tests only the reference, and would overwrite the receipt of {earlier.implementation}"
+        raise click.UsageError(f"{cause}; check that with {pasted('check', from_here(str(file)))}")
 
 
 def _executed(directory: Path, file: Entry, decision: Decision, semantics: Semantics) -> Executed:

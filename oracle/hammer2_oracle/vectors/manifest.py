@@ -6,6 +6,7 @@ manifest. Every record must be right, or skipped with a reason, so a runner cann
 """
 
 import hashlib
+import re
 from collections.abc import Collection, Iterator, Sequence
 from importlib.metadata import version
 from pathlib import Path
@@ -14,9 +15,10 @@ from typing import Annotated, Any, Final, Literal
 import msgspec
 from msgspec import Meta, Struct
 
+from hammer2_cluster.core.program import NAME
 from hammer2_oracle.protocol.scenarios import Size
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
-from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out
+from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Gap, Restriction, left_out
 from hammer2_oracle.vectors.sets import Kind, Part
 from hammer2_spec.original.semantics import Semantics, describe
 
@@ -108,6 +110,11 @@ class Receipt(Struct, forbid_unknown_fields=True):
     ] = msgspec.field(default_factory=list)
 
 
+def is_of_the_reference(receipt: Receipt) -> bool:
+    """Test whether ``check --vectors`` wrote a receipt, in any release."""
+    return bool(re.fullmatch(rf"{NAME} \d\S*", receipt.implementation))
+
+
 def differences(receipt: Receipt) -> list[Difference]:
     """Return the omissions and failures in a receipt."""
     try:
@@ -145,6 +152,8 @@ def restrictions(receipt: Receipt, accepted: Collection[str], offered: Collectio
 
     A runner that skips all records of a kind has chosen to, unless that kind is among the ``offered`` ones.
     """
+    if is_of_the_reference(receipt):
+        yield ONLY_THE_REFERENCE
     made = msgspec.json.decode(Path(receipt.manifest).read_bytes(), type=Manifest)
     tested = {*offered, *(file.kind for file in made.files if receipt.executed[file.name].right)}
     if untested := dict.fromkeys(file.kind for file in made.files if file.kind not in tested):
@@ -157,6 +166,11 @@ def restrictions(receipt: Receipt, accepted: Collection[str], offered: Collectio
             yield from left_out(skipped, skipped + done.right, what, Gap.SKIPPED, accepted)
 
 
+def _restrictions_of_a_stored_receipt(receipt: Receipt, accepted: Collection[str]) -> Iterator[Restriction]:
+    yield Restriction(f"the receipt is from an earlier run of {receipt.implementation}")
+    yield from restrictions(receipt, accepted)
+
+
 KIND: Final = RecordKind(
     name="receipt",
     decode=msgspec.json.Decoder(Receipt).decode,
@@ -166,5 +180,5 @@ KIND: Final = RecordKind(
         f"{difference.field}: expected {difference.expected}, got {difference.got}" for difference in found
     ],
     identify=lambda receipt: str(receipt.implementation),
-    restrictions=restrictions,
+    restrictions=_restrictions_of_a_stored_receipt,
 )

@@ -27,7 +27,7 @@ from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.terminal.options import complain
-from hammer2_oracle.terminal.restrictions import accept_words
+from hammer2_oracle.terminal.restrictions import Restriction, accept_words
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vectors.manifest import FILE, UNDEFINED, Entry, Executed, Manifest, Receipt, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
@@ -40,7 +40,12 @@ EXAMPLES: Final = 5
 
 
 def run(
-    command: Sequence[str], directory: Path, receipt_file: Path, timeout: float, accept: Sequence[str] = ()
+    command: Sequence[str],
+    directory: Path,
+    receipt_file: Path,
+    timeout: float,
+    accept: Sequence[str] = (),
+    misplaced: Sequence[Restriction] = (),
 ) -> ExitStatus:
     """Run all vectors, then write and print the receipt.
 
@@ -55,7 +60,7 @@ def run(
     again = pasted("conform", "--vectors", from_here(str(directory)), *accept_words(accept), "--", *command)
     reasons = {reason for done in receipt.executed.values() for reason in done.skipped}
     offered = [kind for kind, part in PARTS.items() if _not_offered(part) not in reasons]
-    return handed_over(receipt, receipt_file, again, accept, offered)
+    return handed_over(receipt, receipt_file, again, accept, offered, misplaced)
 
 
 def _not_offered(part: str) -> str:

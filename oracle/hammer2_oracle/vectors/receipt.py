@@ -1,25 +1,33 @@
 """Write and print a receipt."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 import msgspec
 
 from hammer2_cluster.core.program import from_here
-from hammer2_oracle.terminal.restrictions import restricted, show_restrictions
+from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.restrictions import Restriction, restricted, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vectors.manifest import Receipt, differences, restrictions
 
 
 def handed_over(
-    receipt: Receipt, file: Path, again: str, accepted: Collection[str] = (), offered: Collection[str] = ()
+    receipt: Receipt,
+    file: Path | None,
+    again: str,
+    accepted: Collection[str] = (),
+    offered: Collection[str] = (),
+    of_the_run: Sequence[Restriction] = (),
 ) -> ExitStatus:
-    """Write and print a receipt. ``again`` is the command that repeats the run.
+    """Print a receipt, and write it if there is a ``file``. ``again`` is the command that repeats the run.
 
     ``accepted`` has the values of ``--accept``, and ``offered`` the kinds of record that should have been run.
+    ``of_the_run`` has the restrictions that the receipt does not show.
     """
-    file.write_bytes(msgspec.json.encode(receipt) + b"\n")
+    if file:
+        write_whole(file, msgspec.json.encode(receipt) + b"\n")
     screen = Screen()
     for name, done in receipt.executed.items():
         skipped = "".join(f", {count:,} skipped: {reason}" for reason, count in done.skipped.items())
@@ -29,9 +37,11 @@ def handed_over(
     found = differences(receipt)
     for difference in found:
         screen.line(f"{difference.field}: expected {difference.expected}, got {difference.got}", "red")
-    left_out = [] if found else [*restrictions(receipt, accepted, offered)]
+    left_out = [] if found else [*of_the_run, *restrictions(receipt, accepted, offered)]
     status = restricted(ExitStatus.DIFFER if found else ExitStatus.AGREE, left_out)
-    screen.line(f"{from_here(str(file))}: the receipt", "bold red" if status else "bold green")
+    if file:
+        style = "bold red" if status else "bold green"
+        screen.line(f"{from_here(str(file))}: the receipt of {receipt.implementation}", style)
     show_restrictions(status, left_out)
     if status:
         screen.line(f"Reproduce with: {again}")

@@ -105,6 +105,21 @@ class Function:
         """The other global variables that the function reads. They are inputs."""
         self.guesses = Guesses(self.unit, decision, self.program.place)
 
+    def with_defines(self, names: Sequence[str]) -> "Function":
+        """Read it again, for a build that also defines some macros. Raise Unsupported or OSError."""
+        sources = self.unit.sources
+        return Function(
+            sources.source,
+            self.decision,
+            self.name,
+            sources.headers,
+            [*sources.defines, *names],
+            sources.include_dirs,
+            compiler=sources.compiler,
+            assumed=sources.assumed,
+            undefines=sources.undefines,
+        )
+
     def _translated(self) -> Program:
         try:
             return self._translator.program(self.name)

@@ -3,12 +3,16 @@
 A *guess* is an assumption that the user has not made, and that may change the function. With one, no claim is tried.
 The system's headers are trusted to give the primitives their documented meaning, and to leave HAMMER2's names alone.
 A header of the port's own may define anything.
+
+A *switch* is a macro that only the build's command line could define. The function is first proved without it, and
+``builds`` then tries to remove that assumption.
 """
 
 import os
 import re
 from collections.abc import Iterator
 from itertools import filterfalse
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover import prelude
@@ -30,6 +34,7 @@ BUILD_VARIABLES: Final = ("CFLAGS", "CPPFLAGS")
 HEADER_OF_2015: Final = "hammer2.h"
 """No current tree has the header that the resolve of 2015 was built with, so for resolve the prelude replaces it."""
 NAMES_SHOWN: Final = 3
+RESERVED: Final = re.compile(r"_[A-Z_]\w*")
 
 
 class Guess(NamedTuple):
@@ -57,11 +62,18 @@ class Guesses:
         )
         self._unread = list(self._unread_optional_headers())
         tests = [test for conditional in self._affecting for test in self._tests(conditional)]
+        of_the_port = [test for test in tests if not self._is_of_the_platform(test)]
         if any(map(ASSERT.fullmatch, unit.assumptions.functions)) and "NDEBUG" not in unit.text.macros:
             tests.append(UndefinedMacro("NDEBUG", place, tuple(unit.text.missing)))  # the system's assert.h tests it
         tests = [test for test in tests if test.name not in ("__cplusplus", *unit.sources.undefines)]
         self.undefined = list(dict.fromkeys(test.name for test in tests if test.name not in unit.text.macros))
         """The macros that the function depends on, and that the build never defines."""
+        self.switches = {test.name: test.place for test in reversed(tests) if test in of_the_port}
+        """The undefined macros that the port's own conditions test, each with its first place."""
+        self.trusted = (
+            [] if unit.sources.is_preprocessed else [name for name in self.undefined if name not in self.switches]
+        )
+        """The macros of the compiler and the system's headers that are taken as undefined."""
         found = [*self._of_the_target(), *(guess for test in tests for guess in self._of_a_macro(test))]
         if prelude.PRELUDE not in unit.sources.assumed:
             found = [*self._of_the_prelude(decision), *self._of_tests_for_headers(), *found]
@@ -81,6 +93,14 @@ class Guesses:
                 yield test._replace(missing=tuple(filterfalse(is_of_the_system, test.missing)))
             else:
                 yield test
+
+    def _is_of_the_platform(self, test: UndefinedMacro) -> bool:
+        """Test for a primitive's fallback, or for a reserved name in a system header that was read like the port's."""
+        if test.name in DOCUMENTED and test.name in self._unit.text.macros:
+            return True
+        file = Path(test.place.file)
+        is_system_header = file.suffix == ".h" and is_of_the_system(f"{file.parent.name}/{file.name}")
+        return is_system_header and bool(RESERVED.fullmatch(test.name)) and "hammer2" not in test.name.lower()
 
     def _is_guard(self, name: str) -> bool:
         return bool(GUARD.fullmatch(name)) and any(other.is_fallback_for(name) for other in self._conditionals.all)

@@ -96,7 +96,11 @@ class Translator(Library):
         """Translate the named function. Raise Unsupported."""
         function = self.unit.declaration("function", name)
         if function is None:
-            raise Unsupported(str(self.unit.source), f"no definition of {name}; see --decision and --function")
+            remedy = "see --decision and --function"
+            for decision in ("check", "resolve"):
+                if self.unit.declares(f"hammer2_cluster_{decision}", "function"):
+                    remedy = f"to prove hammer2_cluster_{decision}, use --decision {decision}"
+            raise Unsupported(str(self.unit.source), f"no definition of {name}; {remedy}")
         parameters = [(Variable(name, self.scopes[0]), type) for name, type in self._parameters(function)]
         returns = self.types.of(function.decl.type.type)
         result = Variable(f"the result of {name}", self.scopes[0])

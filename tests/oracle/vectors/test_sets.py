@@ -439,6 +439,30 @@ def test_files_that_differ_from_the_manifest_are_rejected(directory: Path, tmp_p
     assert not (tmp_path / "receipt.jsonl").exists()
 
 
+@pytest.mark.slow
+def test_the_reference_does_not_pass_for_a_port(directory: Path, tmp_path: Path) -> None:
+    failing = msgspec.json.encode(Receipt("my port 0.1", "m", "0" * 64, {}))
+    with chdir(tmp_path):
+        Path("receipt.jsonl").write_bytes(failing)
+        assert invoke("check", "--vectors", directory, "--receipt", "receipt.jsonl").exit_code == Status.BAD_INPUT
+        for words in (("--vectors", directory), ("--vectors", directory, "--receipt", "own.jsonl"), ("own.jsonl",)):
+            done = invoke("check", *words)
+            assert done.exit_code == Status.AGREE
+            assert "only the reference was tested" in done.stdout.splitlines()[-1]
+        assert Path("receipt.jsonl").read_bytes() == failing
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("absent", ["port", "vectors"])
+def test_a_failed_start_leaves_no_passing_receipt(directory: Path, tmp_path: Path, absent: str) -> None:
+    file = tmp_path / "receipt.jsonl"
+    file.write_bytes(msgspec.json.encode(msgspec.structs.replace(receipt_of(directory), implementation="my port 7")))
+    assert "my port 7" in invoke("check", file).stdout.splitlines()[-1]
+    vectors = tmp_path / "absent" if absent == "vectors" else directory
+    assert invoke("conform", "--vectors", vectors, "--receipt", file, "--", "./absent").exit_code == Status.BAD_INPUT
+    assert invoke("check", file).exit_code == Status.BAD_INPUT
+
+
 def test_a_receipt_is_identified_by_its_implementation() -> None:
     kind = kind_named("receipt")
     assert kind.identify(Receipt("my port 0.1", "m", "0" * 64, {})) == "my port 0.1"

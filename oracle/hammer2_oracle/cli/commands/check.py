@@ -14,6 +14,7 @@ from pathlib import Path
 import click
 
 from hammer2_cluster.decisions import SYNC, Decision
+from hammer2_oracle.terminal.files import MARKUP_START, empty_earlier_report
 from hammer2_oracle.terminal.options import (
     SECONDS,
     decision_or_sync_option,
@@ -58,14 +59,12 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
 @click.option(
     "--vectors",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Check the vector set in this directory against its manifest, instead of files.",
+    help="Test the reference on the vector set in this directory, instead of files. No port is tested.",
 )
 @click.option(
     "--receipt",
     type=click.Path(path_type=Path, dir_okay=False),
-    default="receipt.jsonl",
-    show_default=True,
-    help="With --vectors: the receipt to write.",
+    help="With --vectors: write the reference's receipt to this file.",
 )
 @click.option(
     "--html", type=click.Path(path_type=Path, dir_okay=False), help="Draw the histories' timelines in this file."
@@ -95,7 +94,9 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
 @accept_option(
     Gap.SKIPPED,
     Gap.UNANSWERED,
-    text="Pass although a receipt skipped most records, or a history or most records hold no answer.",
+    Gap.SEPARATE_HISTORIES,
+    text="Pass although a receipt skipped most records, a history or most records hold no answer, "
+    "or several histories look like parts of one.",
 )
 @json_option
 def check(  # noqa: PLR0913 - one for each option
@@ -105,7 +106,7 @@ def check(  # noqa: PLR0913 - one for each option
     max_divergences: int,
     records: int | None,
     vectors: Path | None,
-    receipt: Path,
+    receipt: Path | None,
     as_json: bool,
     html: Path | None = None,
     time_limit: float = 60,
@@ -126,13 +127,14 @@ def check(  # noqa: PLR0913 - one for each option
         return _check_results(files, decision, max_divergences, records, as_json, accept)
     if html and html.exists() and any(Path(file).exists() and html.samefile(file) for file in files):
         raise click.UsageError(f"--html would overwrite the input {html}; choose another name")
+    empty_earlier_report(html, MARKUP_START)
     if html and vectors:
         raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")
     if vectors is not None:
         if decision.name == SYNC.name:
             raise click.UsageError("there are no vector sets of sync: expected FILE... instead of --vectors")
         if as_json:
-            raise click.UsageError("--vectors writes its JSON to the receipt; leave out --json")
+            raise click.UsageError("--vectors writes its JSON to --receipt FILE; leave out --json")
         from hammer2_oracle.vectors.checking import run
 
         return run(vectors, receipt, decision, accept)

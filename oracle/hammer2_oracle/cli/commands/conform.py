@@ -15,6 +15,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decisions import SEED_DECISION, VOTES
 from hammer2_oracle.conform import DIRECTORY
+from hammer2_oracle.terminal.files import JSON_START, MARKUP_START, empty_earlier_report
 from hammer2_oracle.terminal.options import (
     KNOWN,
     SECONDS,
@@ -24,7 +25,7 @@ from hammer2_oracle.terminal.options import (
     save_option,
     timeout_option,
 )
-from hammer2_oracle.terminal.restrictions import Gap, accept_option, accept_words
+from hammer2_oracle.terminal.restrictions import Gap, accept_option, accept_words, misplaced_options
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
 from hammer2_spec.original.semantics import parse
@@ -79,7 +80,7 @@ def _reject_options_with_vectors() -> None:
 @timeout_option
 @click.option(
     "--vectors",
-    type=click.Path(path_type=Path, file_okay=False, exists=True),
+    type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
     help="Run the vector set in DIR instead, and write a receipt.",
 )
@@ -164,11 +165,15 @@ def conform(  # noqa: PLR0913 - one for each option
     COMMAND exchanges JSON Lines on stdin and stdout; `hammer2-cluster harness` writes that code for you. Its stderr
     passes through. docs/reference/conform.md describes the protocol.
     """
+    empty_earlier_report(junit, MARKUP_START)
+    empty_earlier_report(html, MARKUP_START)
+    misplaced = tuple(misplaced_options(command))
     if vectors:
+        empty_earlier_report(receipt, JSON_START)
         _reject_options_with_vectors()
         from hammer2_oracle.vectors import over_vectors
 
-        return over_vectors.run(command, vectors, receipt, timeout, accept)
+        return over_vectors.run(command, vectors, receipt, timeout, accept, misplaced)
     if concurrent_only and not fault_rounds:
         raise click.UsageError("--concurrent-only with --fault-rounds 0 tests nothing; leave out one of them")
     if update_baseline and not baseline:
@@ -193,6 +198,7 @@ def conform(  # noqa: PLR0913 - one for each option
         fault_rounds,
         concurrent_only,
         accept,
+        misplaced,
     )
     outputs = conform_run.Outputs(directory, junit, html)
     with closing(conform_run.start(command, timeout)) as examination:

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from hammer2_oracle.terminal.options import json_option, timeout_option
-from hammer2_oracle.terminal.restrictions import Gap, accept_option
+from hammer2_oracle.terminal.restrictions import Gap, accept_option, misplaced_options
 from hammer2_oracle.terminal.status import ExitStatus
 
 
@@ -18,11 +18,11 @@ from hammer2_oracle.terminal.status import ExitStatus
 def replay(
     place: Path, command: tuple[str, ...], timeout: float, as_json: bool, accept: tuple[str, ...] = ()
 ) -> ExitStatus:
-    """Rerun the divergences that `conform` saved in FILE or DIR, to test a fix.
+    """Rerun the divergences that `conform` saved in FILE, or in DIR and below it, to test a fix.
 
     COMMAND defaults to the implementation in which each divergence was found. For the history of a concurrent test,
     this prints the commands that check it and rerun the test.
     """
     from hammer2_oracle.cli.reports.replay import run
 
-    return run(place, command, timeout, as_json, accept)
+    return run(place, command, timeout, as_json, accept, misplaced_options(command))

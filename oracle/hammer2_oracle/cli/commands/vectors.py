@@ -98,6 +98,7 @@ def vectors(  # noqa: PLR0913 - one for each option
     from hammer2_oracle.vectors.sets import parts
 
     out.mkdir(parents=True, exist_ok=True)
+    (out / "strength.json").unlink(missing_ok=True)  # it measured the vectors that are replaced now
     made = []
     for part in parts(semantics, size, seed):
         (out / part.name).write_bytes(text_of(part))

@@ -6,16 +6,17 @@ them, and ``runner`` runs them. Output paths are tried first, so that a wrong on
 
 import sys
 import tomllib
+from collections.abc import Sequence
 from dataclasses import replace
 from importlib.metadata import version
 from pathlib import Path
 
 import click
 
-from hammer2_cluster.core.program import NAME
+from hammer2_cluster.core.program import NAME, pasted
 from hammer2_oracle.selfcheck.verify.step import Step
 from hammer2_oracle.selfcheck.verify.steps import level, named, selected
-from hammer2_oracle.terminal.files import require_writable, write_whole
+from hammer2_oracle.terminal.files import JSON_START, MARKUP_START, empty_earlier_report, require_writable, write_whole
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
@@ -34,13 +35,22 @@ def _require_current_install() -> None:
         raise click.UsageError(f"--keep: {installed} is installed, but pyproject.toml has {declared}: reinstall")
 
 
+def _list(steps: Sequence[Step], *, verbose: bool) -> None:
+    width = max((len(step.name) for step in steps), default=0)
+    for step in steps:
+        click.echo(f"{step.name:{width}} {step.cpu_budget:>5} CPU-s  {step.obstacle or step.about}")
+        if verbose and not step.obstacle:
+            for command in dict.fromkeys(part.shown for part in step.parts):
+                click.echo(f"    {command}")
+
+
 @click.command("verify")
 @click.argument("names", metavar="[STEP]...", nargs=-1)
 @click.option("--quick", is_flag=True, help="Run a subset that takes about two CPU-minutes.")
 @click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
 @click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing.")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
-@click.option("--list", "listing", is_flag=True, help="List the steps and their commands without running them.")
+@click.option("--list", "listing", is_flag=True, help="List the steps without running them; --verbose adds commands.")
 @click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2, or 1 on one core]")
 @click.option("--verbose", "-v", is_flag=True, help="Print the steps' output, each property and the exact bounds.")
 @click.option(
@@ -77,6 +87,10 @@ def verify(  # noqa: PLR0913 - one parameter per option
     if report and named(report, level()):  # --json STEP
         names = (*names, report)
         report = "-"
+    json_file = Path(report) if report and report != "-" else None
+    if not listing:
+        for path, start in (json_file, JSON_START), (junit, MARKUP_START), (html, MARKUP_START):
+            empty_earlier_report(path, start)
     if quick and (names or deep or nightly):
         raise click.UsageError("--quick selects its own steps: leave out STEP and --deep")
     if keep and paths.INSTALLED:
@@ -87,13 +101,15 @@ def verify(  # noqa: PLR0913 - one parameter per option
     asked = selected(tier, names) if names else tier
     steps = [step for step in asked if step.quick or not quick]
     if listing:
-        for step in steps:
-            click.echo(f"{step.name:26} {step.cpu_budget:>5} CPU-s  {step.obstacle or step.shown}")
+        _list(steps, verbose=verbose)
+        if not (names or quick) and (more := len(level()) - len(tier)):
+            click.echo(
+                f"{more} more steps run by name or with --deep: {pasted('verify', '--list', '--deep')}", err=True
+            )
         return ExitStatus.AGREE
 
     from hammer2_oracle.selfcheck.verify import outputs, runner, summary
 
-    json_file = Path(report) if report and report != "-" else None
     wanted = (json_file, outputs.as_json), (junit, outputs.as_junit), (html, outputs.as_html)
     files = [(path, content) for path, content in wanted if path]
     for path, _ in files:

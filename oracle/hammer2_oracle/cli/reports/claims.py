@@ -16,6 +16,7 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks, findings_of
+from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
@@ -223,6 +224,8 @@ def _print_open_checks(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     if failed := [status.claim for status in known if status.outcome is Outcome.FAILED or not status.is_checked]:
         screen.line(f"Claims with a failed check or with none: {', '.join(failed)}", STYLES[Outcome.FAILED])
     if steps := dict.fromkeys(check.by for check, _ in pending if check.means is not Means.TEST):
+        if deep := [name for name in steps if name not in {step.name for step in level(deep=False, nightly=False)}]:
+            screen.line(f"Only {pasted('verify', '--list', '--deep')} lists {', '.join(deep)}.")
         screen.line(f"Run the steps with: {pasted('verify', *steps)}")
     if any(check.means is Means.TEST for check, _ in pending):
         screen.line("Run the tests in a checkout with: make test test-slow")

@@ -16,7 +16,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decisions import Decision
 from hammer2_oracle.cli.reports.check import show, summary
-from hammer2_oracle.history import History, Verdict, check_history, read_history
+from hammer2_oracle.history import History, Verdict, check_history, read_history, scope
 from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS
 from hammer2_oracle.history.checker import EXPLANATION_SECONDS
 from hammer2_oracle.history.initial import fitting_initial
@@ -51,6 +51,7 @@ class Histories:
     """Whether some file is a history, even a malformed one."""
     accept: Sequence[str] = ()
     restrictions: list[Restriction] = field(default_factory=list)
+    scopes: list[scope.Scope] = field(default_factory=list)
 
     def take(self, watcher: Watcher, lines: Lines) -> bool:
         """Check a file if it is a history, and return whether it is. Ctrl-C keeps the verdict so far."""
@@ -62,6 +63,7 @@ class Histories:
         if not any(operation.observes for operation in history.operations):
             what = f"no read or cas in {lines.file} was answered, so any order would fit"
             self.restrictions.append(unless_accepted(what, Gap.UNANSWERED, self.accept))
+        self.scopes.append(scope.Scope.of(lines.file, history))
         verdict = Verdict(None)
         shown = 0
         fitting = list[Value]()
@@ -99,7 +101,7 @@ class Histories:
         as_json: bool,
     ) -> ExitStatus:
         """Print the results together with those of other records, write the page, and return the exit status."""
-        tally.restrictions += self.restrictions
+        tally.restrictions += [*self.restrictions, *scope.restrictions(self.scopes, self.accept)]
         if self.failed_cas == "ignored":
             tally.restrictions.append(Restriction("a failed cas is not checked", "--failed-cas ignored"))
         status = worst(tally.status, *(report.verdict.status for report in self.reports))

@@ -18,7 +18,7 @@ import click
 from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
 from hammer2_oracle.terminal.options import complain, semantics_name
-from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
+from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script
@@ -68,7 +68,7 @@ def prove(
         *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [ExitStatus.UNDECIDED])
     )
     again = _reproduction(tally, names, solvers, timeout, semantics, decision) if status else None
-    restrictions = list(_restrictions(names, solvers, semantics))
+    restrictions = [*_restrictions(names, solvers, semantics), ONLY_THE_REFERENCE]
     if as_json:
         more = {"restrictions": restrictions_json(restrictions), "reproduce": again}
         click.echo(json.dumps(_as_json(tally, semantics, decision, status) | more))

@@ -10,6 +10,7 @@ import json
 import os
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -27,15 +28,17 @@ from hammer2_oracle.conform.port.messages import Answer as Reply
 from hammer2_oracle.conform.resolve.shrinking import smaller
 from hammer2_oracle.conform.vote.checker import AS_UPSTREAM, ONLY_HERE
 from hammer2_oracle.terminal.options import complain, semantics_name
-from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
+from hammer2_oracle.terminal.restrictions import Restriction, restricted, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.vote import explanation
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of, output_of
+from hammer2_proofs.c_prover.builds import unconfirmed_switches
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
-from hammer2_proofs.c_prover.claims import DEFINED, EQUAL, Standard
+from hammer2_proofs.c_prover.claims import DEFINED, EQUAL, Claim, Standard
 from hammer2_proofs.c_prover.compiler_command import SEARCH_VARIABLES, chosen_compiler
+from hammer2_proofs.c_prover.guesses import Guess
 from hammer2_proofs.c_prover.prelude import INT_ENUMS, PRELUDE, SIGNED_CHAR
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Counterexample, Proof, Standing
@@ -128,12 +131,17 @@ def run(request: Request, as_json: bool) -> ExitStatus:
                         printer.print_decided()
             except KeyboardInterrupt:
                 complain("stopped before all sizes were tried")
+        guesses = proof.function.guesses.all
+        if _status_of(proof, request) is ExitStatus.AGREE:
+            with progress_display("proving other builds"):
+                guesses = unconfirmed_switches(proof.function, partial(_is_proved, request))
     except Unsupported as error:
         raise click.ClickException(str(error)) from None
     except NotReproduced as error:
         complain(f"undecided, because of a fault in the prover: {error}")
         return ExitStatus.UNDECIDED
-    status = worst(*(_exit_status(standing, request) for standing in proof.standings))
+    restrictions = [*_restrictions(proof, request, guesses)]
+    status = restricted(_status_of(proof, request), restrictions)
     kept = [record for standing in proof.standings for record in _records(standing, proof, request.command)]
     try:
         saved = divergence.save(kept, request.directory)
@@ -142,10 +150,11 @@ def run(request: Request, as_json: bool) -> ExitStatus:
         saved = []
     seconds = _cpu_seconds() - started
     if as_json:
-        click.echo(json.dumps(_as_json(proof, request, saved) | {"status": status, "cpu_seconds": round(seconds, 3)}))
+        report = _as_json(proof, request, restrictions, saved)
+        click.echo(json.dumps(report | {"status": status, "cpu_seconds": round(seconds, 3)}))
         return status
     screen = printer.screen
-    if guesses := proof.function.guesses.all:
+    if guesses:
         printer.print_reading()
         for guess in guesses:
             screen.line(f"{guess.reason}; {guess.remedy}")
@@ -155,6 +164,8 @@ def run(request: Request, as_json: bool) -> ExitStatus:
         )
         return status
     printer.print_rest()
+    if not status and (switches := proof.function.guesses.switches):
+        screen.line(f"The proof holds with and without {' and '.join(sorted(switches))}.")
     if note := _assertion_note(proof):
         screen.line(note)
     if status and request.decision == "check" and not request.standard.one_node and proof.function.is_for_one_node:
@@ -166,6 +177,18 @@ def run(request: Request, as_json: bool) -> ExitStatus:
     if status:
         screen.line(f"Reproduce with: {request.command}")
     return status
+
+
+def _status_of(proof: Proof, request: Request) -> ExitStatus:
+    return worst(*(_exit_status(standing, request) for standing in proof.standings))
+
+
+def _is_proved(request: Request, build: Function) -> bool:
+    """Try the requested claims on another build of the function."""
+    proof = Proof(build, request.standard, _claims(request), request.sizes, _shrunk)
+    for _ in proof.run(request.timeout or TIMEOUT_SECONDS):
+        pass
+    return _status_of(proof, request) is ExitStatus.AGREE
 
 
 def _cpu_seconds() -> float:
@@ -191,6 +214,13 @@ def _chosen(proof: Proof, request: Request) -> Iterator[Restriction]:
     macros += [f"--undefine {name}" for name in request.undefines]
     if macros:
         yield Restriction("only one build", " ".join(macros))
+    guesses = proof.function.guesses
+    if _status_of(proof, request) is ExitStatus.AGREE:
+        undefined = guesses.trusted
+    else:  # the builds with a switch were not tried
+        undefined = [*sorted(guesses.switches), *guesses.trusted]
+    if undefined:
+        yield Restriction(f"taken as undefined: {', '.join(undefined)}")
     settings = [name for name in request.assumed if "=" in name]
     primitives = [name for name in request.assumed if name not in (*settings, *STATED)]
     groups = {STATED[name]: [name] for name in request.assumed if name in STATED}
@@ -199,12 +229,12 @@ def _chosen(proof: Proof, request: Request) -> Iterator[Restriction]:
             yield Restriction(what, " ".join(f"--assume {name}" for name in names))
 
 
-def _restrictions(proof: Proof, request: Request) -> Iterator[Restriction]:
+def _restrictions(proof: Proof, request: Request, guesses: Sequence[Guess]) -> Iterator[Restriction]:
     """Yield all restrictions, also the size and the guesses."""
     if not request.standard.one_node:
         yield Restriction(f"only {_slots(proof.sizes)}", f"--slots {proof.sizes[-1]}")
     yield from _chosen(proof, request)
-    yield from (Restriction(guess.reason, guess.option, accepted=False) for guess in proof.function.guesses.all)
+    yield from (Restriction(guess.reason, guess.option, accepted=False) for guess in guesses)
 
 
 def _exit_status(standing: Standing, request: Request) -> ExitStatus:
@@ -226,12 +256,17 @@ def _origin(standing: Standing) -> str | None:
     return ORIGINS.get(standing.where_upstream_holds.status, "violated, origin undecided")
 
 
-def _proof(request: Request) -> Proof:
+def _claims(request: Request) -> list[Claim]:
     defined, *claims = request.standard.claims()
     for name in request.names:
         if not any(name in claim.name for claim in (defined, *claims)):
             raise click.UsageError(f"no claim's name contains {name!r}; without a NAME, all claims are tried")
     claims = [claim for claim in claims if not request.names or any(name in claim.name for name in request.names)]
+    return [defined, *claims]
+
+
+def _proof(request: Request) -> Proof:
+    claims = _claims(request)
     function = Function(
         request.source,
         request.decision,
@@ -243,7 +278,7 @@ def _proof(request: Request) -> Proof:
         assumed=request.assumed,
         undefines=request.undefines,
     )
-    return Proof(function, request.standard, [defined, *claims], request.sizes, _shrunk)
+    return Proof(function, request.standard, claims, request.sizes, _shrunk)
 
 
 def _shrunk(case: Lifted, fails: Callable[[Lifted], bool]) -> Lifted:
@@ -276,9 +311,13 @@ class _Printer:
         self._verbose = request.verbose
         self._is_survey = request.standard.properties_only and not request.names and not request.verbose
         self._waiting = list(proof.standings)
+        self._has_printed_reading = False
 
     def print_reading(self) -> None:
-        """Print how the file was read."""
+        """Print how the file was read, unless that is done."""
+        if self._has_printed_reading:
+            return
+        self._has_printed_reading = True
         for line in (whole_reading if self._verbose else summary_of_reading)(self._proof.function):
             self.screen.line(line)
 
@@ -317,7 +356,7 @@ class _Printer:
             self._draw(refuted[0])
 
     def _print(self, standings: Sequence[Standing]) -> None:
-        if standings and len(self._waiting) == len(self._proof.standings):
+        if standings:
             self.print_reading()
         for standing in standings:
             self.screen.line(_headline(standing), "" if standing.status is Status.PROVED else "bold red")
@@ -519,7 +558,9 @@ def _claim_as_json(standing: Standing, standard: Standard) -> dict[str, Any]:
     }
 
 
-def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str, Any]:
+def _as_json(
+    proof: Proof, request: Request, restrictions: Sequence[Restriction], saved: Sequence[Path]
+) -> dict[str, Any]:
     return {
         "command": "prove --source",
         "decision": request.decision,
@@ -527,7 +568,7 @@ def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str,
         "function": proof.function.name,
         "slots": [*proof.sizes],
         **reading_as_json(proof.function),
-        "restrictions": restrictions_json(_restrictions(proof, request)),
+        "restrictions": restrictions_json(restrictions),
         "claims": [_claim_as_json(standing, proof.standard) for standing in proof.standings],
         "assertion": _assertion_note(proof),
         "saved": list(map(str, dict.fromkeys(saved))),

@@ -18,7 +18,7 @@ from hammer2_cluster.core.program import NAME, from_here, pasted
 from hammer2_oracle.conform.cluster import saved_history
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement
 from hammer2_oracle.conform.operation.checker import OperationJudgement
-from hammer2_oracle.conform.output.divergence import ENDING, read
+from hammer2_oracle.conform.output.divergence import read, saved_in
 from hammer2_oracle.conform.output.report import AnyJudgement, drawn
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer
@@ -40,13 +40,20 @@ from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
 
 
-def run(place: Path, command: Sequence[str], timeout: float, as_json: bool, accept: Sequence[str] = ()) -> ExitStatus:
+def run(
+    place: Path,
+    command: Sequence[str],
+    timeout: float,
+    as_json: bool,
+    accept: Sequence[str] = (),
+    misplaced: Sequence[Restriction] = (),
+) -> ExitStatus:
     """Replay divergences and print the results. Raise click.ClickException if they cannot be read or run."""
     try:
         if history := saved_history.find(place):
             # Not a ClickException, whose message would be shortened.
             click.echo(escaped(f"{NAME}: {saved_history.advice(history, command)}"), err=True)
-            if not (place.is_dir() and any(place.glob(f"*{ENDING}"))):
+            if not (place.is_dir() and saved_in(place)):
                 return ExitStatus.BAD_INPUT
         found = list(read(place))
         for path, divergence in () if command else found:
@@ -59,6 +66,7 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool, acce
         raise click.ClickException(f"{shlex.join(command) or place}: {misbehaved}") from None
     not_replayed = "the saved history of a failed concurrent test was not replayed"
     restrictions = [unless_accepted(not_replayed, Gap.SKIPPED, accept)] if history else []
+    restrictions += misplaced
     status = restricted(worst(*(replayed_case.fate.status for replayed_case in replayed)), restrictions)
     options = [] if timeout == 10.0 else ["--timeout", f"{timeout:g}"]
     reproduce = pasted(

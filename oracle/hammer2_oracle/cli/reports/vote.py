@@ -12,7 +12,7 @@ import click
 
 from hammer2_cluster.decisions import Vote
 from hammer2_oracle.terminal.options import reproduce
-from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
+from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
@@ -59,6 +59,7 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
     for name in wanted:
         lines += [f"refuted   {name}", *_indented(found[name], repairs)] if name in found else [f"explored  {name}"]
     restrictions = [Restriction("only the named properties", " ".join(names))] if names else []
+    restrictions.append(ONLY_THE_REFERENCE)
     tally = f"{len(wanted) - len(found)} of {len(wanted)} properties hold within these bounds"
     lines.append("; ".join([tally, *map(str, restrictions)]))
     status = ExitStatus.DIFFER if found else ExitStatus.AGREE

@@ -17,7 +17,7 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.history import History
 from hammer2_oracle.history.reading import is_history
 from hammer2_oracle.records.reading import Lines
-from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.files import files_below, write_whole
 
 HISTORY_FILE: Final = "history.jsonl"
 RERUN_SUFFIX: Final = ".rerun.json"
@@ -46,8 +46,10 @@ def save(history: History, rerun: Rerun, directory: Path) -> Path:
 
 def find(place: Path) -> Path | None:
     """Return the history that a file or directory holds or refers to, if any. Raise Unreadable or OSError."""
-    if place.is_dir() or place.name.endswith(RERUN_SUFFIX):
-        path = (place if place.is_dir() else place.parent) / HISTORY_FILE
+    if place.is_dir():
+        return next((path for path in files_below(place) if path.name == HISTORY_FILE), None)
+    if place.name.endswith(RERUN_SUFFIX):
+        path = place.parent / HISTORY_FILE
         return path if path.is_file() else None
     if not place.is_file():  # Reading the start of a pipe would consume it.
         return None

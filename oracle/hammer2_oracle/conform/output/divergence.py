@@ -28,7 +28,7 @@ from hammer2_oracle.conform.port.messages import (
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable
-from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.files import files_below, write_whole
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply, answers_of
@@ -175,9 +175,14 @@ def save(divergences: Sequence[Stored], directory: Path) -> list[Path]:
     return paths
 
 
+def saved_in(directory: Path) -> list[Path]:
+    """List the divergences in a directory and below it. Raise OSError."""
+    return [path for path in files_below(directory) if path.name.endswith(ENDING)]
+
+
 def read(place: Path) -> Iterator[tuple[Path, Stored]]:
     """Read a file, or a directory's divergences in name order. Raise Unreadable or OSError."""
-    paths = sorted(place.glob(f"*{ENDING}")) if place.is_dir() else [place]
+    paths = saved_in(place) if place.is_dir() else [place]
     if not paths:
         raise Unreadable(str(place), None, None, f"contains no divergences: expected files named *{ENDING}")
     for path in paths:

@@ -19,6 +19,7 @@ from hammer2_oracle.selfcheck.fuzz import machines, pytest_rounds, remote
 from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS, WEIGHTS
 from hammer2_oracle.terminal.restrictions import (
+    ONLY_THE_REFERENCE,
     Gap,
     Restriction,
     closing_lines,
@@ -218,10 +219,9 @@ def _summary(campaign: Campaign) -> Iterator[str]:
         share = campaign.counts.get("productive runs", 0) / whole_runs
         yield f"fuzz: share of the runs of interleavings with at least two commits and two crashes: {share:.0%}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
-    if steps := sum(campaign.steps.values()):
-        counts += f", steps per second: {steps / max(campaign.seconds, 0.1):,.0f}"
+    subject = "" if campaign.arguments else f"; {ONLY_THE_REFERENCE}"
     yield (
-        f"fuzz: {counts}, seeds from {campaign.seed}"
+        f"fuzz: {counts}, seeds from {campaign.seed}{subject}"
         if campaign.outcome == "passed"
         else f"fuzz: {campaign.outcome}; {counts}"
     )

@@ -16,6 +16,7 @@ from click.testing import CliRunner, Result
 
 from hammer2_cluster.core.program import program
 from hammer2_oracle.cli import main
+from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs import proving
 from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything
@@ -85,7 +86,7 @@ def test_a_proved_obligation_passes_and_shows_its_time() -> None:
     assert [line.split()[:2] for line in lines] == [["proved", "z3"], ["proved", "cvc5"]]
     assert all(line.endswith(" s  made: true") for line in lines)
     assert last.startswith("2 of 2 proved (z3 1, cvc5 1), ")
-    assert last.endswith(" CPU-seconds")
+    assert last.endswith(f" CPU-seconds; {ONLY_THE_REFERENCE}")
 
 
 @pytest.mark.parametrize("fake_obligations", [["true", "false"]], indirect=True)
@@ -172,7 +173,7 @@ def test_the_reported_time_includes_lifting(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(time, "process_time", lambda: clock[0])
     monkeypatch.setattr(proving, "FAMILIES", {"made": family})
     assert json_report()["cpu_seconds"] == 14
-    assert run().stdout.endswith(", 14 CPU-seconds\n")
+    assert run().stdout.endswith(f", 14 CPU-seconds; {ONLY_THE_REFERENCE}\n")
 
 
 def test_a_family_with_missing_obligations_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -576,3 +576,66 @@ def test_a_survey_of_the_properties_fits_on_a_screen_and_the_rest_is_on_request(
     assert len(brief.splitlines()) <= 30 < len(whole.splitlines())
     refuted = re.compile(r"^refuted +(\w+)", re.MULTILINE)
     assert sorted(refuted.findall(brief)) == sorted(refuted.findall(whole)) != []
+
+
+def with_quorum_changed(condition, statement="quorum--;"):
+    """Return the example with a statement under a condition of the preprocessor."""
+    [line] = re.findall(r"\tquorum = pmp.*\n", EXAMPLE)
+    return edited(EXAMPLE, line, f"{line}{condition}\n{statement}\n#endif\n")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("condition", "statement", "names"),
+    [
+        ("#ifdef HAMMER2_A", "quorum--;", ["HAMMER2_A"]),
+        ("#ifdef _KERNEL", "quorum--;", ["_KERNEL"]),
+        ("#ifdef NDEBUG", "quorum--;", ["NDEBUG"]),
+        ("#ifdef HAMMER2_A", "quorum = unknown();", ["HAMMER2_A"]),
+        ("#if defined(HAMMER2_A) && defined(HAMMER2_B)", "quorum--;", ["HAMMER2_A", "HAMMER2_B"]),
+        ("#if defined(HAMMER2_A) && !defined(HAMMER2_B)", "quorum--;", ["HAMMER2_A", "HAMMER2_B"]),
+        ("#if HAMMER2_A > 1", "quorum--;", ["HAMMER2_A"]),
+        ("#ifdef HAMMER2_A", "quorum *= HAMMER2_A;", ["HAMMER2_A"]),
+        ("#ifndef HAMMER2_A\n#define HAMMER2_A 1\n#endif\n#if 1", "quorum *= HAMMER2_A;", ["HAMMER2_A"]),
+    ],
+)
+def test_a_macro_that_the_build_may_define_is_undecided(condition, statement, names):
+    needs("a C compiler")
+    text = with_quorum_changed(condition, statement)
+    report = json.loads(prove(text, *CHECK, "--slots", "1", "--json").stdout)
+    options = [entry["option"] for entry in report["restrictions"] if not entry["accepted"]]
+    assert (report["status"], options) == (3, [f"--undefine {name}" for name in names])
+    undecided = prove(text, *CHECK, "--slots", "1")
+    assert undecided.exit_code == 3
+    assert undecided.stdout.splitlines()[-1].endswith(" ".join(options))
+    assert prove(text, *CHECK, "--slots", "1", *" ".join(options).split()).exit_code == 0
+
+
+@pytest.mark.slow
+def test_a_macro_is_decided_if_both_builds_are_proved_or_the_first_is_refuted():
+    harmless = prove(with_quorum_changed("#ifdef HAMMER2_A", "quorum += 0;"), *CHECK, "--slots", "1")
+    assert harmless.exit_code == 0
+    assert "with and without HAMMER2_A" in harmless.stdout
+    refuted = prove(with_quorum_changed("#ifndef HAMMER2_A"), *CHECK, "--slots", "1")
+    assert refuted.exit_code == 1
+    assert "taken as undefined: HAMMER2_A" in refuted.stdout
+
+
+@pytest.mark.slow
+def test_a_macro_of_the_platform_is_in_the_last_line_and_in_json():
+    needs("a C compiler")
+    Path("sys").mkdir()
+    Path("sys/defs.h").write_text("#ifdef __OTHER_CC\n#define ONE 2\n#else\n#define ONE 1\n#endif\n")
+    text = '#include "sys/defs.h"\n' + with_quorum_changed("#if 1", "quorum *= ONE;")
+    result = prove(text, *CHECK, "--slots", "1")
+    assert result.exit_code == 0
+    assert result.stdout.splitlines()[-1].endswith("taken as undefined: __OTHER_CC")
+    restrictions = json.loads(prove(text, *CHECK, "--slots", "1", "--json").stdout)["restrictions"]
+    assert "taken as undefined: __OTHER_CC" in [entry["what"] for entry in restrictions]
+
+
+@pytest.mark.slow
+def test_a_file_with_only_the_other_function_gets_the_right_option():
+    result = prove(EXAMPLE)
+    assert result.exit_code == 2
+    assert "use --decision check" in result.stderr

@@ -427,9 +427,13 @@ tested-claims tree-mutation tree-teeth vectors-all-mutants vectors-mutation vect
 )
 def test_a_name_selects_the_standard_or_the_deep_form_of_a_step(arguments, name, is_deep):
     [step] = (step for step in (known.DEEP_STEPS if is_deep else known.STEPS) if step.name == name)
-    [line] = command("--list", *arguments).stdout.splitlines()
+    line, *commands = command("--list", "--verbose", *arguments).stdout.splitlines()
     assert line.startswith(f"{name} ")
-    assert line.endswith(step.shown)
+    assert [text.strip() for text in commands] == [part.shown for part in step.parts]
+
+
+def test_each_step_is_listed_in_a_short_line():
+    assert max(map(len, command("--list", "--deep").stdout.splitlines())) <= 120
 
 
 def test_the_parts_of_a_step_run_in_turn_until_one_fails():
