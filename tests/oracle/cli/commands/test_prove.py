@@ -159,7 +159,7 @@ def test_a_case_or_a_step_of_a_property_is_a_lemma(name: str) -> None:
 def test_the_last_line_and_the_json_name_the_chosen_restrictions() -> None:
     options = ("true", "--solver", "z3", "--semantics", "seed")
     chosen = [restriction["option"] for restriction in json_report(*options)["restrictions"]]
-    assert chosen == ["true", "--solver z3", "--semantics seed"]
+    assert chosen == ["true", "--solver z3", "--semantics seed", None]
     assert all(option in run(*options).stdout.splitlines()[-1] for option in chosen)
 
 
