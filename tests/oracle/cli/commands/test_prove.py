@@ -160,7 +160,7 @@ def test_the_last_line_and_the_json_name_the_chosen_restrictions() -> None:
     options = ("true", "--solver", "z3", "--semantics", "seed")
     chosen = [restriction["option"] for restriction in json_report(*options)["restrictions"]]
     assert chosen == ["true", "--solver z3", "--semantics seed", None]
-    assert all(option in run(*options).stdout.splitlines()[-1] for option in chosen)
+    assert all(option in run(*options).stdout.splitlines()[-1] for option in chosen if option)
 
 
 def test_the_reported_time_includes_lifting(monkeypatch: pytest.MonkeyPatch) -> None:
