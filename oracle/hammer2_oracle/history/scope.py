@@ -33,9 +33,7 @@ class Scope(NamedTuple):
 
     def may_belong_with(self, other: "Scope") -> bool:
         """Test whether two histories look like parts of one. Independent runs reuse the numbers of their clients."""
-        if self.keys.isdisjoint(other.keys):
-            return False
-        return self.processes.isdisjoint(other.processes) or (self.is_sequential and other.is_sequential)
+        return self.processes.isdisjoint(other.processes) and not self.keys.isdisjoint(other.keys)
 
 
 def restrictions(scopes: Sequence[Scope], accepted: Collection[str]) -> Iterator[Restriction]:

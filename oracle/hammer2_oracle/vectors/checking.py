@@ -24,18 +24,15 @@ from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.original.semantics import Semantics, parse
 
 
-def run(
-    directory: Path, receipt_file: Path | None, decision: Decision | Vote, accept: Sequence[str] = ()
-) -> ExitStatus:
-    """Check the files of a manifest, then print the receipt, and write it if there is a ``receipt_file``.
+def run(directory: Path, receipt_file: Path, decision: Decision | Vote, accept: Sequence[str] = ()) -> ExitStatus:
+    """Check the files of a manifest, then write and print the receipt.
 
     Raise click.ClickException if a file is unreadable or does not match the manifest.
     """
     if isinstance(decision, Vote):
         raise click.UsageError(f"--vectors does not apply to --decision {decision.name}; name the .jsonl file instead")
-    if receipt_file:
-        _refuse_a_receipt_of_a_port(receipt_file)
-        empty_earlier_report(receipt_file, JSON_START)
+    _refuse_a_receipt_of_a_port(receipt_file)
+    empty_earlier_report(receipt_file, JSON_START)
     try:
         text = (directory / FILE).read_bytes()
         made = msgspec.json.decode(text, type=Manifest)
@@ -57,7 +54,9 @@ def _refuse_a_receipt_of_a_port(file: Path) -> None:
         return
     if earlier and not is_of_the_reference(earlier):
         cause = f"--vectors tests only the reference, and would overwrite the receipt of {earlier.implementation}"
-        raise click.UsageError(f"{cause}; check that with {pasted('check', from_here(str(file)))}")
+        raise click.UsageError(
+            f"{cause}; give another --receipt, or check that one with {pasted('check', from_here(str(file)))}"
+        )
 
 
 def _executed(directory: Path, file: Entry, decision: Decision, semantics: Semantics) -> Executed:

@@ -15,19 +15,18 @@ from hammer2_oracle.vectors.manifest import Receipt, differences, restrictions
 
 def handed_over(
     receipt: Receipt,
-    file: Path | None,
+    file: Path,
     again: str,
     accepted: Collection[str] = (),
     offered: Collection[str] = (),
     of_the_run: Sequence[Restriction] = (),
 ) -> ExitStatus:
-    """Print a receipt, and write it if there is a ``file``. ``again`` is the command that repeats the run.
+    """Write and print a receipt. ``again`` is the command that repeats the run.
 
     ``accepted`` has the values of ``--accept``, and ``offered`` the kinds of record that should have been run.
     ``of_the_run`` has the restrictions that the receipt does not show.
     """
-    if file:
-        write_whole(file, msgspec.json.encode(receipt) + b"\n")
+    write_whole(file, msgspec.json.encode(receipt) + b"\n")
     screen = Screen()
     for name, done in receipt.executed.items():
         skipped = "".join(f", {count:,} skipped: {reason}" for reason, count in done.skipped.items())
@@ -39,9 +38,8 @@ def handed_over(
         screen.line(f"{difference.field}: expected {difference.expected}, got {difference.got}", "red")
     left_out = [] if found else [*of_the_run, *restrictions(receipt, accepted, offered)]
     status = restricted(ExitStatus.DIFFER if found else ExitStatus.AGREE, left_out)
-    if file:
-        style = "bold red" if status else "bold green"
-        screen.line(f"{from_here(str(file))}: the receipt of {receipt.implementation}", style)
+    style = "bold red" if status else "bold green"
+    screen.line(f"{from_here(str(file))}: the receipt of {receipt.implementation}", style)
     show_restrictions(status, left_out)
     if status:
         screen.line(f"Reproduce with: {again}")

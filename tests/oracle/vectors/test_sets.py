@@ -444,8 +444,8 @@ def test_the_reference_does_not_pass_for_a_port(directory: Path, tmp_path: Path)
     failing = msgspec.json.encode(Receipt("my port 0.1", "m", "0" * 64, {}))
     with chdir(tmp_path):
         Path("receipt.jsonl").write_bytes(failing)
-        assert invoke("check", "--vectors", directory, "--receipt", "receipt.jsonl").exit_code == Status.BAD_INPUT
-        for words in (("--vectors", directory), ("--vectors", directory, "--receipt", "own.jsonl"), ("own.jsonl",)):
+        assert invoke("check", "--vectors", directory).exit_code == Status.BAD_INPUT
+        for words in (("--vectors", directory, "--receipt", "own.jsonl"), ("own.jsonl",)):
             done = invoke("check", *words)
             assert done.exit_code == Status.AGREE
             assert "only the reference was tested" in done.stdout.splitlines()[-1]

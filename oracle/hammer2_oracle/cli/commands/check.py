@@ -64,7 +64,9 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
 @click.option(
     "--receipt",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="With --vectors: write the reference's receipt to this file.",
+    default="receipt.jsonl",
+    show_default=True,
+    help="With --vectors: the reference's receipt to write. That of a port is never overwritten.",
 )
 @click.option(
     "--html", type=click.Path(path_type=Path, dir_okay=False), help="Draw the histories' timelines in this file."
@@ -106,7 +108,7 @@ def check(  # noqa: PLR0913 - one for each option
     max_divergences: int,
     records: int | None,
     vectors: Path | None,
-    receipt: Path | None,
+    receipt: Path,
     as_json: bool,
     html: Path | None = None,
     time_limit: float = 60,
@@ -134,7 +136,7 @@ def check(  # noqa: PLR0913 - one for each option
         if decision.name == SYNC.name:
             raise click.UsageError("there are no vector sets of sync: expected FILE... instead of --vectors")
         if as_json:
-            raise click.UsageError("--vectors writes its JSON to --receipt FILE; leave out --json")
+            raise click.UsageError("--vectors writes its JSON to the receipt; leave out --json")
         from hammer2_oracle.vectors.checking import run
 
         return run(vectors, receipt, decision, accept)
