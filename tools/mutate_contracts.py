@@ -1,6 +1,8 @@
-"""The released path of `python -m hammer2_proofs.original.contracts.mutation`."""
+"""The released path of `python -m hammer2_oracle.mutation contracts`."""
 
-from hammer2_proofs.original.contracts.mutation import main
+import sys
+
+from hammer2_oracle.mutation.__main__ import main
 
 if __name__ == "__main__":
-    main()
+    main(["contracts", "--sample=0", "--least=0", "--seed=0", *sys.argv[1:]])

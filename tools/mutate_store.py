@@ -1,22 +1,15 @@
-"""Mutation testing of the store and the devices against their tests.
-
-Usage: mutate_store.py [--sample N] [--seconds N] [--seed N] [--least PERCENT]
-                       [--nearest] [--keep] [--of PART | MODULE...]
-
---of failures selects failure handling and resync with their tests; --of front-end selects the runners.
+"""The targets of `python -m hammer2_oracle.mutation` that mutate the store and run its tests.
 
 Each mutant is imported in a process of its own, which runs the tests, fastest first, until one fails. The report lists
 its location, its change and the test that killed it. A mutant that times out, or whose tests cannot run, is not
-killed. The exit status is 1 if the score is too low, 2 if the tests fail without a mutant, and 3 after Ctrl-C.
+killed.
 """
 # ruff: noqa: S311 - the sample is seeded, not secret
 
-import argparse
 import importlib
 import json
 import os
 import random
-import shlex
 import signal
 import sys
 import tempfile
@@ -27,17 +20,17 @@ from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from unittest.mock import patch
 
+import click
 import pytest
 
 from hammer2_cluster.store.tree import chain
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
-from hammer2_proofs.engines.mutation.runner import Draw
+from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
-from hammer2_proofs.engines.mutation.survivors import KEPT, keep
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
+from hammer2_proofs.support.paths import ROOT
 
-ROOT = Path(__file__).parents[1]
 CLUSTER = ROOT / "impl" / "hammer2_cluster"
 NEAREST = {
     "device": ("cluster/store/device/test_device.py", "cluster/store/device/test_device_waiting.py"),
@@ -294,53 +287,30 @@ def judge(
 
 def problem_without_mutants(module: str, tests: Sequence[str], measured: Path | None = None) -> str:
     """Run the tests on the unchanged module. Return why they cannot judge its mutants, or the empty string."""
-    _, outcome, failed = judge(unchanged(module), tests, measured=measured)
-    if outcome is Outcome.SURVIVED:
+    result = judge(unchanged(module), tests, measured=measured)
+    if result.outcome is Outcome.SURVIVED:
         return ""
-    return f"{failed[0] if failed else 'the test run'} fails without any mutant; fix it first"
+    return f"{result.checks[0] if result.checks else 'the test run'} fails without any mutant; fix it first"
 
 
-def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the mutants, and return the exit status."""
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else "")
-    parser.add_argument("modules", nargs="*", default=modules(), metavar="MODULE")
-    parser.add_argument("--sample", type=int, default=0, help="number of mutants; 0 for all")
-    parser.add_argument("--seconds", type=float, help="start no more mutants after this much CPU time")
-    parser.add_argument("--least", type=float, default=0, help="fail if a smaller percentage is killed")
-    parser.add_argument("--seed", type=int, default=20150330)
-    parser.add_argument("--nearest", action="store_true", help="run only the tests nearest to the mutated module")
-    parser.add_argument("--of", choices=PARTS_OF_THEIR_OWN, default="store", help="the part to mutate")
-    parser.add_argument(
-        "--keep", action="store_true", help="add survivors to those that hunt_survivors.py searches for"
-    )
-    options = parser.parse_args(arguments)
-    if options.of in PARTS_OF_THEIR_OWN:
-        options.modules = [f"hammer2_cluster.{name}" for name in PARTS_OF_THEIR_OWN[options.of]]
-    most = 1 if options.nearest else len(NEAREST)
-    mutants = all_mutants(options.modules)
+def experiment(options: Options) -> Report:
+    """Run the mutants of a part of its own, of the named modules, or of the store and the devices."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that judge ends the tests
+    own = [f"hammer2_cluster.{name}" for name in PARTS_OF_THEIR_OWN.get(options.target, ())]
+    names = own or options.parts or modules()
+    most = 1 if options.target == "store-nearest" else len(NEAREST)
+    mutants = all_mutants(names)
     with tempfile.TemporaryDirectory() as directory:
         measured = Path(directory) / "seconds.json"
-        if problem := problem_without_mutants(options.modules[0], tests_for(options.modules[0], most), measured):
-            print(f"mutate_store: {problem}", file=sys.stderr)
-            return 2
+        if problem := problem_without_mutants(names[0], tests_for(names[0], most), measured):
+            raise click.UsageError(problem)
         seconds = json.loads(measured.read_text(encoding="utf-8"))
     if options.sample or options.seconds is not None:
         mutants = one_of_each_kind(mutants, random.Random(options.seed))
-    draw = Draw(mutants, options.sample, options.seed, options.seconds)
-
-    def result_of(mutant: Mutant) -> MutantResult:
-        result = judge(mutant, tests_for(mutant.module, most), seconds)
-        if options.keep and result.outcome is Outcome.SURVIVED:
-            keep([mutant], KEPT)
-        return result
-
-    score = measure(f"the {options.of} code", map(result_of, draw), draw.count)
-    print(f"{score.summary}; {draw.summary(score.mutants)}")
-    if status := score.status(draw.count, options.least):
-        print(f"Reproduce with: .venv/bin/python tools/mutate_store.py {shlex.join(arguments or sys.argv[1:])}")
-    return status
+    draw = options.draw(mutants)
+    results = (judge(mutant, tests_for(mutant.module, most), seconds) for mutant in draw)
+    return Report(measure(f"the {options.target} code", results, draw.count), draw)
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that judge ends the tests
-    sys.exit(main())
+    sys.exit("this file is no command; run python -m hammer2_oracle.mutation --help")

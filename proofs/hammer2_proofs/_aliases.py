@@ -264,6 +264,7 @@ RENAMED = {
 
 SPLIT = {
     "engines.explorer.partition": ["engines.explorer.pool"],
+    "store.protocol.mutation": ["store.protocol._released"],
     "store.stateful.programs": ["store.stateful._released"],
     "store.stateful.reach": ["store.stateful._released"],
     "store.stateful.system": ["store.stateful._released"],

@@ -1,9 +1,9 @@
 """Inject each mutant that survived the tests, one at a time, and search for it in the running code.
 
-`mutate_store.py --keep` adds survivors to data/survivors.json. The search explores small scenarios, then random walks,
-then runs of the state machine. An equivalent mutant has a reason in the file, which is an argument and not a proof. The
-exit status is 1 if a mutant is neither found nor explained, is found despite its reason, or no longer matches the
-source. It is 3 if a search times out or crashes.
+`python -m hammer2_oracle.mutation --keep` adds survivors to data/survivors.json. The search explores small scenarios,
+then random walks, then runs of the state machine. An equivalent mutant has a reason in the file, which is an argument
+and not a proof. The exit status is 1 if a mutant is neither found nor explained, is found despite its reason, or no
+longer matches the source. It is 3 if a search times out or crashes.
 """
 
 # A *walk* is one random schedule of the store, and a *day* one run of the Hypothesis state machine. A ``Place``

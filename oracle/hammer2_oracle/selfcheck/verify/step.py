@@ -52,6 +52,8 @@ class Step(NamedTuple):
     quick: bool = False
     reusable: bool = True
     """False if it depends on the C compiler or on pages, which the hash of its inputs leaves out."""
+    runs_tests: bool = False
+    """True if it runs files of tests/ that its command does not name."""
 
     @property
     def parts(self) -> list["Step"]:
@@ -61,7 +63,8 @@ class Step(NamedTuple):
     @property
     def needs_checkout(self) -> bool:
         """Whether the step uses tests/ or tools/, which a wheel does not have."""
-        return any(word == "pytest" or word.startswith(("tools/", "tests/")) for word in self.command)
+        names_a_file = any(word == "pytest" or word.startswith(("tools/", "tests/")) for word in self.command)
+        return self.runs_tests or names_a_file
 
     @property
     def obstacle(self) -> str:

@@ -239,9 +239,9 @@ DAILY_SEED: Final = str(1000 * datetime.now(UTC).toordinal())
 """The seed of the deep steps that draw a sample. Days are far apart, because some steps also use the next seeds."""
 
 
-def _sampled(mutants: int, least_percent: int) -> tuple[str, ...]:
-    """Return the options of a mutation run. It has no time budget, which one slow mutant could use up."""
-    return "--sample", str(mutants), "--least", str(least_percent), "--seed", DAILY_SEED
+def _mutation(target: str) -> tuple[str, ...]:
+    """Return the command for a target's sample. It has no time budget, which one slow mutant could use up."""
+    return "python", "-m", "hammer2_oracle.mutation", target, "--seed", DAILY_SEED
 
 
 def _standard(name: str) -> Step:
@@ -266,7 +266,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         joined(
             _module("original.contracts.check"),
             _module("original.contracts.check", "--masters", "3", "original.locking.resolve", "original.locking.lock"),
-            _module("original.contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
+            _mutation("contracts"),
         ),
     ),
     _extended("interleavings", 400, _module("original.interleavings", "--deep")),
@@ -317,8 +317,8 @@ DEEP_STEPS: tuple[Step, ...] = (
         400,
         joined(
             (*PROVE, "--mutation"),
-            _module("upstream.vote", "mutate", *_sampled(300, 91)),
-            _module("store.protocol.mutation", *_sampled(150, 65)),
+            _mutation("vote"),
+            _mutation("protocol"),
             ("hammer2-cluster", "vectors", "--out", "build/vectors", "--mutation", "--least", "75", "--every", "10"),
         ),
     )._replace(about="The proofs, explorers and vectors detect most random bugs", needs=LLVM),
@@ -357,7 +357,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step(
         "wrong-ports",
         joined(
-            _tool("mutate_port"),
+            _mutation("port"),
             ("python", "-m", "hammer2_oracle.selfcheck.fuzz.ports", "--seed", DAILY_SEED, "--seconds", "60"),
         ),
         130,
@@ -366,10 +366,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     Step(
         "operations-mutation",
-        joined(
-            _tool("mutate_operations", "properties", *_sampled(150, 88)),
-            _tool("mutate_operations", "replay", *_sampled(300, 92)),
-        ),
+        joined(_mutation("operations"), _mutation("replay")),
         720,
         about="Contracts and traces detect most random bugs in the operations",
     ),
@@ -381,9 +378,10 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     Step(
         "failures-mutation",
-        _tool("mutate_store", "--of", "failures", *_sampled(40, 65)),
+        _mutation("failures"),
         1100,
         about="The tests detect most random bugs in the failure handling",
+        runs_tests=True,
     ),
 )
 """A deep run takes each of these in place of the standard step of the same name, if there is one."""

@@ -31,9 +31,6 @@ seconds_option: Final = click.option(
     type=click.FloatRange(0, min_open=True),
     help="Start no more mutants after this much CPU time, not counting the start-up.",
 )
-least_option: Final = click.option(
-    "--least", type=click.FloatRange(0, 100), default=0, help="Fail if a smaller percentage is killed."
-)
 
 
 def draw_sample(items: Sequence[Item], count: int | None, seed: int) -> list[Item]:

@@ -27,6 +27,8 @@ class Outcome(Enum):
     UNDECIDED = "undecided"
     """It may differ, but no check says what is wrong."""
     EQUIVALENT = "equivalent"
+    INVALID = "invalid"
+    """The checker cannot run it, so it is no part of the score."""
 
 
 def outcome_of(died: Died, limit: float) -> Outcome:
@@ -40,6 +42,8 @@ class MutantResult(NamedTuple):
     mutant: Mutant
     outcome: Outcome
     checks: tuple[str, ...] = ()
+    detail: str = ""
+    """More about a mutant that was not killed."""
 
     @classmethod
     def of(cls, mutant: Mutant, check: str, otherwise: Outcome = Outcome.SURVIVED) -> "MutantResult":
@@ -63,11 +67,15 @@ class MutationScore:
     """The number of killed mutants in each function."""
     subject: str = "the specification"
     outcomes: Counter[Outcome] = field(default_factory=Counter)
+    results: list[MutantResult] = field(default_factory=list)
 
     def add(self, result: MutantResult) -> None:
         """Count a mutant."""
-        self.mutants += 1
+        self.results.append(result)
         self.outcomes[result.outcome] += 1
+        if result.outcome is Outcome.INVALID:
+            return
+        self.mutants += 1
         if result.outcome is Outcome.KILLED:
             self.killed += 1
             self.functions[result.mutant.function] += 1
@@ -113,7 +121,8 @@ def measure(subject: str, results: Iterable[MutantResult], total: int) -> Mutati
     def report(result: MutantResult) -> None:
         score.add(result)
         otherwise = "survives" if result.outcome is Outcome.SURVIVED else result.outcome.name.lower().replace("_", " ")
-        print_result(", ".join(result.checks), result.mutant.description, otherwise)
+        detail = f" ({result.detail})" if result.detail else ""
+        print_result(", ".join(result.checks), result.mutant.description + detail, otherwise)
 
     run_mutants(results, total, report)
     return score

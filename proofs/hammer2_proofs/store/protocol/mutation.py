@@ -11,9 +11,8 @@ Compiling takes longer than exploring, so many mutants share one set of kernels,
 import ast
 import random
 import sys
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache, cached_property
 from inspect import isfunction
 from itertools import islice
@@ -30,13 +29,14 @@ from hammer2_proofs.engines.explorer.progress import failures
 from hammer2_proofs.engines.explorer.search import MEBIBYTE, Found, search
 from hammer2_proofs.engines.mutation import score as scoring
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
-from hammer2_proofs.engines.mutation.runner import Draw, least_option, print_result, run_mutants, seconds_option
-from hammer2_proofs.engines.mutation.score import MutationScore, Outcome
+from hammer2_proofs.engines.mutation.report import Options, Report
+from hammer2_proofs.engines.mutation.runner import seconds_option
+from hammer2_proofs.engines.mutation.score import Outcome, measure
 from hammer2_proofs.store.protocol import equivalents
 from hammer2_proofs.store.protocol.equivalents import proved_equivalent
 from hammer2_proofs.store.protocol.folding import called, folded, shape
 from hammer2_proofs.store.protocol.models import build
-from hammer2_proofs.support.options import sample_option, seed_option
+from hammer2_proofs.support.options import seed_option
 from hammer2_spec.store.protocol import tree
 from hammer2_spec.store.protocol.state import UNLIMITED
 from hammer2_spec.store.protocol.tree import TreeSetup
@@ -59,8 +59,9 @@ NO_PART: Final = (
 STRONG: Final = ("invariant", "progress", "never")
 EQUIVALENT: Final = "equivalent"
 REFUSED: Final = "refused"
-SURVIVED: Final = "survived"
 SETTLED: Final = (*STRONG, EQUIVALENT, REFUSED)
+UNKILLED: Final = {"": Outcome.SURVIVED, EQUIVALENT: Outcome.EQUIVALENT, REFUSED: Outcome.INVALID}
+"""The outcome by the first word of a verdict. A mutant that changes only a count or a range is undecided."""
 
 Function = Callable[..., object]
 
@@ -147,6 +148,14 @@ class Trial:
     def noticed_by(self) -> str:
         """The name of the property that killed it, if any."""
         return self.verdict.rpartition(": ")[2].replace(" ", "_") if self.verdict.startswith(STRONG) else ""
+
+    @property
+    def result(self) -> scoring.MutantResult:
+        """The verdict as it counts in the score."""
+        if self.noticed_by:
+            return scoring.MutantResult.of(self.mutant, self.noticed_by)
+        outcome = UNKILLED.get(self.verdict.partition(":")[0], Outcome.UNDECIDED)
+        return scoring.MutantResult(self.mutant, outcome, detail=self.verdict)
 
     def learn(self, verdict: str) -> None:
         """Keep the stronger of two verdicts."""
@@ -270,68 +279,26 @@ def judge(fates: Iterable[Trial], batch: int = BATCH) -> Iterator[Trial]:
             yield fate
 
 
-@dataclass
-class Tally:
-    """The number of mutants per verdict, and those that no property killed."""
-
-    verdicts: Counter[str] = field(default_factory=Counter)
-    unnoticed: list[Trial] = field(default_factory=list)
-    score: MutationScore = field(default_factory=lambda: MutationScore(subject="the protocol"))
-    """Of the mutants within the dialect. One that changes only a count or a range is undecided."""
-
-    def add(self, fate: Trial) -> None:
-        """Count a mutant."""
-        kind = fate.verdict.partition(":")[0] or SURVIVED
-        self.verdicts[kind] += 1
-        if kind != REFUSED:
-            otherwise = {SURVIVED: Outcome.SURVIVED, EQUIVALENT: Outcome.EQUIVALENT}.get(kind, Outcome.UNDECIDED)
-            self.score.add(scoring.MutantResult.of(fate.mutant, fate.noticed_by, otherwise))
-        if not fate.noticed_by:
-            self.unnoticed.append(fate)
-
-    @property
-    def judged(self) -> int:
-        """The number of mutants within the dialect."""
-        return self.score.mutants
-
-    @property
-    def noticed(self) -> int:
-        """The number of mutants that a property killed."""
-        return self.score.killed
-
-    @property
-    def percent(self) -> float:
-        """The mutation score in percent."""
-        return self.score.percent
+def experiment(options: Options) -> Report:
+    """Run the mutants of the named models, or of all."""
+    if unknown := sorted({*options.parts} - MODULES.keys()):
+        raise click.UsageError(f"no model is called {unknown[0]!r}; there are: {', '.join(MODULES)}")
+    draw = options.draw(everything(options.parts))
+    batch = BATCH if options.seconds is None else min(BATCH, 1 + int(options.seconds / SECONDS_PER_MUTANT))
+    score = measure("the protocol", (trial.result for trial in judge(draw, batch)), draw.count)
+    return Report(score, draw, f"{score.outcomes[Outcome.INVALID]} outside the dialect not run")
 
 
 @click.command()
-@click.argument("models", metavar="[MODEL]...", type=click.Choice(sorted(MODULES)), nargs=-1)
-@sample_option()
+@click.argument("models", metavar="[MODEL]...", nargs=-1)
+@click.option("--sample", type=click.IntRange(1))
+@click.option("--least", type=click.FloatRange(0, 100), default=0)
 @seed_option(None)
 @seconds_option
-@least_option
 def main(models: tuple[str, ...], sample: int | None, seed: int | None, seconds: float | None, least: float) -> None:
-    """Run the mutants. Exit with 1 if the score is too low, and with 3 if interrupted."""
-    fates = everything(models)
+    """Run the mutants. This is the released form of `python -m hammer2_oracle.mutation protocol`."""
     seed = random.SystemRandom().randrange(2**32) if seed is None else seed
-    draw = Draw(fates, sample, seed, seconds)
-    batch = BATCH if seconds is None else min(BATCH, 1 + int(seconds / SECONDS_PER_MUTANT))
-    print(f"{len(fates)} mutants, seed {seed}", flush=True)
-    tally = Tally()
-
-    def report(fate: Trial) -> None:
-        tally.add(fate)
-        if fate.noticed_by:
-            print_result(fate.noticed_by, fate.mutant.description)
-
-    done = run_mutants(judge(draw, batch), draw.count, report)
-    for fate in sorted(tally.unnoticed, key=lambda fate: fate.verdict):
-        print(f"  {fate.verdict or SURVIVED} <- {fate.mutant.function}: {fate.mutant.description}")
-    print(", ".join(f"{count} {name}" for name, count in tally.verdicts.most_common()))
-    refused = tally.verdicts[REFUSED]
-    print(f"{tally.score.summary}; {refused} outside the dialect not run; {draw.summary(len(done))}")
-    sys.exit(tally.score.status(draw.count - refused, least))
+    sys.exit(experiment(Options("protocol", models, sample, seed, seconds)).conclude(least))
 
 
 if __name__ == "__main__":

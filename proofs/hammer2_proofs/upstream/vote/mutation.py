@@ -10,7 +10,7 @@ from typing import Final
 
 from hammer2_cluster.upstream import cluster_check, xop
 from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.engines.mutation.runner import Draw
+from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.options import DEFAULT_SEED
@@ -60,15 +60,19 @@ def result_of(mutant: Mutant) -> MutantResult:
         return MutantResult.of(mutant, COMPARISON if differs else RAISES)
 
 
+def experiment(options: Options) -> Report:
+    """Test the mutants, and count those that the specification alone detects."""
+    draw = options.draw([*mutate(cluster_check).mutants, *mutate(xop).mutants])
+    score = measure("the vote", map(result_of, draw), draw.count)
+    by_property = score.killed - score.properties[COMPARISON] - score.properties[RAISES]
+    return Report(score, draw, f"{by_property} killed by a property")
+
+
 def killer(mutant: Mutant) -> str:
     """Name the check that kills a mutant, if one does. Only released programs use this."""
     return "".join(result_of(mutant).checks)
 
 
 def run(sample: int | None, seed: int, least: float, seconds: float | None = None) -> ExitStatus:
-    """Test the mutants, and require that ``least`` percent are killed."""
-    draw = Draw([*mutate(cluster_check).mutants, *mutate(xop).mutants], sample, seed, seconds)
-    score = measure("the vote", map(result_of, draw), draw.count)
-    by_property = score.killed - score.properties[COMPARISON] - score.properties[RAISES]
-    print(f"{score.summary}; {by_property} killed by a property; {draw.summary(score.mutants)}")
-    return score.status(draw.count, least)
+    """Test the mutants, and require that ``least`` percent are killed. Only released programs use this."""
+    return experiment(Options("vote", (), sample, seed, seconds)).conclude(least)

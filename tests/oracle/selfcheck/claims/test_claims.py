@@ -199,7 +199,11 @@ def test_step_inputs_include_every_loaded_module_but_not_all_sources(command: tu
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
-    [("python", "-m", "pytest"), ("python", "tools/mutate_contracts.py"), ("python", "tools/mutate_claims.py")],
+    [
+        ("python", "-m", "pytest"),
+        ("python", "-m", "hammer2_oracle.mutation", "failures"),
+        ("python", "tools/mutate_claims.py"),
+    ],
 )
 def test_a_step_with_unknown_inputs_depends_on_all_sources(command: tuple[str, ...]) -> None:
     assert evidence.files_of(command) == evidence.every_source()

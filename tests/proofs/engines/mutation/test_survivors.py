@@ -9,6 +9,7 @@ from click.testing import CliRunner
 
 import mutate_store
 from hammer2_cluster.store.replication.failure import replacements
+from hammer2_oracle.mutation import __main__ as command
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
 from hammer2_proofs.engines.mutation.score import MutantResult
@@ -65,10 +66,11 @@ def test_survivors_are_stored_only_with_the_keep_flag(tmp_path: Path, monkeypatc
         return MutantResult.of(mutant, "" if mutant.name == "unchanged" or mutant.line % 2 else "a_test")
 
     monkeypatch.setattr(mutate_store, "judge", judge)
-    monkeypatch.setattr(mutate_store, "KEPT", tmp_path / "kept")
-    mutate_store.main([replacements.__name__])
+    monkeypatch.setattr(command, "KEPT", tmp_path / "kept")
+    monkeypatch.setattr(mutate_store.signal, "signal", lambda *_: None)
+    assert CliRunner().invoke(command.main, ["store", replacements.__name__]).exit_code == 0
     assert not (tmp_path / "kept").exists()
-    mutate_store.main([replacements.__name__, "--keep"])
+    CliRunner().invoke(command.main, ["store", replacements.__name__, "--keep"])
     assert {mutant.line % 2 for mutant in made_again([*load_survivors(tmp_path / "kept")]).values()} == {1}
 
 

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
-import traces_by_reading
+from hammer2_oracle.mutation import traces_by_reading
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.operations.replay import check_trace

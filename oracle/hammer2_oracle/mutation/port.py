@@ -7,7 +7,6 @@ The run fails if a mutant survives that is not listed as equivalent, or if a lis
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,7 +21,7 @@ from hammer2_oracle.cli.reports.conform_votes import CASES_PER_EXAMPLE
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of
 from hammer2_proofs.engines.mutation.mutants import Mutant
-from hammer2_proofs.engines.mutation.runner import exit_status
+from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 
 SOURCES: Final = {"example_cluster.c": ("check", "collect"), "example_xop.c": ("collect",)}
@@ -85,25 +84,25 @@ def requests(decision: str) -> bytes:
 def compiled(text: str, output: Path) -> Path:
     """Compile a source text to an object file."""
     command = ["cc", "-w", "-c", "-I", str(DIRECTORY), "-o", str(output), "-x", "c", "-"]
-    subprocess.run(command, input=text, text=True, check=True)
+    subprocess.run(command, input=text, text=True, check=True)  # noqa: S603 - our own source
     return output
 
 
 def replies(objects: dict[str, Path], sent: bytes, scratch: Path) -> bytes | None:
     """Link and run a port. Return None if it crashes. Raise TimeoutError after two CPU-seconds."""
     link = ["cc", "-o", str(scratch / "port"), *map(str, objects.values())]
-    subprocess.run(link, check=True)
+    subprocess.run(link, check=True)  # noqa: S603 - our own objects
     limited = ["sh", "-c", 'ulimit -c 0; ulimit -S -t 2; exec "$0"', str(scratch / "port")]
-    finished = subprocess.run(limited, input=sent, capture_output=True, check=False)
+    finished = subprocess.run(limited, input=sent, capture_output=True, check=False)  # noqa: S603 - our own port
     if finished.returncode == -signal.SIGXCPU:
         raise TimeoutError
     return None if finished.returncode else finished.stdout
 
 
-@click.command(help=__doc__)
-def main() -> None:
-    """Print each outcome and the score."""
+def experiment(options: Options) -> Report:
+    """Compare the replies of each mutant with those of the example."""
     all_mutants = [*mutants()]
+    draw = options.draw(all_mutants)
     with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         files = (*SOURCES, "example_main.c")
@@ -125,11 +124,7 @@ def main() -> None:
             except TimeoutError:
                 return MutantResult(mutant, Outcome.TIMED_OUT)
 
-        score = measure("the C example", map(result_of, all_mutants), len(all_mutants))
-    unexplained = {*score.survivors} ^ EQUIVALENT.keys()
-    click.echo(f"{score.summary}; unexplained: {', '.join(sorted(unexplained)) or 'none'}")
-    sys.exit(exit_status(score.mutants, len(all_mutants), passed=not unexplained))
-
-
-if __name__ == "__main__":
-    main()
+        score = measure("the C example", map(result_of, draw), draw.count)
+    untried = {*all_mutants} - {result.mutant for result in score.results}
+    unexplained = {*score.survivors} ^ (EQUIVALENT.keys() - {mutant.description for mutant in untried})
+    return Report(score, draw, f"unexplained: {', '.join(sorted(unexplained)) or 'none'}", passed=not unexplained)

@@ -7,7 +7,7 @@ import pytest
 
 PROGRAM = """
 import itertools, os, signal
-from hammer2_proofs.original.contracts import mutation
+from hammer2_oracle.mutation import contracts as mutation
 from hammer2_proofs.original.contracts.check import Finding, Verdict
 
 def cpu_seconds_left():

@@ -4,27 +4,18 @@ A mutant is refuted (killed), still confirmed (it survives), or undecided. Each 
 
 Contracts are partial specifications, so many mutants satisfy them. But if a function has postconditions and none of its
 mutants is refuted, they are vacuous, and the exit status is 1. A function of which --seconds left mutants untried is
-not judged. The status is also 1 if fewer than --least percent of the mutants are refuted.
+not judged.
 """
 
 import ast
-import sys
-from collections import Counter
-from collections.abc import Sequence
 from functools import cache
 from importlib import import_module
 
 import click
 
 from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.engines.mutation.runner import (
-    Draw,
-    draw_sample,
-    exit_status,
-    in_workers,
-    least_option,
-    seconds_option,
-)
+from hammer2_proofs.engines.mutation.report import Options, Report
+from hammer2_proofs.engines.mutation.runner import draw_sample, in_workers
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure, outcome_of
 from hammer2_proofs.original.contracts.check import (
     EASY_SECONDS,
@@ -40,7 +31,6 @@ from hammer2_proofs.original.contracts.check import (
 from hammer2_proofs.original.contracts.check import targets_in as targets_of
 from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS
 from hammer2_proofs.support.isolation import Died, in_subprocess
-from hammer2_proofs.support.options import seed_option
 
 SECONDS = EASY_SECONDS
 LIMIT_SECONDS = 60
@@ -87,35 +77,27 @@ def _judge(job: tuple[str, Mutant]) -> MutantResult:
     return MutantResult.of(mutant, check, UNREFUTED.get(found.verdict, Outcome.UNDECIDED))
 
 
-@click.command()
-@click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
-@click.option("--most", type=click.IntRange(1), help="So many of each function, drawn by the seed.")
-@seconds_option
-@seed_option(0)
-@least_option
-def main(functions: Sequence[str], most: int | None, seconds: float | None, seed: int, least: float = 0) -> None:
-    """Mutate the named functions, or all confirmed ones, and list which mutants CrossHair refutes."""
+def experiment(options: Options) -> Report:
+    """Run a sample of each of the named functions, or of each confirmed one."""
     found = targets_of(PACKAGE)
-    # A whole operation takes CrossHair too long for each mutant. tools/mutate_operations.py mutates those.
+    if unknown := sorted({*options.parts} - found.keys()):
+        raise click.UsageError(f"no function with contracts is called {unknown[0]!r}; see {LIST.name}")
+    # A whole operation takes CrossHair too long for each mutant. The target `operations` mutates those.
     confirmed = [
         name
         for name, entry in read_list(LIST).items()
         if not entry.checked_by and found[name].function not in OPERATIONS
     ]
     mutants = [
-        (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, seed)
+        (name, mutant)
+        for name in options.parts or confirmed
+        for mutant in draw_sample(mutants_of(name, found[name]), options.sample, options.seed)
     ]
-    print(f"{len(mutants)} mutants, seed {seed}", flush=True)
-    draw = Draw(mutants, None, seed, seconds)
-    score = measure("the functions with contracts", in_workers(_judge, draw, None), draw.count)
-    untried = Counter(name for name, _ in mutants) - Counter(name for name, _ in draw.chosen[: score.mutants])
+    draw = options._replace(sample=None).draw(mutants)
+    score = measure("the functions with contracts", in_workers(_judge, draw, options.jobs), draw.count)
+    untried = {name for name, _ in draw.chosen[score.mutants :]}
     idle = {name for name, _ in mutants if found[name].ensures and not score.properties[name.removeprefix("original.")]}
-    vacuous = idle - untried.keys()
+    vacuous = idle - untried
     not_judged = f", {len(idle - vacuous)} not judged" if idle - vacuous else ""
-    none = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"
-    print(f"{score.summary}; {none}; {draw.summary(score.mutants)}")
-    sys.exit(exit_status(score.mutants, draw.count, passed=not vacuous and score.percent >= least))
-
-
-if __name__ == "__main__":
-    main()
+    remark = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"
+    return Report(score, draw, remark, passed=not vacuous)

@@ -1,0 +1,1 @@
+"""The command that runs mutation testing, its table of targets, and the targets that need this package."""

@@ -1,0 +1,39 @@
+"""The targets of mutation testing."""
+
+from typing import Final, NamedTuple
+
+
+class Target(NamedTuple):
+    """What is mutated, which checks kill the mutants, and how many they must kill."""
+
+    module: str
+    """The home of its ``experiment``. Only the chosen one is imported, because CrossHair disables icontract."""
+    about: str
+    sample: int = 0
+    """The number of mutants to draw, or 0 for all."""
+    least: int = 0
+    """The minimum score in percent."""
+    part: str = ""
+    """The kind of name that narrows it to a part of the code, if there is one."""
+
+
+CONTRACTS: Final = "hammer2_oracle.mutation.contracts"
+OPERATIONS: Final = "hammer2_oracle.mutation.operations"
+PORT: Final = "hammer2_oracle.mutation.port"
+PROTOCOL: Final = "hammer2_proofs.store.protocol.mutation"
+VOTE: Final = "hammer2_proofs.upstream.vote.mutation"
+STORE: Final = "mutate_store"
+"""It is in tools/, because it needs pytest and the tests."""
+
+TARGETS: Final = {
+    "contracts": Target(CONTRACTS, "each function with proved contracts, against CrossHair", 12, 80, "FUNCTION"),
+    "operations": Target(OPERATIONS, "the operations, against their contracts", 150, 88),
+    "replay": Target(OPERATIONS, "the operations, against the recorded traces", 300, 92),
+    "vote": Target(VOTE, "the vote, against its properties and the cases of conform", 300, 91),
+    "port": Target(PORT, "the example port in C, against the cases of conform"),
+    "protocol": Target(PROTOCOL, "the models `protocol` and `tree`, against the model checker", 150, 65, "MODEL"),
+    "failures": Target(STORE, "failure handling and resync, against their tests", 40, 65),
+    "front-end": Target(STORE, "the runners, against their tests"),
+    "store": Target(STORE, "a node's tree, files and devices, against their tests", part="MODULE"),
+    "store-nearest": Target(STORE, "the same, against only the tests nearest to each module", part="MODULE"),
+}
