@@ -6,52 +6,34 @@ test fails without any mutation, and 3 if one times out or crashes.
 
 import signal
 import sys
-import tomllib
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 import click
 
-from hammer2_proofs.engines.mutation.injection import rewritten
+from hammer2_proofs.engines.mutation.injection import Bug, edited_text, read_bugs
 from hammer2_proofs.engines.mutation.mutants import Mutant
 from hammer2_proofs.engines.mutation.score import measure
 from hammer2_proofs.support.status import ExitStatus
-from mutate_store import function_of, judge, problem_without_mutants, unchanged
+from mutate_store import judge, problem_without_mutants, unchanged
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
 
 
-class Removal(NamedTuple):
-    """A mutant that breaks one claim, and the test that must kill it."""
-
-    claim: str
-    without: str
-    module: str
-    old: str
-    new: str
-    test: str
-
-    @property
-    def check(self) -> str:
-        """The test's name in the list of claims."""
-        return function_of(self.test)
-
-    def mutant(self) -> Mutant:
-        """Build the mutant. Raises click.UsageError unless the old piece occurs exactly once."""
-        original = unchanged(self.module)
-        description = f"{self.claim} without {self.without}"
-        try:
-            text = rewritten(original.text, self.old, self.new)
-        except ValueError as error:
-            raise click.UsageError(f"{description} in {FILE.name}: {self.module} has {error}") from None
-        return replace(original, name=self.claim, description=description, text=text)
+def claim_of(bug: Bug) -> str:
+    """Return the number of the claim that a bug breaks."""
+    return bug.name.partition(" ")[0]
 
 
-def removals(file: Path = FILE) -> list[Removal]:
-    """Read the mutants from a file."""
-    return [Removal(**entry) for entry in tomllib.loads(file.read_text(encoding="utf-8"))["mutant"]]
+def mutant_of(bug: Bug) -> Mutant:
+    """Build a bug's mutant. Raises click.UsageError unless its edits fit."""
+    try:
+        text = edited_text(*bug.edits)
+    except ValueError as error:
+        raise click.UsageError(f"{bug.name}: {error}") from None
+    return replace(unchanged(bug.edits[0].module), name=claim_of(bug), description=bug.name, text=text)
 
 
 @click.command(help=__doc__)
@@ -59,21 +41,20 @@ def removals(file: Path = FILE) -> list[Removal]:
 @click.option("--file", type=click.Path(exists=True, path_type=Path), default=FILE, help="Where the mutants are.")
 def main(claims: Sequence[str], file: Path) -> None:
     """Run the mutants of the named claims, or of all."""
-    chosen = {removal: removal.mutant() for removal in removals(file) if not claims or removal.claim in claims}
-    tried = {removal.claim for removal in chosen}
+    chosen = {bug: mutant_of(bug) for bug in read_bugs(file).values() if not claims or claim_of(bug) in claims}
+    tried = {claim_of(bug) for bug in chosen}
     if unknown := sorted({*claims} - tried):
         raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
-    for module in sorted({removal.module for removal in chosen}):
-        if problem := problem_without_mutants(
-            module, sorted({removal.test for removal in chosen if removal.module == module})
-        ):
+    for module in sorted({mutant.module for mutant in chosen.values()}):
+        tests = sorted({bug.check for bug, mutant in chosen.items() if mutant.module == module})
+        if problem := problem_without_mutants(module, tests):
             raise click.UsageError(problem)
 
-    results = (judge(mutant, [removal.test]) for removal, mutant in chosen.items())
+    results = (judge(mutant, [bug.check]) for bug, mutant in chosen.items())
     score = measure(f"{len(tried)} claims", results, len(chosen))
     print(score.summary)
     unkilled = {*score.survivors, *score.inconclusive}
-    if again := dict.fromkeys(removal.claim for removal, mutant in chosen.items() if mutant.description in unkilled):
+    if again := dict.fromkeys(claim_of(bug) for bug in chosen if bug.name in unkilled):
         print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(again)}")
     sys.exit(ExitStatus.UNDECIDED if score.inconclusive and not score.survivors else score.status(len(chosen), 100))
 

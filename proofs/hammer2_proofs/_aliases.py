@@ -229,9 +229,6 @@ RENAMED = {
     "store.schedules.guided": {
         "MOST_MOVES": "MAX_MOVES",
     },
-    "store.schedules.injected_bugs": {
-        "Plant": "InjectedBug",
-    },
     "store.schedules.judge": {
         "MOST_COUNTED": "MAX_COUNTED",
         "MOST_IN_A_STEP": "MAX_IN_A_STEP",
@@ -264,6 +261,7 @@ RENAMED = {
 
 SPLIT = {
     "engines.explorer.partition": ["engines.explorer.pool"],
+    "store.schedules.injected_bugs": ["store.schedules._released"],
     "store.stateful.programs": ["store.stateful._released"],
     "store.stateful.reach": ["store.stateful._released"],
     "store.stateful.system": ["store.stateful._released"],

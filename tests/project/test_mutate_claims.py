@@ -9,21 +9,28 @@ import pytest
 
 import mutate_claims
 from hammer2_oracle.selfcheck.claims.ledger import checks
+from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_spec.original.claims import CLAIMS
-from mutate_claims import removals
+from mutate_store import function_of
+
+BUGS = read_bugs(mutate_claims.FILE).values()
+IMPORT_FAILS = {
+    "place": "hammer2_cluster.store.runners.loading",
+    "old": "from hammer2_cluster.core.outcomes import deref",
+    "new": "import no_such_module",
+}
 
 
 def test_every_claim_about_the_front_end_failures_and_resync_has_a_mutant() -> None:
     wanted = {f"C{n:02}" for n in (*range(2, 9), 23, 31, 32, 33, *range(70, 98))} & CLAIMS.keys()
-    assert {removal.claim for removal in removals()} == wanted
+    assert {mutate_claims.claim_of(bug) for bug in BUGS} == wanted
 
 
 @pytest.mark.slow
-def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
+def test_the_test_of_each_mutant_checks_its_claim() -> None:
     every = checks()
-    for removal in removals():
-        compile(removal.mutant().text, removal.module, "exec")
-        assert removal.check in {check.name for check in every[removal.claim]}
+    for bug in BUGS:
+        assert function_of(bug.check) in {check.name for check in every[mutate_claims.claim_of(bug)]}
 
 
 @pytest.mark.slow
@@ -32,16 +39,17 @@ def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
     [
         ({}, 0, "noticed by test_cached_data_is_delivered_without_reading"),
         ({"new": "if len(ready):"}, 1, "survives: C71"),
-        ({"old": "from hammer2_cluster.core.outcomes import deref", "new": "import no_such_module"}, 3, "crashed: C71"),
+        (IMPORT_FAILS, 3, "crashed: C71"),
         ({"old": "if no_such_name:"}, 2, "0 times"),
     ],
 )
 def test_a_mutant_is_killed_only_if_its_test_runs_and_fails(
     changes: dict[str, str], status: int, said: str, tmp_path: Path
 ) -> None:
-    [entry] = [removal._asdict() | changes for removal in removals() if removal.claim == "C71"]
+    [bug] = [bug for bug in BUGS if mutate_claims.claim_of(bug) == "C71"]
+    edit = bug.edits[0]._replace(**changes)
     file = tmp_path / "mutants.toml"
-    file.write_text("\n".join(["[[mutant]]", *(f"{name} = {json.dumps(value)}" for name, value in entry.items())]))
+    file.write_text(f'["{bug.name}"]\nedits = [{json.dumps(edit)}]\ncheck = "{bug.check}"')
     command = [sys.executable, mutate_claims.__file__, "--file", str(file)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == status

@@ -14,11 +14,11 @@ from hammer2_cluster.original.contracts import Kind, Waiving, descriptions, ensu
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Inode, Pfs
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import cases
 from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType, Resolve
-from tests.support.bug_kit import Bug
 
 
 class Obedient:
@@ -86,7 +86,7 @@ def call(on, operation, *arguments):
 
 
 def bug(module, name, old, new):
-    return Bug(f"{module.__name__}:{name}", old, new).injected()
+    return injected(Edit(f"{module.__name__}:{name}", old, new), with_contracts=True)
 
 
 HALF_IS_A_QUORUM = resolve, "quorum", "pfs_nmasters // 2 + 1", "(pfs_nmasters + 1) // 2"

@@ -21,7 +21,7 @@ import click
 from hammer2_proofs.store.schedules import soundness
 from hammer2_proofs.store.schedules.abstraction import Visited, never_done, never_taken, visited
 from hammer2_proofs.store.schedules.counterexample import as_object, first_impossible, run, shortened, told
-from hammer2_proofs.store.schedules.injected_bugs import PLANTS, InjectedBug
+from hammer2_proofs.store.schedules.injected_bugs import PLANTS, ScheduleBug
 from hammer2_proofs.store.schedules.judge import SENTENCES
 from hammer2_proofs.store.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD
 from hammer2_proofs.store.schedules.search import INTERRUPTED, OUT_OF_TIME, Counterexample, Found, search, search_all
@@ -176,7 +176,7 @@ def as_json(found: Found, beside: Visited | str, plant: str) -> dict[str, object
     }
 
 
-def _scenarios(names: Sequence[str], plant: InjectedBug | None, *, deep: bool) -> list[Scenario]:
+def _scenarios(names: Sequence[str], plant: ScheduleBug | None, *, deep: bool) -> list[Scenario]:
     known = EVERY | {bug.scenario.name: bug.scenario for bug in PLANTS.values()}
     for name in names:
         if name not in known:

@@ -6,38 +6,21 @@ program lets a test replay it without repeating the search.
 """
 
 import json
-import tomllib
-from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
-from functools import partial
+from collections.abc import Iterable
+from contextlib import AbstractContextManager
 from pathlib import Path
-from pkgutil import resolve_name
 from typing import Final, NamedTuple
 
-from hammer2_proofs.engines.mutation.injection import rewritten, with_source
+from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.store.stateful.programs import Program, drawn
 from hammer2_proofs.store.stateful.scenarios import Setup
 from hammer2_proofs.store.stateful.system import System
 from hammer2_proofs.support.paths import RESULTS
 
-DEFINED: Final = Path(__file__).with_name("injected_bugs.toml")
+BUGS: Final = read_bugs(Path(__file__).with_name("injected_bugs.toml"))
 STORED: Final = RESULTS / "injected_bugs.json"
 SCHEDULES: Final = 4
 """A stored program is tried with so many schedules, because a harmless change of the store may shift its own."""
-
-
-class Edit(NamedTuple):
-    """A change of one function."""
-
-    function: str
-    """As ``module:Class.method`` or ``module:function``."""
-    old: str
-    new: str
-
-
-BUGS: Final = {
-    bug: tuple(Edit(*edit) for edit in edits) for bug, edits in tomllib.loads(DEFINED.read_text("utf-8")).items()
-}
 
 
 class Exposure(NamedTuple):
@@ -63,26 +46,9 @@ def store(exposures: dict[str, Exposure]) -> None:
     STORED.write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 
-def _with_edits(edits: Iterable[Edit], source: str) -> str:
-    for edit in edits:
-        source = rewritten(source, edit.old, edit.new)
-    return source
-
-
-@contextmanager
-def injected(bug: str) -> Iterator[None]:
+def injected(bug: str) -> AbstractContextManager[None]:
     """Inject a bug for the duration of a ``with`` block. Raises ValueError if an edit no longer fits the code."""
-    with ExitStack() as stack:
-        for function in dict.fromkeys(edit.function for edit in BUGS[bug]):
-            edits = [edit for edit in BUGS[bug] if edit.function == function]
-            module, _, path = function.partition(":")
-            class_name, _, name = path.rpartition(".")
-            try:
-                owner = resolve_name(f"{module}:{class_name}")
-                stack.enter_context(with_source(owner, name, partial(_with_edits, edits)))
-            except (ValueError, ImportError, AttributeError) as error:
-                raise ValueError(f"the bug {bug!r} in {DEFINED.name} no longer fits: {error}") from None
-        yield
+    return BUGS[bug].injected()
 
 
 def exposes(program: Program, bug: str) -> bool:

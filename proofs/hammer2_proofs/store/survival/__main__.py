@@ -9,7 +9,6 @@ fail, which shows that the proof is not vacuous. Each part returns a summary or 
 import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
 from functools import partial
 
 import click
@@ -148,7 +147,7 @@ def prove_participation(update: Update) -> str:
     for obligation in eviction.obligations(MAXCLUSTER):
         update(text=obligation.name)
         require(obligation)
-    _refute_variants("participation", ablations.PARTICIPATION, partial(eviction.obligations, SMALL_CLUSTER))
+    _refute_variants("participation", partial(eviction.obligations, SMALL_CLUSTER))
     return f"leaving out a node keeps a majority of up to {MAXCLUSTER} (z3)"
 
 
@@ -158,36 +157,32 @@ def prove_recovery(update: Update) -> str:
         for obligation in choice.obligations(masters):
             update(text=obligation.name)
             require(obligation)
-    _refute_variants("recovery", ablations.RECOVERY, partial(choice.obligations, SMALL_CLUSTER))
+    _refute_variants("recovery", partial(choice.obligations, SMALL_CLUSTER))
     return f"a recovery gives up no known write on up to {MAXCLUSTER} masters (z3)"
 
 
-def _refute_variants(
-    name: str,
-    edits: Iterable[tuple[ablations.Function, str, str, str]],
-    obligations: Callable[[], Iterable[smt.Obligation]],
-) -> None:
-    """Require that each edit of a rule refutes one of its obligations. Raises Failed."""
-    for function, fault, old, new in edits:
-        with ablations.in_place(function, ablations.edited(function, old, new)):
+def _refute_variants(part: str, obligations: Callable[[], Iterable[smt.Obligation]]) -> None:
+    """Require that each ablation of a rule refutes one of its obligations. Raises Failed."""
+    for bug in ablations.of_part(part):
+        with bug.injected():
             results = (smt.discharge(obligation, "z3", TIMEOUT) for obligation in obligations())
             if not any(result.status is smt.Status.REFUTED for result in results):
-                raise Failed(f"the theorem is not refuted if {fault}")
-        print_result(name, fault)
+                raise Failed(f"the theorem is not refuted if {bug.name}")
+        print_result(part, bug.name)
 
 
 def _ablate_rules(update: Update) -> int:
     """Find a run that breaks its theorem without each rule for mounting and snapshots, and return their number."""
-    for machine, edits in ((headers.MACHINE, ablations.MOUNTING), (copies.machine(SMALL_CLUSTER), ablations.SNAPSHOTS)):
-        for function, fault, old, new in edits:
-            update(text=fault)
-            variant = ablations.edited(function, old, new)
-            with ablations.in_place(function, variant):
-                actions = [variant if action is function else action for action in machine.actions]
-                if not replace(machine, actions=actions).refuting_run(MAX_STATES):
-                    raise Failed(f"no run breaks the theorem if {fault}")
-            print_result(machine.name, fault)
-    return len(ablations.MOUNTING) + len(ablations.SNAPSHOTS)
+    refuted = 0
+    for part, machine in (("mounting", headers.MACHINE), ("snapshots", copies.machine(SMALL_CLUSTER))):
+        for bug in ablations.of_part(part):
+            update(text=bug.name)
+            with bug.injected():
+                if not machine.refuting_run(MAX_STATES):
+                    raise Failed(f"no run breaks the theorem if {bug.name}")
+            print_result(machine.name, bug.name)
+            refuted += 1
+    return refuted
 
 
 def check_ablations(update: Update) -> str:
@@ -196,15 +191,16 @@ def check_ablations(update: Update) -> str:
     for action in abstract.ACTIONS:
         if action not in taken:
             raise Failed(f"vacuous: the example run does not take {action.__name__}")
-    induction = Induction()
     protocol = link.Link(3)
     variants = list(ablations.variants())
-    for description, variant in variants:
-        update(text=description)
-        goal, _ = induction.counterexample(list(induction.of_action(variant)))
+    for action, bug in variants:
+        update(text=bug.name)
+        with bug.injected():
+            induction = Induction()  # a lifter reads each function's source only once
+            goal, _ = induction.counterexample(list(induction.of_action(action)))
         if goal is None:
-            raise Failed(f"no invariant fails if {description}")
-        print_result(goal.claim.__name__, description)
+            raise Failed(f"no invariant fails if {bug.name}")
+        print_result(goal.claim.__name__, bug.name)
     for mechanism, name in ablations.MECHANISMS.items():
         update(text=f"without {mechanism}")
         obligation = protocol.without(mechanism).of_action({**link.ACTIONS, ABORT.name: ABORT}[name])

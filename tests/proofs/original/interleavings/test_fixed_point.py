@@ -7,6 +7,7 @@ from click.testing import CliRunner
 
 import repairs_table
 from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import repairs
 from hammer2_proofs.original.interleavings.__main__ import main
 from hammer2_proofs.original.interleavings.fixed_point import (
@@ -17,7 +18,7 @@ from hammer2_proofs.original.interleavings.fixed_point import (
 )
 from hammer2_proofs.original.interleavings.model.values import ChainValue, ClusterValue, World
 from hammer2_spec.original.semantics import Semantics
-from tests.support.bug_kit import A_MASTER_AHEAD_IS_BELIEVED, HALF_IS_A_QUORUM, Bug
+from tests.support.bug_kit import A_MASTER_AHEAD_IS_BELIEVED, HALF_IS_A_QUORUM, with_each_of_its_bugs
 
 MODEL = "hammer2_proofs.original.interleavings.model"
 SMALL = World(clients=1, writes=1, faults=2)
@@ -40,14 +41,14 @@ def test_the_values_have_every_field_of_the_objects():
 @pytest.mark.parametrize("bug", [HALF_IS_A_QUORUM, A_MASTER_AHEAD_IS_BELIEVED])
 def test_the_step_finds_a_wrong_vote_without_contracts(bug, monkeypatch):
     monkeypatch.setattr("hammer2_cluster.original.contracts.Scope.covers", lambda *_: False)
-    with bug.injected():
+    with injected(bug, with_contracts=True):
         result = CliRunner().invoke(main)
     assert result.exit_code == 1
     assert "the_focus_is_at_the_quorums_tid is violated" in result.output
 
 
 def test_the_last_line_of_a_failure_reproduces_it():
-    with HALF_IS_A_QUORUM.injected():
+    with injected(HALF_IS_A_QUORUM, with_contracts=True):
         first = CliRunner().invoke(main)
         arguments = first.output.split()[-2:]
         again = CliRunner().invoke(main, arguments)
@@ -57,40 +58,16 @@ def test_the_last_line_of_a_failure_reproduces_it():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("function", "right", "wrong", "invariant"),
-    [
-        ("Model._commit", "self._majority", "1", "every_majority_has_the_last_write"),
-        (
-            "Model._recover",
-            "max(disks)._replace(tid=_new_tid(state))",
-            "min(disks)._replace(tid=_new_tid(state))",
-            "every_majority_has_the_last_write",
-        ),
-        ("Model.resync", "if not halfway:", "if False:", "every_state_can_heal"),
-        ("Model._begin_copy", "focus.stamp", "state.nodes[node].disk.stamp", "every_majority|a_resynchronized"),
-    ],
-)
-def test_a_bug_in_the_models_replication_is_found(function, right, wrong, invariant):
-    with Bug(f"{MODEL}.steps:{function}", right, wrong).injected(), pytest.raises(Counterexample, match=invariant):
+@with_each_of_its_bugs
+def test_a_bug_in_the_models_replication_is_found(bug):
+    with bug.injected(with_contracts=True), pytest.raises(Counterexample, match=bug.shows):
         explore(SMALL)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("function", "right", "wrong"),
-    [
-        ("modifying:copy_edited", "edited.extent()", "edited.extent() - 1"),
-        ("modifying:copy_edited", "edited.extent()", "edited.bytes"),
-        ("membership:release", "refs - locked", "refs - locked - 1"),
-        ("membership:writable", "WRITABLE_TYPES", "HARD_TYPES"),
-        ("membership:refusal", "cluster.flags & granted", "cluster.flags & ClusterFlag.MSYNCED"),
-        ("topology:detach", "chain.parent is not None", "False"),
-        ("data:load_async", "another is not None", "False"),
-    ],
-)
-def test_a_bug_in_an_operation_is_found(function, right, wrong):
-    with Bug(f"hammer2_cluster.original.{function}", right, wrong).injected(), pytest.raises(Counterexample):
+@with_each_of_its_bugs
+def test_a_bug_in_an_operation_is_found(bug):
+    with bug.injected(with_contracts=True), pytest.raises(Counterexample):
         explore(SMALL._replace(nodes="MMMS", all_routes=True))
 
 
@@ -102,10 +79,10 @@ def test_renumbering_keeps_the_states_after_a_write_that_reached_no_disk():
 def test_arithmetic_on_tids_shows_in_the_comparison_without_renumbering():
     world = World("MM", clients=1, writes=2, faults=0)
     compare_without_renumbering(world)
-    bug = Bug(
+    bug = Edit(
         f"{MODEL}.steps:Model.modify", "if holder.write_tid:", "if holder.write_tid or state.nodes[0].disk.tid > 9:"
     )
-    with bug.injected(), pytest.raises(Counterexample, match="renumbering adds or loses"):
+    with injected(bug, with_contracts=True), pytest.raises(Counterexample, match="renumbering adds or loses"):
         compare_without_renumbering(world)
 
 
@@ -125,11 +102,11 @@ def test_a_stored_trace_is_found_again_and_a_wrong_one_is_not(monkeypatch):
 def test_another_readers_error_excuses_a_refusal_but_no_other_does():
     world = World("MMM", writes=0, faults=2, all_routes=True)
     check_short_runs(world, depth=2)
-    bug = Bug(
+    bug = Edit(
         f"{MODEL}.client:Client._find_file",
         "first_key = FILE_KEY - 1 if route is LockRoute.SCAN else FILE_KEY",
         "self._expect_success(flags & Lookup.NOLOCK, self.directory); "
         "first_key = FILE_KEY - 1 if route is LockRoute.SCAN else FILE_KEY",
     )
-    with bug.injected(), pytest.raises(Counterexample, match="a_sound_quorum_serves_every_request"):
+    with injected(bug, with_contracts=True), pytest.raises(Counterexample, match="a_sound_quorum_serves_every_request"):
         check_short_runs(world, depth=1)

@@ -8,9 +8,10 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.reference import KernelAssert
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
+from hammer2_proofs.engines.mutation.injection import injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, search
 from hammer2_proofs.original.interleavings.prepared import PREPARED
-from tests.support.bug_kit import HALF_IS_A_QUORUM, RESYNC_KEEPS_A_NEWER_ELEMENT, Bug
+from tests.support.bug_kit import HALF_IS_A_QUORUM, with_each_of_its_bugs
 
 TWO_FAULTS = Bounds(faults=2, phases=())
 
@@ -160,7 +161,10 @@ def test_the_search_merges_nothing():
 
 def test_half_of_the_masters_is_no_quorum_even_without_contracts(monkeypatch):
     monkeypatch.setattr("hammer2_cluster.original.contracts.Scope.covers", lambda *_: False)
-    with HALF_IS_A_QUORUM.injected(), pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"):
+    with (
+        injected(HALF_IS_A_QUORUM, with_contracts=True),
+        pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"),
+    ):
         run("lock 0; fail 0; fail 1", Bounds(masters=4), recovers=False)
 
 
@@ -180,33 +184,17 @@ def test_the_prepared_states_are_as_their_names_say():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "bug",
-    [
-        RESYNC_KEEPS_A_NEWER_ELEMENT,
-        Bug(
-            "hammer2_cluster.original.resolve:choose",
-            "takes_over = outranks(slot, focus_tid, error)",
-            "takes_over = outranks(slot, 0, error)",
-        ),
-        Bug(
-            "hammer2_cluster.store.replication.session.opening:Opener._has_unfinished_write",
-            "bool(chain.flags & CHAIN_FLUSH_MASK)",
-            "chain.flags & CHAIN_FLUSH_MASK == CHAIN_FLUSH_MASK",
-        ),
-    ],
-    ids=["a resync keeps a lost write", "a stale soft slave is the focus", "a half-done copy is committed"],
-)
+@with_each_of_its_bugs
 def test_a_bug_is_found_from_a_prepared_state(bug):
-    with bug.injected():
-        assert any("is violated" in prepared.search(depth=1).error for prepared in PREPARED)
+    with bug.injected(with_contracts=True):
+        assert any(bug.shows in prepared.search(depth=1).error for prepared in PREPARED)
 
 
 @pytest.mark.slow
 def test_fuzz_shortens_a_failure_and_keeps_its_replay(monkeypatch):
     monkeypatch.setattr("hammer2_oracle.selfcheck.fuzz.machines.SHRINK_SECONDS", 0)
     turn = Turn("interleavings", seed=1)
-    with HALF_IS_A_QUORUM.injected():
+    with injected(HALF_IS_A_QUORUM, with_contracts=True):
         turn.run(seconds=600)
     assert turn.failure.report.count("\nmachine.") <= 8
     assert "--replay" in turn.failure.command

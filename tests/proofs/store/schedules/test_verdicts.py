@@ -44,7 +44,7 @@ MINIMAL = {
 """Reduces the run to one scenario, and the self-test to one injected bug."""
 PROBLEMS: dict[str, dict[str, object]] = {
     "not found: a write is acknowledged when one node has flushed it": {
-        "__main__.PLANTS": {"early": EARLY, "nothing": replace(EARLY, changes=(), scenario=SMALL)},
+        "__main__.PLANTS": {"early": EARLY, "nothing": replace(EARLY, edits=(), scenario=SMALL)},
     },
     "media_agree: no injected bug violates it": {
         "__main__.SENTENCES": (Judge.media_agree,),

@@ -15,7 +15,7 @@ from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
-from hammer2_proofs.store.stateful.injected_bugs import BUGS, Edit, injected, stored
+from hammer2_proofs.store.stateful.injected_bugs import BUGS, injected, stored
 from hammer2_proofs.store.stateful.machine import ClusterMachine
 from hammer2_proofs.store.stateful.model import READ, Change, Model, Violation
 from hammer2_proofs.store.stateful.programs import Program, drawn
@@ -171,21 +171,6 @@ def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_ho
 
 def test_every_injected_bug_has_a_stored_program():
     assert sorted(stored()) == sorted(BUGS)
-
-
-def test_a_bug_that_no_longer_fits_is_named(monkeypatch):
-    monkeypatch.setitem(BUGS, "stale", (Edit("hammer2_cluster.store.tree.flush:confirm", "no_such_name", "None"),))
-    with (
-        pytest.raises(ValueError, match=r"'stale' in injected_bugs.toml .*flush.confirm has 0 times"),
-        injected("stale"),
-    ):
-        pass
-
-
-@pytest.mark.parametrize("bug", BUGS)
-def test_edits_of_an_injected_bug_apply(bug):
-    with injected(bug):
-        pass
 
 
 def test_a_new_mount_does_not_wait_for_a_hung_image():

@@ -2,29 +2,30 @@
 
 import pytest
 
-from hammer2_cluster.store.replication.failure import replacements
-from hammer2_cluster.store.replication.session.barrier import Barrier
-from hammer2_cluster.store.tree import making, promises
-from hammer2_proofs.store.schedules.injected_bugs import edited
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.store.stateful.checks.protocol import Committed, Flushed, PageRun, Promised
 from hammer2_proofs.store.stateful.model import Violation
 from hammer2_proofs.store.stateful.programs import Program
 from hammer2_spec.store.survival import Tid
 
+STORE = "hammer2_cluster.store"
+WRITE_OF_A_PROMISE = r"""await device.write(
+    PROMISE_OFFSET, (payload + crc32.iscsi(payload).to_bytes(4, "little")).ljust(MIN_BLOCK_BYTES, b"\0")
+)"""
 PUT = ("change", ("put", "aa"))
 BUGS = {
     "a promise is not written": (
-        (promises, "write_promise", (("await device.write(", "("),)),
+        Edit(f"{STORE}.tree.promises:write_promise", WRITE_OF_A_PROMISE, "pass"),
         (PUT,),
         "fits the promises of 0 of 3 masters",
     ),
     "a session does not wait for the disks": (
-        (Barrier, "reached", (("if not any(self._queues):", "if True:"),)),
+        Edit(f"{STORE}.replication.session.barrier:Barrier.reached", "if not any(self._queues):", "if True:"),
         (PUT,),
         "counts as committed, and has reached no master's disk",
     ),
     "a new disk is not recorded": (
-        (replacements, "record", (("in media.items():", "in ():"),)),
+        Edit(f"{STORE}.replication.failure.replacements:record", "media.items()", "()"),
         (("replace", (2,)),),
         "the new disk of master 2 got version",
     ),
@@ -35,7 +36,7 @@ BUGS = {
 def test_injected_bug_takes_a_step_that_the_page_refuses(edit, steps, refusal):
     program = Program((3, 0, 0), steps)
     assert program.failure() is None
-    with edited(*edit):
+    with injected(edit):
         assert refusal in str(program.failure())
 
 
@@ -47,7 +48,7 @@ def test_read_of_an_unsettled_generation_is_refused():
         for seed in range(10)
         for writes in (6, 7)
     )
-    with edited(making, "open_volume", (("header = _unsettled_header(found, header)", "pass"),)):
+    with injected(Edit(f"{STORE}.tree.making:open_volume", "header = _unsettled_header(found, header)", "pass")):
         refused = next(program for program in programs if "the read was served on 1 of 3" in str(program.failure()))
     assert refused.failure() is None
 

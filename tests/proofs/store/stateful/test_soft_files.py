@@ -2,14 +2,15 @@
 
 import pytest
 
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.store.stateful.model import Violation
 from hammer2_proofs.store.stateful.programs import Program
 from hammer2_proofs.store.stateful.scenarios import Setup
-from tests.support.bug_kit import MARK_IS_IGNORED, UNSEEN_CONTENT_IS_OVERWRITTEN, Bug
+from tests.support.bug_kit import BUGS
 
 LAPTOP = Setup(3, 1, seed=1, layout="mixed", disks="laptop")
 WRITE, READ, RIVAL = ("soft_write", (0, 0, 700)), ("soft_read", (0, 0)), ("rival_put", (0, 0, 8))
-REPLACE_MERGES_NOTHING = Bug(
+REPLACE_MERGES_NOTHING = Edit(
     "hammer2_cluster.store.api.maintenance.repair:Repair.swap", "self._merge_for_the_last_time(node)", "pass"
 )
 
@@ -20,18 +21,18 @@ def killed_in_a_merge(after):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("bug", "steps", "promise"),
+    ("edits", "steps", "promise"),
     [
-        (UNSEEN_CONTENT_IS_OVERWRITTEN, (WRITE, RIVAL), "overwrites nothing"),
-        (MARK_IS_IGNORED, (WRITE, RIVAL, ("merge", ())), "exactly once"),
-        (REPLACE_MERGES_NOTHING, (WRITE, ("replace", (3,)), READ), "stays readable"),
-        (REPLACE_MERGES_NOTHING, (WRITE, ("replace", (3,))), "exactly once"),
+        (BUGS["unseen content is overwritten"].edits, (WRITE, RIVAL), "overwrites nothing"),
+        (BUGS["the mark is ignored"].edits, (WRITE, RIVAL, ("merge", ())), "exactly once"),
+        ([REPLACE_MERGES_NOTHING], (WRITE, ("replace", (3,)), READ), "stays readable"),
+        ([REPLACE_MERGES_NOTHING], (WRITE, ("replace", (3,))), "exactly once"),
     ],
 )
-def test_a_bug_breaks_its_promise(bug, steps, promise):
+def test_a_bug_breaks_its_promise(edits, steps, promise):
     program = Program(LAPTOP._replace(layout="local"), steps)
     assert program.failure() is None
-    with bug.injected():
+    with injected(*edits, with_contracts=True):
         failure = program.failure()
     assert isinstance(failure, Violation)
     assert promise in str(failure)

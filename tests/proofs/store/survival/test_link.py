@@ -1,53 +1,31 @@
 """The refinement proof fails if a guard is weakened, or if the abstract protocol allows too little."""
 
 import re
-import sys
-from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from hammer2_cluster.store.replication.state.control import Control
+from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.store.protocol.ablations import load
-from hammer2_proofs.store.survival.ablations import MECHANISMS, edited
+from hammer2_proofs.store.survival.ablations import MECHANISMS
 from hammer2_proofs.store.survival.link import ACTIONS, Link
 from hammer2_spec.store import survival as page
-from hammer2_spec.store.protocol import failures, reading, resynchronization, sessions, state, writing
+from hammer2_spec.store.protocol import state
 
-BUGS = [
-    ("Win", sessions.valid_promises, "records_of(m, node)", "node.earlier_records"),
-    ("Win", sessions.win, " < needed(m, s, c)", " < needed(m, s, c) - 1"),
-    ("Promise", sessions.promise, "node.promised >= client.epoch", "node.promised > client.epoch"),
-    ("Restamp", sessions.restamp, "node.volatile_tid != client.prior_tid or ", ""),
-    ("Ready", sessions.ready, " or replies(m, s, c) < needed(m, s, c)", ""),
-    ("Begin", writing.can_begin, "SEQUENCES - 2", "SEQUENCES"),
-    ("Begin", writing._begin, "client.content | write", "client.content"),  # noqa: SLF001 - adds the write
-    ("Begin", writing.begin, "s.begun + 1", "s.begun"),
-    ("BeginReplacement", writing.begin_replacement, "c, unrecorded)", "c, 0)"),
-    ("Ready", state.replies, "i < m.masters", "i != m.masters"),
-    ("ReadAgain", reading.quorum_needed, "return majority(m)", "return majority(m) - 1"),
-    ("Deliver", writing.deliverable, "node.promised <= client.epoch", "True"),
-    ("Flush", writing._waits_for, "client.tid == s.nodes[i].volatile_tid", "True"),  # noqa: SLF001 - holds the guard
-    ("Acknowledge", state.replies, "i < m.masters and ", ""),
-    ("SyncBegin", resynchronization.may_admit, "client.phase != Phase.RECOVER and ", ""),
-    ("Read", reading.quorum_needed, "return majority(m)", "return majority(m) - 1"),
-    ("LoseMedia", failures.lose_media, "earlier_records=records_of(m, node), ", ""),
-    ("LoseMedia", failures._with_stale_promise, "stale_promise=True", "stale_promise=False"),  # noqa: SLF001 - the same
-    ("Deliver", page.accept, "epoch < master.promised", "epoch <= master.promised"),
-]
+BUGS = read_bugs(Path(__file__).with_name("link_bugs.toml"))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "function", "old", "new"), BUGS, ids=[f"{bug[0]}-{bug[1].__name__}" for bug in BUGS])
-def test_bug_is_refuted_and_replayed(monkeypatch, name, function, old, new):
-    variant, action = edited(function, old, new), ACTIONS[name]
-    monkeypatch.setattr(
-        sys.modules[(action.step if function is state.replies else function).__module__], function.__name__, variant
-    )
-    result = discharge(Link(3).of_action(replace(action, step=variant) if action.step is function else action))
+@pytest.mark.parametrize("name", BUGS)
+def test_bug_is_refuted_and_replayed(name):
+    bug = BUGS[name]
+    with bug.injected():
+        result = discharge(Link(3).of_action(ACTIONS[bug.check]))
     assert result.status is Status.REFUTED
-    assert f"the step {name}(" in result.detail
-    if old == "client.content | write":
+    assert f"the step {bug.check}(" in result.detail
+    if name == "a write adds nothing to the content":
         assert re.search(
             r"client \d: version is \d+\.\d+ \{.*\}, but \d+\.\d+ \{.+\} in the abstract protocol", result.detail
         )
@@ -58,9 +36,12 @@ def test_link_holds_for_one_master():
     assert {discharge(obligation).status for obligation in Link(1).obligations()} == {Status.PROVED}
 
 
-def test_half_of_the_masters_is_refuted_as_a_majority(monkeypatch):
-    monkeypatch.setattr(page, "is_majority", edited(page.is_majority, " > ", " >= "))
-    assert discharge(next(Link(4).obligations())).status is Status.REFUTED
+def test_half_of_the_masters_is_refuted_as_a_majority():
+    half = Edit(
+        f"{page.__name__}:is_majority", "2 * len(masters) > len(s.masters)", "2 * len(masters) >= len(s.masters)"
+    )
+    with injected(half):
+        assert discharge(next(Link(4).obligations())).status is Status.REFUTED
 
 
 def test_every_mechanism_whose_removal_breaks_an_invariant_is_ablated():

@@ -7,6 +7,7 @@ import pytest
 import z3
 from click.testing import CliRunner
 
+from hammer2_proofs.engines.mutation.injection import Bug, Edit, injected
 from hammer2_proofs.engines.smt import values
 from hammer2_proofs.engines.smt.obligations import Status, discharge, find_model
 from hammer2_proofs.store.survival import __main__ as step
@@ -108,9 +109,9 @@ def test_every_action_and_invariant_is_in_the_proof():
 
 @pytest.mark.slow
 def test_weakened_guard_prints_a_state_a_step_and_the_invariant(monkeypatch):
-    weakened = ablations.edited(page.accept, " or master.incoming.tid < master.disk.tid", "")
-    monkeypatch.setattr(induction, "ACTIONS", (weakened,))
-    result = CliRunner().invoke(step.main, ["page"])
+    monkeypatch.setattr(induction, "ACTIONS", (page.accept,))
+    with injected(Edit(f"{page.__name__}:accept", "master.incoming.tid < master.disk.tid", "False")):
+        result = CliRunner().invoke(step.main, ["page"])
     assert result.exit_code == 1
     assert result.output.endswith("refuted: accept keeps: disks never go back\n")
     for part in ("in this state of 3 masters", "the step accept(n = ", ": memory ", "Reproduce with: "):
@@ -118,8 +119,8 @@ def test_weakened_guard_prints_a_state_a_step_and_the_invariant(monkeypatch):
 
 
 def test_action_that_is_never_enabled_is_vacuous():
-    never = ablations.edited(page.refill, "if not master.blank or", "if master.blank or not master.blank or")
-    assert discharge(next(induction.Induction().of_action(never)).obligation).status is Status.VACUOUS
+    with injected(Edit(f"{page.__name__}:refill", "not master.blank", "master.blank or not master.blank")):
+        assert discharge(next(induction.Induction().of_action(page.refill)).obligation).status is Status.VACUOUS
 
 
 def test_majorities_without_instantiation_leave_the_decidable_fragment(monkeypatch):
@@ -133,6 +134,6 @@ def test_axioms_have_a_model_with_true_majorities():
 
 
 def test_ablation_that_breaks_nothing_fails_the_step(monkeypatch):
-    monkeypatch.setattr(ablations, "variants", lambda: [("flush is as it was", page.flush)])
+    monkeypatch.setattr(ablations, "variants", lambda: [(page.flush, Bug("flush is as it was", ()))])
     result = CliRunner().invoke(step.main, ["ablations"])
     assert (result.exit_code, result.output.splitlines()[-1]) == (1, "no invariant fails if flush is as it was")

@@ -3,14 +3,16 @@
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.store.replication.failure import failures
 from hammer2_cluster.store.replication.resynchronization import reclaim
 from hammer2_cluster.store.tree import making
-from hammer2_cluster.store.tree.volume_header import Generations
-from hammer2_proofs.store.schedules.injected_bugs import edited
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.store.survival import __main__ as step
 from hammer2_proofs.store.survival import ablations, conformance
 from hammer2_proofs.store.survival.masters import Bounds, Exploration
+
+FAILURES = "hammer2_cluster.store.replication.failure.failures"
+IS_SPARE = "may_do_without(holders, self._steps.control.setup.masters)"
+IS_COPY = "(root.inode.pfs_clid, root.mirror_tid) == (other.inode.pfs_clid, other.mirror_tid)"
 
 
 def refutation(part):
@@ -19,22 +21,25 @@ def refutation(part):
     return result.output
 
 
-def without(edits):
-    function, _, old, new = edits[0]
-    return ablations.in_place(function, ablations.edited(function, old, new))
+def without(name):
+    return ablations.BUGS[name].injected()
 
 
 @pytest.mark.slow
 def test_unsettled_choice_that_votes_is_refuted_by_a_run():
-    with without(ablations.MOUNTING):
+    with without("an unsettled choice votes"):
         output = refutation("mounting")
         assert "lets a majority vote for a generation before 2" in Exploration(Bounds(3, 1, False)).refuting_run()
     for line in ("prepare(): slots [2 0 1 1]", "mount(adopt)", "vote()", "breaks: votes never go back"):
         assert line in output
 
 
+def test_every_ablation_belongs_to_a_part_and_every_rule_has_one():
+    assert {bug.check for bug in ablations.BUGS.values()} == step.PARTS.keys() - {"link", "ablations"}
+
+
 def test_slave_that_counts_as_a_holder_is_refuted_by_a_run():
-    with without(ablations.SNAPSHOTS):
+    with without("a slave counts as a holder"):
         output = refutation("snapshots")
     assert "do_without(n = 0): masters [none], slaves [copy (counted)" in output
     assert "breaks: acknowledged snapshots survive" in output
@@ -55,32 +60,33 @@ def test_store_that_counts_slaves_is_refuted(monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("owner", "function", "old", "new"),
+    "edit",
     [
-        (reclaim.Reclaimer, "_is_spare", "may_do_without(holders, ", "may_do_without(holders + 1, "),
-        (reclaim, "_is_copy", "return (", "return root.key == other.key or ("),
-        (failures.Failures, "may_make_room", "self.making_room[:1] == [n]", "True"),
+        Edit(f"{reclaim.__name__}:Reclaimer._is_spare", IS_SPARE, IS_SPARE.replace("holders", "holders + 1")),
+        Edit(f"{reclaim.__name__}:_is_copy", IS_COPY, f"root.key == other.key or {IS_COPY}"),
+        Edit(f"{FAILURES}:Failures.may_make_room", "self.making_room[:1] == [n]", "True"),
     ],
     ids=["one holder too many", "a reused label", "two nodes at once"],
 )
-def test_store_that_miscounts_the_holders_is_refuted(owner, function, old, new):
-    with edited(owner, function, ((old, new),)):
+def test_store_that_miscounts_the_holders_is_refuted(edit):
+    with injected(edit):
         assert "do without a copy, and in the model" in next(filter(None, conformance.drops()))
 
 
 def test_store_that_undoes_a_counted_flush_is_refuted():
-    with edited(Generations, "current", (("tid > latest_tid", "tid >= latest_tid"),)):
+    place = "hammer2_cluster.store.tree.volume_header:Generations.current"
+    with injected(Edit(place, "tid > latest_tid", "tid >= latest_tid")):
         assert "the store votes with generation" in next(filter(None, conformance.mounts()))
 
 
 def test_rule_that_gives_up_a_majority_is_refuted():
-    with without(ablations.PARTICIPATION):
+    with without("a slave stands in for a master"):
         assert "refuted: participation: a majority remains" in refutation("participation")
 
 
 @pytest.mark.slow
 def test_choice_in_which_a_blank_disk_votes_is_refuted():
-    with without(ablations.RECOVERY):
+    with without("a blank disk votes"):
         output = refutation("recovery")
     assert "refuted: recovery, 2 masters: a session can adopt the choice" in output
     assert "votes=False, tid=0" in output
