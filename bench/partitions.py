@@ -27,10 +27,10 @@ import click
 
 import hammer2_cluster
 from bench import ROOT, Figure
+from bench._group_history import CHANGES, GroupHistory, Outcome, Request, Result, Unexplained, first_unexplained
 from bench._nodes import NodeProcess, Proxy, served
 from bench._workload import NAMES, perform, random_request
 from hammer2_oracle.history.budget import Budget
-from hammer2_oracle.history.group import CHANGES, GroupHistory, Outcome, Request, Result, Unexplained, first_unexplained
 
 KINDS = ("get", "list", "put", "write", "rename")
 FAULTS = ("kill client", "stop client", "kill node", "stop node", "partition", "drop requests", "drop replies")

@@ -8,8 +8,8 @@ import pytest
 import hammer2_cluster as h2
 from bench import _workload as workload
 from bench import partitions
+from bench._group_history import CHANGES, Call, GroupHistory, Request, apply, first_unexplained
 from hammer2_oracle.history.budget import Budget, LimitReached
-from hammer2_oracle.history.group import CHANGES, Call, GroupHistory, Request, apply, first_unexplained
 
 PUT_A = Request("put", "a", (1, 1, 1))
 PUT_B = Request("put", "b", (2,))
