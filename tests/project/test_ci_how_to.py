@@ -109,7 +109,7 @@ def test_the_command_for_logs_fails_if_one_of_them_is_illegal(workspace: Path) -
     part = Part("protocol-accept.jsonl", "protocol trace", accept=True, lines=lines, coverage={})
     (workspace / "manifest.json").write_bytes(manifest([part], SEED, 0, "quick"))
     (workspace / part.name).write_bytes(text_of(part))
-    assert run_shell("hammer2-cluster check --vectors . --receipt receipt.jsonl", workspace).returncode == Status.AGREE
+    assert run_shell("hammer2-cluster check --vectors .", workspace).returncode == Status.AGREE
     judged = run_shell(judge, workspace)
     assert judged.returncode == Status.DIFFER
     assert "3 records: 2 agreed, 1 diverged" in judged.stdout
