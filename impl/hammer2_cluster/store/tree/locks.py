@@ -1,6 +1,5 @@
 """A chain's mutex: shared or exclusive, recursive, granted in the order of arrival."""
 
-from collections import deque
 from collections.abc import AsyncIterator, Hashable
 from contextlib import asynccontextmanager
 
@@ -19,7 +18,8 @@ class ChainLock:
     def __init__(self) -> None:
         self._holders: dict[Hashable, list[bool]] = {}
         """Each caller's holds in order; True means shared."""
-        self._queue: deque[object] = deque()
+        self._queue: list[object] = []
+        """A list, because each block of an open commit has a lock, and an empty deque takes 600 bytes."""
 
     def _is_free_for(self, caller: Hashable, shared: bool) -> bool:
         return self._holders.keys() <= {caller} or (shared and not self.is_exclusive)
