@@ -55,6 +55,7 @@ pages: environment
 	@$(PY) tools/protocol_tables.py
 	@$(PY) tools/findings.py
 	@$(PY) tools/sync_findings.py
+	@$(PY) tools/timeouts.py
 	@$(PY) tools/claims.py
 	@$(PY) tools/results.py
 	@$(PY) tools/manual.py

@@ -26,7 +26,7 @@ PAGES: Final = ROOT / "docs" / "reference" / "findings"
 HEAD: Final = """# Findings in the 2015 code
 
 Each page has the broken claims, the smallest counterexample and the repair. `hammer2-cluster findings F01` shows the
-same in a terminal. `make pages` writes these pages. Upstream has [its own list](../current-findings.md).
+same in a terminal. `make pages` writes these pages. Upstream has [its own list](../vote-findings.md).
 
 - **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.

@@ -1,4 +1,4 @@
-"""Write the property tables of the manual, and the numbers of properties in the README."""
+"""Write the property tables of the manual, and the number of properties in the README."""
 
 import re
 from pathlib import Path
@@ -18,7 +18,7 @@ sees it.
 
 The properties are defined in [properties.py](../../spec/hammer2_spec/original/decision/properties.py), and formalize
 the [claims](claims.md) in the first column. `make pages` writes this page. Upstream has
-[its own table](current-findings.md#properties). A set that suffices for one property can break another, so apply
+[its own table](vote-findings.md#properties). A set that suffices for one property can break another, so apply
 repairs in [the order that was checked in the model](findings/README.md#the-order-in-the-model).
 
 | claims | property | original | repaired | sufficient repairs |
@@ -58,12 +58,11 @@ def pages() -> dict[Path, str]:
     rows = "".join(f"| `{row.name}` | {row.upstream} | {row.repaired} | {row.findings} |\n" for row in votes)
     counts: dict[str, object] = {
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
-        r"\d+(?=\sproperties\sof\s`cluster_check`)": sum(row.repaired == "proved" for row in votes),
     }
     readme = ROOT / "README.md"
-    current = PAGE.with_name("current-findings.md")
+    vote = PAGE.with_name("vote-findings.md")
     table = r"(?<=\| repaired \| findings \|\n\|---\|---\|---\|---\|\n)(\|.*\n)+"
-    return {PAGE: page(), readme: replaced(readme, counts), current: replaced(current, {table: rows})}
+    return {PAGE: page(), readme: replaced(readme, counts), vote: replaced(vote, {table: rows})}
 
 
 if __name__ == "__main__":

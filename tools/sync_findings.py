@@ -1,4 +1,4 @@
-"""Write docs/reference/sync-findings.md, the table of bounds in sync.md, and the pages of real_findings.py.
+"""Write docs/reference/sync-findings.md and the pages of real_findings.py.
 
 With ``--search``, first find the smallest run of each finding again, store them in data/findings/sync.jsonl, and print
 the shortest public recording that shows each finding.
@@ -23,13 +23,10 @@ from hammer2_oracle.sync.records import decode, record_of
 from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.upstream.sync.examples import smallest
-from hammer2_proofs.upstream.sync.exploration import BOUNDS, DEEP_BOUNDS
 from hammer2_spec.upstream.sync.findings import FINDINGS, property_table
 from hammer2_spec.upstream.sync.repairs import applying
-from properties import replaced
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "sync-findings.md"
-BOUNDS_PAGE: Final = PAGE.with_name("sync.md")
 HEAD: Final = """# Findings in the resynchronization thread
 
 This is the catalogue of defects. To decide what to change, read [Fix clustering](../how-to/fix-clustering.md).
@@ -57,7 +54,7 @@ no file is named. There are three kinds of evidence:
   recorded outcomes and no model. All R findings need only healthy nodes.
 - *kernel*: a report of the [Linux port](https://github.com/jdmanring/linux_hammer2). We ran no kernel ourselves.
 
-The vote, which the thread relies on, has [its own findings](current-findings.md).
+The vote, which the thread relies on, has [its own findings](vote-findings.md).
 
 A *tid* is a `modify_tid`. In each *pass*, the thread asks the other nodes about an inode, and stops if its own tid is
 the same. Otherwise it *scans* the children, changes its own to match the masters' vote, and takes the inode's tid last.
@@ -121,16 +118,6 @@ def page() -> str:
     return "\n".join(lines) + "\n"
 
 
-def bounds_page() -> str:
-    """Return sync.md with a current table of the explored bounds."""
-    rows = ""
-    for tier, all_bounds in (("standard", BOUNDS), ("deep", DEEP_BOUNDS)):
-        for masters, slaves, shapes, faults, disturbances, mounted in all_bounds:
-            label = f"{tier}, mounted" if mounted else tier
-            rows += f"| {label} | {masters} | {slaves} | {len(shapes)} | {faults} | {disturbances} |\n"
-    return replaced(BOUNDS_PAGE, {r"(?m)(^\| (standard|deep)\b.*\n)+": rows})
-
-
 def search_again() -> None:
     """Store the smallest runs, and print the recordings."""
     lines = []
@@ -154,7 +141,6 @@ def main(*, search: bool) -> None:
     if search:
         search_again()
     PAGE.write_text(page(), encoding="utf-8")
-    BOUNDS_PAGE.write_text(bounds_page(), encoding="utf-8")
     for path, text in real_findings.pages().items():
         path.write_text(text, encoding="utf-8")
 

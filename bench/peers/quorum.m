@@ -1,4 +1,4 @@
--- The calibration model (docs/reference/calibration-model.md) for rumur, 3 masters and 1 slave; T is the highest tid.
+-- The calibration model (bench/calibration-model.md) for rumur, 3 masters and 1 slave; T is the highest tid.
 --   rumur --symmetry-reduction off --output quorum.c quorum.m && gcc -O3 -march=native -mcx16 -o quorum quorum.c -lpthread
 const
   N: 3;

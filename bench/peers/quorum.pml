@@ -1,4 +1,4 @@
-/* The calibration model (docs/reference/calibration-model.md) for SPIN, 3 masters and 1 slave, -DT=highest tid.
+/* The calibration model (bench/calibration-model.md) for SPIN, 3 masters and 1 slave, -DT=highest tid.
  * One process; every action with every index is one guarded d_step, so that each is one transition.
  *   spin -a -DT=5 quorum.pml && gcc -O3 -march=native -DSAFETY -DMEMLIM=16000 -o pan pan.c && ./pan -m1000000
  * Breadth first: -DBFS as well. */

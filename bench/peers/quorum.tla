@@ -1,5 +1,5 @@
 ------------------------------- MODULE quorum -------------------------------
-(* The calibration model (docs/reference/calibration-model.md) for TLC: nodes 0 .. N-1 are masters, the S after them  *)
+(* The calibration model (bench/calibration-model.md) for TLC: nodes 0 .. N-1 are masters, the S after them  *)
 (* slaves, T is the highest tid, CMIN what a commit needs. The file quorum.cfg has 3 masters, 1 slave and tids up to  *)
 (* 5. With the Java archive tla2tools.jar:                                                                            *)
 (*   java -XX:+UseParallelGC -cp tla2tools.jar tlc2.TLC -deadlock -workers 1 -config quorum.cfg quorum.tla            *)

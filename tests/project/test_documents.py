@@ -18,6 +18,8 @@ import operations_table
 import properties
 import protocol_tables
 import results
+import timeouts
+from hammer2_cluster.core import timing
 from hammer2_oracle.cli import COMMANDS
 from hammer2_proofs.store.protocol import findings
 from hammer2_proofs.store.protocol.verification import recorded
@@ -58,6 +60,7 @@ def test_all_links_resolve(document: Path) -> None:
         "docs/how-to/use-a-cluster-from-python.md",
         "docs/how-to/work-offline.md",
         "docs/reference/reference-cluster.md",
+        "docs/reference/service.md",
         "docs/tutorial/first-steps.md",
     ],
 )
@@ -110,6 +113,12 @@ def test_the_api_and_command_references_are_current():
 
 def test_the_table_of_operations_is_current():
     assert operations_table.PAGE.read_text() == operations_table.page(), "make pages"
+
+
+def test_the_table_of_timeouts_is_current_and_complete():
+    assert timeouts.PAGE.read_text() == timeouts.page(), "make pages"
+    listed = {name for names, _ in timeouts.documented() for name in names}
+    assert listed == {name for name in vars(timing) if name.endswith("_SECONDS")}
 
 
 def test_the_decision_page_shows_what_the_command_prints(tmp_path):

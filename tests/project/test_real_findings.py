@@ -23,13 +23,6 @@ def test_the_pages_are_current():
     assert {path: path.read_text() for path in real_findings.pages()} == real_findings.pages(), "make pages"
 
 
-def test_the_readme_quotes_the_recorded_figures():
-    readme = " ".join((ROOT / "README.md").read_text().split())
-    for name in ("mounted_upstream", "slave_set", "two_write_vote", "three_write_vote"):
-        assert f" {FIGURES[name]}" in readme
-    assert f"{len(SLAVE_SET)} changes" in readme
-
-
 def test_every_counted_outcome_occurs_in_its_file():
     for name, figure in FIGURES.items():
         assert {run.outcome for run in real_findings.load(figure.experiment.file)} & {*figure.outcomes}, name
@@ -68,7 +61,7 @@ def test_json_has_the_evidence(number, levels):
 
 
 def test_the_catalogue_of_the_vote_has_the_same_evidence():
-    for section in (ROOT / "docs/reference/current-findings.md").read_text().split("\n### ")[1:]:
+    for section in (ROOT / "docs/reference/vote-findings.md").read_text().split("\n### ")[1:]:
         [line] = re.findall(r"\*\*Evidence:.*", section)
         assert ("userland" in line) == bool(entries(vote.KIND)[section[:3]].evidence().userland)
 

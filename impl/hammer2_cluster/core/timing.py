@@ -10,9 +10,9 @@ from typing import Final
 # ---- waiting
 
 POLL_SECONDS: Final = 0.02
-"""A thread that waits for a node looks this often whether the node has become late or hung."""
+"""A thread that waits for a node checks this often whether the node has become late or hung."""
 IDLE_SECONDS: Final = 0.25
-"""A thread that waits for its turn looks this often whether it was cancelled. An idle queue renews its lease."""
+"""A thread that waits for its turn checks this often whether it was cancelled. An idle queue renews its lease."""
 NOTES_SECONDS: Final = 0.05
 """The wait for the lock on the notes in a store's directory. After it, a note is dropped."""
 DROPPED_SECONDS: Final = 2.0
@@ -25,13 +25,13 @@ GATHER_SECONDS: Final = 0.02
 SLOW_MARGIN_SECONDS: Final = 0.005
 """Reads avoid a node that takes twice as long as the quickest one, and this much more."""
 SLOW_VERDICT_SECONDS: Final = 5.0
-"""How long they avoid it before they try it again."""
+"""How long reads avoid such a node before they try it again."""
 LATE_SECONDS: Final = 1.0
 """A node that keeps a caller waiting for longer is evicted, if the others form a quorum."""
 ANSWER_SECONDS: Final = 10.0
 """A node without progress for this long has failed. A disk can spin up in this time."""
 SYNC_SECONDS: Final = 300.0
-"""The same during a sync, which may have to write the system's whole page cache."""
+"""A node without progress for this long during a sync has failed. A sync may have to write the whole page cache."""
 FIRST_PROBE_SECONDS: Final = 0.05
 LAST_PROBE_SECONDS: Final = 5.0
 """The pause before a failed node is tried again doubles from the first value to the last."""
@@ -70,7 +70,7 @@ BUSY_SECONDS: Final = 60.0
 COMMIT_SECONDS: Final = 0.05
 """How long an observer waits for a sign that a client is committing."""
 LOOK_SECONDS: Final = 2.0
-"""The pause between two of the healer's looks at the nodes."""
+"""The pause between two of the healer's polls of the nodes."""
 COPY_SLICE_SECONDS: Final = 0.15
 """A copy holds the store for about this long at a time."""
 COPY_STEP_SECONDS: Final = 0.001
@@ -78,7 +78,7 @@ COPY_STEP_SECONDS: Final = 0.001
 COPY_PAUSE_SECONDS: Final = 20.0
 """The longest pause between attempts to copy to a node that stays behind, such as a full one."""
 REPAIR_PAUSE_SECONDS: Final = 3600.0
-"""The same for damage that stays. A repair reads every block."""
+"""The longest pause between attempts to repair damage that stays. A repair reads every block."""
 
 assert POLL_SECONDS < STRAGGLER_SECONDS < LATE_SECONDS < ANSWER_SECONDS <= SYNC_SECONDS, "late comes before failed"
 assert sum(RESEND_SECONDS) == ANSWER_SECONDS, "a remote node has as much time as an image"

@@ -1,4 +1,4 @@
-"""The JSON form of calls and runs, in recordings and in the conform protocol (docs/reference/current.md).
+"""The JSON form of calls and runs, in recordings and in the conform protocol (docs/reference/vote.md).
 
 Inputs must be possible. An output may be anything that its C type can hold, so that a wrong one diverges.
 """

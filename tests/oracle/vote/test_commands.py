@@ -19,7 +19,7 @@ from hammer2_spec.upstream.vote.repairs import UPSTREAM, parse
 from tests.support.paths import ROOT
 
 FILES = {name: DATA / "golden" / f"{name}-public.jsonl.xz" for name in ("check", "collect")}
-PAGE = ROOT / "docs/reference/current-findings.md"
+PAGE = ROOT / "docs/reference/vote-findings.md"
 
 
 def run(*words, text=None):

@@ -71,7 +71,7 @@ def resolve(
     name or number. A * before a slot marks the initial focus (quote it for the shell).
 
     With --decision check, TID may also be pending or ended. With --decision collect, give the nodes' types and then
-    the events. docs/reference/current.md has the full notation.
+    the events. docs/reference/vote.md has the full notation.
 
     \b
       resolve --decision check --nmasters 2 master:5 master:pending

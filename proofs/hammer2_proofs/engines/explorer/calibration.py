@@ -1,6 +1,6 @@
 """The calibration model: a small quorum cluster whose state counts SPIN, rumur and TLC confirm.
 
-It is simpler than the protocol, and only serves to test and time the explorer. See docs/reference/calibration-model.md.
+It is simpler than the protocol, and only serves to test and time the explorer. See bench/calibration-model.md.
 
 ``m`` is the setup, ``s`` the state, and ``i`` the index of a node. An action returns the next state, or None if it is
 not enabled. A node's ``target`` is the tid that its running resync copies.

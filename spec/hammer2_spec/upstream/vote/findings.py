@@ -1,4 +1,4 @@
-"""The defects of the upstream vote. ``reach`` ranks them, and docs/reference/current-findings.md discusses each one.
+"""The defects of the upstream vote. ``reach`` ranks them, and docs/reference/vote-findings.md discusses each one.
 
 ``python -m hammer2_proofs.upstream.vote`` checks that the properties named here are exactly those that upstream
 violates.

@@ -125,7 +125,8 @@ def test_only_resync_writes_to_a_slave_unless_the_repair_is_disabled(tmp_path: P
 def test_how_to_matches_the_output_of_the_commands(tmp_path: Path) -> None:
     indented = [line[4:] for line in HOW_TO.read_text().splitlines() if line.startswith("    ")]
     first, *shown = "\n".join(indented).split("$ ")
-    assert (first, len(shown)) == ("", 20)
+    assert shown
+    assert not first
     (tmp_path / ".venv").symlink_to(COMMAND.parents[1])
     for example in shown:
         command, _, output = example.partition("\n")

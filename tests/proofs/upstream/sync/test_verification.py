@@ -143,4 +143,3 @@ def test_the_pages_are_up_to_date():
     import sync_findings
 
     assert sync_findings.PAGE.read_text(encoding="utf-8") == sync_findings.page()
-    assert sync_findings.BOUNDS_PAGE.read_text(encoding="utf-8") == sync_findings.bounds_page()

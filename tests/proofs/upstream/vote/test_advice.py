@@ -63,7 +63,7 @@ def test_a_wrong_ranking_is_reported():
 
 def test_the_manual_has_the_computed_ranking_effects_and_groups():
     assert sorted([*REACHED, *NOT_REACHED]) == [*FINDINGS]
-    page = (ROOT / "docs" / "reference" / "current-findings.md").read_text()
+    page = (ROOT / "docs" / "reference" / "vote-findings.md").read_text()
     sections = {section[:3]: " ".join(section.split()) for section in page.split("\n### ")[1:]}
     assert [*sections] == [*REACHED, *NOT_REACHED]
     for number, effects in REACHED.items():

@@ -1,4 +1,4 @@
-"""The promise of availability, as docs/explanation/broken-nodes.md states it. ``Availability.limits`` is that text.
+"""The promise of availability, as docs/explanation/replication.md states it. ``Availability.limits`` is that text.
 
 Whether a call must succeed follows from the faults and the disks alone, not from the error that it has raised. The
 damage that a read may meet depends on the version that it reads, so the model asks ``may_be_unreadable`` for that.
