@@ -12,7 +12,6 @@ import linecache
 import tomllib
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from importlib import import_module
 from importlib.resources import files
 from itertools import count
 from pathlib import Path
@@ -47,7 +46,7 @@ class Edit(NamedTuple):
     def file(self) -> Path:
         """The edited file."""
         package, _, path = self.place.partition("/")
-        return Path(str(files(package) / path if path else import_module(self.module).__file__))
+        return Path(str(files(package) / path if path else resolve_name(f"{self.module}:").__file__))
 
 
 class Bug(NamedTuple):
