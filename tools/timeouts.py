@@ -12,9 +12,11 @@ PAGE: Final = Path(__file__).resolve().parent.parent / "docs" / "reference" / "t
 HEAD: Final = """\
 # Timeouts of the store
 
-A node has failed once it makes no progress for the *answer timeout* (`ANSWER`), or for the *sync timeout* (`SYNC`) while it syncs.
+A node has failed once it makes no progress for the *answer timeout* (`ANSWER`), or for the *sync timeout* (`SYNC`) \
+while it syncs.
 [You can set both](../how-to/run-nodes-on-the-network.md#set-timeouts). The other times are fixed.
-`make pages` writes this table from [timing.py](../../impl/hammer2_cluster/core/timing.py), which also checks their relations.
+`make pages` writes this table from [timing.py](../../impl/hammer2_cluster/core/timing.py), \
+which also checks their relations.
 
 | name | seconds | meaning |
 |---|---|---|
