@@ -36,7 +36,7 @@ from hammer2_proofs.store.protocol import equivalents
 from hammer2_proofs.store.protocol.equivalents import proved_equivalent
 from hammer2_proofs.store.protocol.folding import called, folded, shape
 from hammer2_proofs.store.protocol.models import build
-from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_spec.store.protocol import tree
 from hammer2_spec.store.protocol.state import UNLIMITED
 from hammer2_spec.store.protocol.tree import TreeSetup
@@ -291,7 +291,7 @@ def experiment(options: Options) -> Report:
 
 @click.command()
 @click.argument("models", metavar="[MODEL]...", nargs=-1)
-@click.option("--sample", type=click.IntRange(1))
+@sample_option()
 @click.option("--least", type=click.FloatRange(0, 100), default=0)
 @seed_option(None)
 @seconds_option
