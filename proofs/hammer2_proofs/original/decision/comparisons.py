@@ -1,25 +1,54 @@
-"""A dataflow check that a decision only compares the numbers in one field of its slots.
+"""A dataflow check that a decision only compares the numbers in one field of its records, such as the slots' tids.
 
-If tids are compared only with each other and with 0, then any renumbering that preserves their order and their zeros
-gives the same decision. This justifies replacing them by ranks. The same holds for errors, except that one of them is
-also returned in the verdict.
+**Claim.** Renumber that field in the input by a strictly increasing function that fixes the allowed constants. If
+``leaks`` finds nothing, the decision takes the same path, and its result differs only by the same renumbering. This
+justifies replacing tids and errors by their ranks.
 
-The analysis is flow-insensitive: a variable that may hold a tid anywhere is assumed to hold one everywhere. Any use
-that it cannot follow is reported as a leak.
+**Argument.** Run the decision on both inputs side by side. Every expression, and every *place* that holds a value, has
+one ``Kind``, which says how its values in the two runs are related. Each step keeps these relations, by three rules:
+
+1. Syntax: the code has only constructs that move values in the ways that ``_flows`` lists.
+2. Flows: a value goes only into a place of its own kind.
+3. Uses: apart from that, a value that differs between the runs is used only in ways whose result has a known kind.
+
+Conditions have the kind OTHER, so both runs take the same branches. Whatever breaks a rule is a *leak*. The kinds of
+the places are guessed first and checked afterwards, so a wrong guess can add a leak, but cannot hide one.
+
+**Assumptions.** The arguments have exactly their annotated types. Values of the kind OTHER behave alike in both runs:
+their operators and properties keep no state, and do not inspect the stack.
 """
 
 import ast
+import builtins
 import inspect
 import textwrap
-from collections.abc import Callable, Collection, Iterator
-from enum import IntEnum
-from types import FunctionType
-from typing import Any, Final, NamedTuple, cast, get_args, get_type_hints
+from collections.abc import Callable, Collection, Iterator, Sequence
+from enum import Enum, IntEnum
+from types import FunctionType, NoneType, UnionType
+from typing import Final, NamedTuple, Union, cast, get_args, get_origin, get_type_hints
 
-from hammer2_proofs.original.decision.compiled import globals_of
+ORDER_COMPARISONS: Final = (ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE)
+PURE_BUILTINS: Final = (abs, bool, enumerate, int, len, max, min, range)
+"""These see only their arguments, unlike ``eval`` or ``locals``."""
+PLAIN_SYNTAX: Final = (
+    ast.Assign, ast.AnnAssign, ast.AugAssign, ast.Return, ast.Expr, ast.Assert, ast.Pass,
+    ast.If, ast.For, ast.While, ast.Break, ast.Continue, ast.Match, ast.MatchValue, ast.MatchSingleton, ast.MatchOr,
+    ast.Name, ast.Constant, ast.Tuple, ast.Slice, ast.IfExp, ast.Compare, ast.BoolOp, ast.BinOp, ast.UnaryOp,
+)  # fmt: skip
+"""These open no scope, and store only into an ``ast.Name`` or the function's result."""
 
-COMPARISONS: Final = (ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE)
-NUMBER, RECORD, RECORDS, OTHER = "a number of the field", "a record", "a sequence of records", ""
+
+class Kind(Enum):
+    """How a value in the renumbered run is related to the value in the original run."""
+
+    NUMBER = "a number of the field"
+    """It is renumbered."""
+    RECORD = "a record"
+    """It is a NamedTuple in which the field is renumbered, and all else is equal."""
+    RECORDS = "a sequence of records"
+    """It has the same length, and each element is a RECORD."""
+    OTHER = "another value"
+    """It is equal."""
 
 
 class Leak(NamedTuple):
@@ -43,7 +72,7 @@ def leaks(decide: Callable[..., object], field: str, constants: Collection[int])
         constants: the values that the numbers may also be compared or mixed with.
 
     Raises:
-        TypeError: a function lacks annotations or has no readable source.
+        TypeError: a function has no readable source, or a parameter of the decision has no type that can be followed.
     """
     return list(_Analysis(cast(FunctionType, decide), field, constants).leaks())
 
@@ -52,200 +81,255 @@ class _Function:
     """One parsed function of the decision."""
 
     def __init__(self, function: FunctionType) -> None:
-        lines, first = inspect.getsourcelines(function)
+        code = function.__code__  # for the function itself, inspect would skip a decorator's wrapper
+        lines, first = inspect.getsourcelines(code)
         tree = ast.parse(textwrap.dedent("".join(lines))).body[0]
         ast.increment_lineno(tree, first - 1)
-        if not isinstance(tree, ast.FunctionDef) or tree.args.kwonlyargs or tree.args.vararg or tree.args.kwarg:
-            raise TypeError(f"{function.__qualname__} is no function with plain parameters")
-        self.globals = function.__globals__
-        self.file = inspect.getsourcefile(function)
-        self.parameters = [argument.arg for argument in tree.args.args]
-        self.hints = get_type_hints(function)
-        if set(self.hints) != {*self.parameters, "return"}:
-            raise TypeError(f"{function.__qualname__} lacks annotations")
-        self.nodes = list(_without_annotations(tree))
-        self.parents = {id(child): node for node in self.nodes for child in ast.iter_child_nodes(node)}
-        self.kinds: dict[str, str] = {}
-        """The kind of value that each variable may hold."""
-        self.returns = OTHER
+        match tree:
+            case ast.FunctionDef(args=ast.arguments(posonlyargs=[], kwonlyargs=[], vararg=None, kwarg=None)):
+                self.parameters = [argument.arg for argument in tree.args.args]
+                self.nodes = [node for statement in tree.body for node in ast.walk(statement)]
+            case _:
+                raise TypeError(f"{function.__qualname__} is no function with plain parameters")
+        self.parents = {child: node for node in self.nodes for child in ast.iter_child_nodes(node)}
+        self._file = code.co_filename
+        self._locals = {*code.co_varnames, *code.co_cellvars, *code.co_freevars}
+        self._globals = vars(builtins) | function.__globals__
+
+    def global_value(self, node: ast.AST) -> object:
+        """Return the global or builtin that an expression names, or None."""
+        return self._globals.get(node.id) if isinstance(node, ast.Name) and node.id not in self._locals else None
+
+    def callees(self) -> list[object]:
+        """Return what each call calls, or None where that is not known."""
+        return [self.global_value(node.func) for node in self.nodes if isinstance(node, ast.Call)]
+
+    def loops(self) -> Iterator[tuple[ast.Name, ast.expr]]:
+        """Yield the variable and the sequence of each ``for x in xs`` and ``for i, x in enumerate(xs)``."""
+        for node in self.nodes:
+            match node:
+                case ast.For(target=ast.Name() as variable, iter=sequence):
+                    yield variable, sequence
+                case ast.For(
+                    target=ast.Tuple(elts=[_, ast.Name() as variable]), iter=ast.Call(func=callee, args=[sequence, *_])
+                ) if self.global_value(callee) is enumerate:
+                    yield variable, sequence
 
     def leak(self, node: ast.AST, reason: str) -> Leak:
         """Return a leak at a node."""
-        return Leak(f"{self.file}:{getattr(node, 'lineno', '?')}", ast.unparse(node), reason)
+        return Leak(f"{self._file}:{getattr(node, 'lineno', '?')}", ast.unparse(node).partition("\n")[0], reason)
 
 
-def _without_annotations(node: ast.AST) -> Iterator[ast.AST]:
-    yield node
-    for name, value in ast.iter_fields(node):
-        if name not in ("annotation", "returns", "decorator_list"):
-            for child in value if isinstance(value, list) else [value]:
-                if isinstance(child, ast.AST):
-                    yield from _without_annotations(child)
+class _Place(NamedTuple):
+    """A variable or the result of a function, a field of a NamedTuple, or the value of a conditional expression."""
+
+    owner: object
+    name: str
+
+
+RESULT: Final = "the result"
+
+
+class _Flow(NamedTuple):
+    """The move of a value into a place."""
+
+    source: ast.AST
+    """The expression that is moved. If there is none, the node that causes the move."""
+    kind: Kind
+    place: _Place
+
+
+def _fields(value: object) -> tuple[str, ...]:
+    """Return the fields of a NamedTuple class, and none for anything else. A subclass could override them."""
+    return getattr(value, "_fields", ()) if isinstance(value, type) and tuple in value.__bases__ else ()
 
 
 class _Analysis:
-    """The kinds of all variables, computed as a fixpoint."""
+    """The functions of a decision, and the kinds of their places."""
 
     def __init__(self, decide: FunctionType, field: str, constants: Collection[int]) -> None:
-        self.field = field
-        self.constants = constants
-        self.functions: dict[FunctionType, _Function] = {}
-        ahead = [decide]
-        while ahead:
-            function = ahead.pop()
-            if function not in self.functions:
-                self.functions[function] = _Function(function)
-                ahead += [value for value in globals_of(function).values() if isinstance(value, FunctionType)]
-        for one in self.functions.values():
-            one.kinds = {name: self._kind_of_type(one.hints[name]) for name in one.parameters}
-            one.returns = self._kind_of_type(one.hints["return"])
-        while self._learn():
-            pass
+        self._field = field
+        self._constants = constants
+        self._functions: dict[object, _Function] = {}
+        self._record_types: set[object] = set()
+        self._kinds: dict[_Place, Kind] = {}
+        """A place without an entry has the kind OTHER."""
+        self._add(decide)
+        hints = get_type_hints(decide)
+        for name in self._functions[decide].parameters:
+            if name not in hints:
+                raise TypeError(f"{decide.__qualname__} lacks annotations")
+            self._kinds[_Place(self._functions[decide], name)] = self._kind_of_input(hints[name])
+        self._guess_kinds()
 
-    def _kind_of_type(self, hint: Any) -> str:  # noqa: ANN401 - any annotation
-        if self.field in getattr(hint, "_fields", ()):
-            return RECORD
-        return RECORDS if RECORD in map(self._kind_of_type, get_args(hint)) else OTHER
+    def _add(self, callee: object) -> None:
+        """Add a function with all that it calls, or a NamedTuple."""
+        if isinstance(callee, FunctionType) and callee not in self._functions:
+            self._functions[callee] = _Function(callee)
+            for inner in self._functions[callee].callees():
+                self._add(inner)
+        for name in _fields(callee):
+            self._kinds[_Place(callee, name)] = Kind.NUMBER if name == self._field else Kind.OTHER
+        if self._field in _fields(callee):
+            self._record_types.add(callee)
 
-    def _callee(self, function: _Function, call: ast.Call) -> object:
-        return function.globals.get(call.func.id) if isinstance(call.func, ast.Name) else None
+    def _kind_of_input(self, hint: object) -> Kind:
+        """Return the kind of a parameter. Raises TypeError if it may hold a record in a way that no kind describes."""
+        parts: Collection[object] = get_args(hint)
+        if _fields(hint):
+            hints = get_type_hints(hint)
+            parts = [hints.get(name) for name in _fields(hint)]
+        kinds = {self._kind_of_input(part) for part in parts}
+        if self._field in _fields(hint) and kinds == {Kind.OTHER}:
+            self._add(hint)
+            return Kind.RECORD
+        if get_origin(hint) in (Sequence, list) and kinds == {Kind.RECORD}:
+            return Kind.RECORDS
+        is_container = bool(_fields(hint)) or get_origin(hint) in (Sequence, list, Union, UnionType)
+        is_scalar = hint is NoneType or (isinstance(hint, type) and issubclass(hint, int | str))
+        if is_scalar or (is_container and kinds == {Kind.OTHER}):
+            return Kind.OTHER
+        raise TypeError(f"a parameter of type {hint} may hold a {self._field} that cannot be followed")
 
-    def _parameters(self, function: _Function, call: ast.Call) -> list[tuple[ast.expr, _Function | None, str]]:
-        """Pair a call's arguments with the function and parameter, or the record field, that each one fills."""
-        callee = self._callee(function, call)
-        inner = self.functions.get(callee) if isinstance(callee, FunctionType) else None
-        names = inner.parameters if inner else list(getattr(callee, "_fields", ()))
-        named = [(keyword.value, inner, keyword.arg or "?") for keyword in call.keywords]
-        return [(value, inner, name) for value, name in zip(call.args, names, strict=False)] + named
+    def _guess_kinds(self) -> None:
+        """Give each place without a kind the first one, except OTHER, that flows into it."""
+        known = None
+        while known != len(self._kinds):
+            known = len(self._kinds)
+            for function in self._functions.values():
+                for flow in self._flows(function):
+                    if flow.kind is not Kind.OTHER:
+                        self._kinds.setdefault(flow.place, flow.kind)
 
-    def _kind(self, function: _Function, node: ast.AST | None) -> str:
-        """Return the kind of value that an expression may yield."""
+    def _kind_at(self, place: _Place) -> Kind:
+        return self._kinds.get(place, Kind.OTHER)
+
+    def _kind(self, function: _Function, node: ast.AST) -> Kind:
+        """Return the kind of an expression, given that the code keeps the three rules."""
         match node:
-            case ast.Name(id=name):
-                return function.kinds.get(name, OTHER)
-            case ast.Attribute(value=value, attr=name):
-                return NUMBER if name == self.field and self._kind(function, value) == RECORD else OTHER
-            case ast.Subscript(value=value, slice=index):
-                whole = self._kind(function, value)
-                return whole if isinstance(index, ast.Slice) else RECORD if whole == RECORDS else OTHER
-            case ast.Call():
-                callee = self._callee(function, node)
-                if isinstance(callee, FunctionType):
-                    return self.functions[callee].returns
-                return self._kind_of_type(callee)
-            case ast.IfExp(body=body, orelse=orelse):
-                return self._kind(function, body) or self._kind(function, orelse)
-        return OTHER
-
-    def _bindings(self, function: _Function) -> Iterator[tuple[str, ast.AST, str]]:
-        """Yield each binding's variable, source expression and kind."""
-        for node in function.nodes:
-            match node:
-                case ast.Assign(targets=[ast.Name(id=name)], value=value):
-                    yield name, value, self._kind(function, value)
-                case ast.AnnAssign(target=ast.Name(id=name), value=ast.expr() as value):
-                    yield name, value, self._kind(function, value)
-                case ast.For(target=target, iter=iterated):
-                    inside = iterated
-                    names = [target]
-                    if isinstance(target, ast.Tuple) and isinstance(iterated, ast.Call) and iterated.args:
-                        inside = iterated.args[0]
-                        names = target.elts[1:]
-                    kind = RECORD if self._kind(function, inside) == RECORDS else OTHER
-                    yield from ((name.id, iterated, kind) for name in names if isinstance(name, ast.Name))
-
-    def _learn(self) -> bool:
-        """Propagate kinds through all bindings, arguments and results once. Return whether anything changed."""
-        before = [(dict(one.kinds), one.returns) for one in self.functions.values()]
-        for function in self.functions.values():
-            for name, _, kind in self._bindings(function):
-                function.kinds[name] = function.kinds.get(name) or kind
-            for node in function.nodes:
-                if isinstance(node, ast.Return):
-                    function.returns = function.returns or self._kind(function, node.value)
-                if isinstance(node, ast.Call):
-                    for value, inner, name in self._parameters(function, node):
-                        if inner:
-                            inner.kinds[name] = inner.kinds.get(name) or self._kind(function, value)
-        return before != [(one.kinds, one.returns) for one in self.functions.values()]
+            # By rule 2, a place holds only values of its kind. A global is never assigned, so its kind is OTHER.
+            case ast.Name(id=name, ctx=ast.Load()):
+                return self._kind_at(_Place(function, name))
+            case ast.IfExp():
+                return self._kind_at(_Place(node, RESULT))
+            case ast.Call(func=callee) if isinstance(function.global_value(callee), FunctionType):
+                return self._kind_at(_Place(self._functions[function.global_value(callee)], RESULT))
+            # By rule 2, the field of a new record gets a NUMBER, and the others get equal values.
+            case ast.Call(func=callee) if self._field in _fields(function.global_value(callee)):
+                return Kind.RECORD
+            # By the definitions of RECORD and RECORDS. By rule 3, the index is equal in both runs.
+            case ast.Attribute(value=record, attr=self._field) if self._kind(function, record) is Kind.RECORD:
+                return Kind.NUMBER
+            case ast.Subscript(value=records, slice=index) if self._kind(function, records) is Kind.RECORDS:
+                return Kind.RECORDS if isinstance(index, ast.Slice) else Kind.RECORD
+        # Its operands are equal, or rule 3 has found that it gives equal results all the same.
+        return Kind.OTHER
 
     def leaks(self) -> Iterator[Leak]:
-        """Yield all leaks, function by function."""
-        for function in self.functions.values():
-            for name, value, kind in self._bindings(function):
-                if not self._fits(function, value, kind, function.kinds[name]):
-                    yield function.leak(value, f"is bound to {name}, which may hold {function.kinds[name]}")
+        """Check the three rules in each function."""
+        for function in self._functions.values():
+            for node in function.nodes:
+                if not self._is_followed(function, node):
+                    yield function.leak(node, "is a construct that the analysis cannot follow")
+            flows = list(self._flows(function))
+            for source, kind, place in flows:
+                wanted = self._kind_at(place)
+                if kind is not wanted and not (wanted is Kind.NUMBER and self._is_constant(function, source)):
+                    yield function.leak(source, f"puts {kind.value} into {place.name}, which holds {wanted.value}")
+            moved = {flow.source for flow in flows if flow.kind is self._kind(function, flow.source)}
             for node in function.nodes:
                 kind = self._kind(function, node)
-                if kind and not isinstance(getattr(node, "ctx", None), ast.Store):
-                    reason = self._misuse(function, node, kind)
-                    if reason:
-                        yield function.leak(function.parents[id(node)], f"{kind} {reason}")
-                yield from self._mixed(function, node)
+                if kind is not Kind.OTHER and node not in moved and not self._is_harmless_use(function, node):
+                    yield function.leak(function.parents[node], f"depends on {ast.unparse(node)}, {kind.value}")
 
-    def _fits(self, function: _Function, value: ast.AST | None, kind: str, wanted: str) -> bool:
-        return kind == wanted or (wanted == NUMBER and self._is_constant(function, value))
+    # ---- rule 1
 
-    def _is_constant(self, function: _Function, node: ast.AST | None) -> bool:
-        """Return whether an expression is one of the allowed constants."""
+    def _is_followed(self, function: _Function, node: ast.AST) -> bool:
+        match node:
+            case ast.Call(func=func, keywords=keywords):
+                callee = function.global_value(func)
+                is_known = isinstance(callee, FunctionType) or bool(_fields(callee)) or callee in PURE_BUILTINS
+                return is_known and all(keyword.arg for keyword in keywords)  # ** would hide where an argument goes
+            case ast.Attribute(value=record, attr=self._field) if self._kind(function, record) is not Kind.RECORD:
+                return False  # a number that is no part of the input is not renumbered
+            case ast.Attribute(ctx=context) | ast.Subscript(ctx=context):
+                return isinstance(context, ast.Load)  # a store would change a value that other places share
+            case ast.MatchAs(name=name):
+                return name is None  # a capture would bind a variable without an ast.Name
+            case ast.stmt() | ast.expr() | ast.pattern():
+                return isinstance(node, PLAIN_SYNTAX)
+        return True  # an operator or another part of a construct, which is judged as a whole
+
+    # ---- rule 2
+
+    def _flows(self, function: _Function) -> Iterator[_Flow]:
+        """Yield every move of a value into a place."""
+        sequences = dict(function.loops())
+
+        def move(source: ast.AST, place: _Place) -> _Flow:
+            return _Flow(source, self._kind(function, source), place)
+
+        for node in function.nodes:
+            match node, function.parents.get(node):
+                case ast.Name(id=name, ctx=ast.Store()), ast.Assign(targets=[_], value=value):
+                    yield move(value, _Place(function, name))
+                case ast.Name(id=name, ctx=ast.Store()), ast.AnnAssign(value=ast.expr() as value):
+                    yield move(value, _Place(function, name))
+                case ast.Name(id=name, ctx=ast.Store()) as variable, _:
+                    # Unpacking, += and a = b = c count as OTHER, because rule 3 allows them no operand of another kind.
+                    is_record = variable in sequences and self._kind(function, sequences[variable]) is Kind.RECORDS
+                    yield _Flow(variable, Kind.RECORD if is_record else Kind.OTHER, _Place(function, name))
+                case ast.Return(value=result), _:
+                    # Falling off the end needs no flow: None compares alike with every number, and has no fields.
+                    yield move(result or node, _Place(function, RESULT))
+                case ast.IfExp(body=body, orelse=orelse), _:
+                    yield move(body, _Place(node, RESULT))
+                    yield move(orelse, _Place(node, RESULT))
+                case ast.Call(), _:
+                    for place, argument in self._arguments(function, node):
+                        yield move(argument, place) if argument else _Flow(node, Kind.OTHER, place)
+
+    def _arguments(self, function: _Function, call: ast.Call) -> list[tuple[_Place, ast.expr | None]]:
+        """Pair each parameter or field of the callee with its argument, or with None if it gets its default."""
+        callee = function.global_value(call.func)
+        owner: object = callee
+        names: Sequence[str] = _fields(callee)
+        if isinstance(callee, FunctionType):
+            owner, names = self._functions[callee], self._functions[callee].parameters
+        given: dict[str | None, ast.expr] = dict(zip(names, call.args, strict=False))
+        given |= {keyword.arg: keyword.value for keyword in call.keywords}
+        return [(_Place(owner, name), given.get(name)) for name in names]
+
+    def _is_constant(self, function: _Function, node: ast.AST) -> bool:
+        """Test for an allowed constant. The renumbering fixes it, so it is a NUMBER as well as an equal value."""
         match node:
             case ast.Constant(value=int() as value) if not isinstance(value, bool):
-                return value in self.constants
-            case ast.Attribute(value=ast.Name(id=name), attr=member):
-                enum = function.globals.get(name)
-                is_enum = isinstance(enum, type) and issubclass(enum, IntEnum)
-                return is_enum and int(getattr(enum, member)) in self.constants
+                return value in self._constants
+            case ast.Attribute(value=owner, attr=member):
+                enum = function.global_value(owner)
+                if isinstance(enum, type) and issubclass(enum, IntEnum) and member in enum.__members__:
+                    return enum[member] in self._constants
         return False
 
-    def _misuse(self, function: _Function, node: ast.AST, kind: str) -> str:
-        """Explain why a number or record may not be used at this node, or return "" if it may."""
-        parent = function.parents[id(node)]
-        match parent:
-            case ast.Assign(targets=[ast.Name()]) | ast.AnnAssign(target=ast.Name()) | ast.Return() | ast.IfExp():
-                return "is a condition" if isinstance(parent, ast.IfExp) and parent.test is node else ""
-            case ast.Compare(left=left, ops=ops, comparators=others) if kind == NUMBER:
-                if not all(isinstance(op, COMPARISONS) for op in ops):
-                    return "is tested, not compared"
-                strange = [
-                    one for one in (left, *others) if not self._fits(function, one, self._kind(function, one), NUMBER)
-                ]
-                return f"is compared with {ast.unparse(strange[0])}" if strange else ""
-            case ast.Attribute() if kind == RECORD:
-                return ""
-            case ast.For(iter=iterated) if kind == RECORDS and iterated is node:
-                return ""
-            case ast.Subscript(value=whole) if kind == RECORDS and whole is node:
-                return ""
-            case ast.Call(func=ast.Name(id="len")) if kind == RECORDS and "len" not in function.globals:
-                return ""
-            case ast.Call(func=ast.Name(id="enumerate")) if kind == RECORDS and "enumerate" not in function.globals:
-                loop = function.parents[id(parent)]
-                followed = (
-                    isinstance(loop, ast.For) and isinstance(loop.target, ast.Tuple) and len(loop.target.elts) == 2
-                )
-                return "" if followed else "is given to an enumerate that is not followed"
-            case ast.Call():
-                callee = self._callee(function, parent)
-                known = callee in self.functions or (kind == NUMBER and self._kind_of_type(callee) == RECORD)
-                return "" if known and node in parent.args else f"is given to {ast.unparse(parent.func)}"
-        return f"is part of {type(parent).__name__}"
+    # ---- rule 3
 
-    def _mixed(self, function: _Function, node: ast.AST) -> Iterator[Leak]:
-        """Yield the places where the field's numbers are mixed with other values."""
-        if isinstance(node, ast.Attribute) and node.attr == self.field and self._kind(function, node.value) != RECORD:
-            yield function.leak(node, "is of something unknown")
-        if isinstance(node, ast.AugAssign) and self._kind(function, node.target):
-            yield function.leak(node, "changes a number of the field")
-        if isinstance(node, ast.Return) and not self._fits(
-            function, node.value, self._kind(function, node.value), function.returns
-        ):
-            yield function.leak(node, f"is no {function.returns}")
-        if isinstance(node, ast.IfExp) and self._kind(function, node):
-            for branch in (node.body, node.orelse):
-                if not self._fits(function, branch, self._kind(function, branch), self._kind(function, node)):
-                    yield function.leak(branch, "is mixed with a number of the field")
-        if isinstance(node, ast.Call):
-            for value, inner, name in self._parameters(function, node):
-                wanted = inner.kinds[name] if inner else NUMBER if name == self.field else OTHER
-                if not self._fits(function, value, self._kind(function, value), wanted):
-                    yield function.leak(value, f"is given for {name}, expected {wanted or 'something else'}")
+    def _is_harmless_use(self, function: _Function, node: ast.AST) -> bool:
+        """Test whether the construct around a number, a record or a sequence has the kind that ``_kind`` gives it."""
+        match self._kind(function, node), function.parents[node]:
+            case Kind.NUMBER, ast.Compare(left=left, ops=operators, comparators=others):
+                # A strictly increasing function keeps the order and the equality of any two numbers.
+                return all(isinstance(operator, ORDER_COMPARISONS) for operator in operators) and all(
+                    self._kind(function, operand) is Kind.NUMBER or self._is_constant(function, operand)
+                    for operand in (left, *others)
+                )
+            case Kind.RECORD, ast.Attribute(attr=name):
+                # A field is a NUMBER or equal. A method or a property could compute anything from the whole record.
+                return all(name in _fields(record) or not hasattr(record, name) for record in self._record_types)
+            case Kind.RECORDS, ast.Subscript(value=indexed):
+                return indexed is node  # an element or a slice, at equal positions
+            case Kind.RECORDS, ast.Call(func=callee) if function.global_value(callee) is len:
+                return True  # the lengths are equal
+            case Kind.RECORDS, _:
+                # The loops take equally many turns, and rule 2 checks their variable.
+                return any(sequence is node for _, sequence in function.loops())
+        return False

@@ -1,6 +1,8 @@
 """The dataflow check accepts a decision that only compares tids and errors, and rejects any other use."""
 
 from collections.abc import Callable, Sequence
+from functools import wraps
+from typing import NamedTuple
 
 import pytest
 from hypothesis import given
@@ -199,6 +201,153 @@ def test_any_other_use_of_a_tid_is_a_leak(function: Callable[..., object]) -> No
     found = leaks(function, "tid", {0})
     assert found
     assert __file__ in str(found[0])
+
+
+def unpacks_in_a_loop(slots: Sequence[Slot]) -> bool:
+    is_late = False
+    for _, _, tid, _ in slots:
+        is_late = tid > LIMIT
+    return is_late
+
+
+def unpacks_while_copying(slots: Sequence[Slot]) -> bool:
+    first = _, _, tid, _ = slots[0]
+    return first.present and tid > LIMIT
+
+
+def calls_a_method(slots: Sequence[Slot]) -> bool:
+    return slots[0]._asdict()["tid"] > LIMIT
+
+
+class Stamp(NamedTuple):
+    tid: int
+
+    @property
+    def is_late(self) -> bool:
+        return self.tid > LIMIT
+
+
+def reads_a_property(slots: Sequence[Slot]) -> bool:
+    return Stamp(slots[0].tid).is_late
+
+
+def overwrites_by_unpacking(slots: Sequence[Slot]) -> bool:
+    best = slots[1].tid
+    best, _ = LIMIT, 0
+    return slots[0].tid > best
+
+
+def overwrites_two_at_once(slots: Sequence[Slot]) -> bool:
+    best = slots[1].tid
+    best = _ = LIMIT
+    return slots[0].tid > best
+
+
+def overwrites_by_capture(slots: Sequence[Slot]) -> bool:
+    best = slots[1].tid
+    match LIMIT:
+        case best:
+            return slots[0].tid > best
+
+
+def overwrites_with_an_index(slots: Sequence[Slot]) -> bool:
+    best = slots[1].tid
+    for best, slot in enumerate(slots, LIMIT):
+        return slot.tid > best
+    return False
+
+
+def reuses_a_parameter(slots: Sequence[Slot], limit: int = LIMIT) -> bool:
+    if not slots[0].present:
+        limit = slots[1].tid
+    return slots[0].tid > limit
+
+
+def exceeds(tid: int, limit: int = LIMIT) -> bool:
+    return tid > limit
+
+
+def leaves_out_an_argument(slots: Sequence[Slot]) -> bool:
+    return exceeds(slots[1].tid, slots[0].tid) and exceeds(slots[0].tid)
+
+
+class Limit(NamedTuple):
+    tid: int = LIMIT
+
+
+def leaves_out_a_field(slots: Sequence[Slot]) -> bool:
+    return slots[0].tid > Limit().tid
+
+
+def replaces_a_slot(slots: list[Slot]) -> bool:
+    slots[1] = GLOBAL._replace(tid=LIMIT)
+    return slots[0].tid > slots[1].tid
+
+
+def has_an_inner_function(slots: Sequence[Slot]) -> int:
+    def first() -> int:
+        return slots[0].tid
+
+    return slots[1].tid if first() > LIMIT else 0
+
+
+shared = 0
+
+
+def shared_is_late() -> bool:
+    return shared > LIMIT
+
+
+def goes_through_a_global(slots: Sequence[Slot]) -> bool:
+    global shared  # noqa: PLW0603 - the construct under test
+    shared = slots[0].tid
+    return shared_is_late()
+
+
+def hides_a_builtin(slots: Sequence[Slot]) -> object:
+    len = repr  # noqa: A001 - the construct under test
+    return len(slots)
+
+
+def reads_its_frame(slots: Sequence[Slot]) -> bool:
+    return locals()["slots"][0][2] > LIMIT
+
+
+@wraps(harmless)
+def wraps_a_harmless_function(slots: Sequence[Slot], flags: int = 0) -> bool:
+    return slots[0].tid > LIMIT + flags
+
+
+DEPEND_ON_THE_NUMBERS: list[Callable[..., object]] = [
+    unpacks_in_a_loop, calls_a_method, reads_a_property, overwrites_by_unpacking, overwrites_two_at_once,
+    overwrites_by_capture, overwrites_with_an_index, reuses_a_parameter, leaves_out_an_argument, leaves_out_a_field,
+    replaces_a_slot, has_an_inner_function, goes_through_a_global, hides_a_builtin, reads_its_frame,
+    wraps_a_harmless_function, unpacks_while_copying,
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("function", DEPEND_ON_THE_NUMBERS, ids=lambda function: str(function.__code__.co_name))
+def test_function_whose_result_changes_with_a_renumbering_has_a_leak(function: Callable[..., object]) -> None:
+    assert function([Slot(True, 6, 1, 0), Slot(True, 6, 2, 0)]) != function([Slot(True, 6, 7, 0), Slot(True, 6, 8, 0)])
+    assert leaks(function, "tid", {0})
+
+
+def takes_a_configuration(configuration: Configuration) -> bool:
+    return configuration.slots[0][2] > LIMIT
+
+
+def takes_anything(slot: object) -> str:
+    return repr(slot)
+
+
+def takes_an_optional_slot(slot: Slot | None) -> int:
+    return slot[2].real
+
+
+@pytest.mark.parametrize("function", [takes_a_configuration, takes_anything, takes_an_optional_slot])
+def test_parameter_that_may_hide_a_tid_is_refused(function: Callable[..., object]) -> None:
+    with pytest.raises(TypeError, match="may hold a tid that cannot be followed"):
+        leaks(function, "tid", {0})
 
 
 def without_annotations(slots):
