@@ -109,7 +109,8 @@ class Unit:
         if self.text.reads_system_headers:
             return index
         names = {name for kind, name in index.order if kind != "tag"} | {*index.enumerators}
-        marked = doubt_declared_names(tokens, names)
+        functions = {name for kind, name in index.order if kind in ("function", "prototype")}
+        marked = doubt_declared_names(tokens, names, functions)
         return index if marked == tokens else Index(marked)
 
     def _refuse_names_that_a_header_may_redefine(self) -> None:

@@ -112,7 +112,7 @@ class Guesses:
         for conditional in self._conditionals.all:
             headers = _headers_tested_by(conditional)
             if conditional.place in tested:
-                headers += filter(OPTION_HEADER.search, conditional.includes)
+                headers += filter(OPTION_HEADER.fullmatch, conditional.includes)
             for header in headers:
                 is_read = any(f"/{file}".endswith(f"/{header}") for file in (*text.files, *text.system_headers))
                 if not is_read and not is_of_the_system(header):
@@ -142,7 +142,7 @@ class Guesses:
     def _of_the_prelude(self, decision: str) -> Iterator[Guess]:
         """Yield a guess if the prelude supplies a name that the port's own headers define, or may define."""
         headers = [header for header in self._unit.text.missing if not is_of_the_system(header)]
-        headers = [header for header in headers if not OPTION_HEADER.search(header)]
+        headers = [header for header in headers if not OPTION_HEADER.fullmatch(header)]
         if decision == "resolve" and set(headers) <= {HEADER_OF_2015}:
             return
         names = [name for name in self._supplied if "hammer2" in name.lower()]
