@@ -46,7 +46,8 @@ from hammer2_proofs.c_prover.tokens import Sources
 from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Status
 from hammer2_proofs.original.decision.examples import told
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.upstream.vote.shrinking import shrink
+from hammer2_proofs.support.shrinking import shrink
+from hammer2_proofs.upstream.vote.shrinking import shrink as shrink_call
 from hammer2_spec.original.decision import notation
 from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.semantics import Semantics
@@ -283,12 +284,9 @@ def _proof(request: Request) -> Proof:
 
 def _shrunk(case: Lifted, fails: Callable[[Lifted], bool]) -> Lifted:
     if isinstance(case, Call):
-        return shrink(case, fails)
+        return shrink_call(case, fails)
     as_sent = question(case).configuration  # the protocol gives a slot without a chain no type
-    case = as_sent if fails(as_sent) else case
-    while simpler := next(filter(fails, smaller(case)), None):
-        case = simpler
-    return case
+    return shrink(as_sent if fails(as_sent) else case, smaller, fails)
 
 
 # ---------------------------------------------------------------- text

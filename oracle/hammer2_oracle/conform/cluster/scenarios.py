@@ -20,6 +20,7 @@ from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Crash, Fail, Put, Remove, Replace, ScenarioQuestion, Step, StepResult
 from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.support.shrinking import shrink
 
 Reply: TypeAlias = StepResult | Skipped | Failed | ProtocolError
 RETRY_SECONDS: Final = 0.002
@@ -152,10 +153,15 @@ def alike(one: ScenarioJudgement, other: ScenarioJudgement) -> bool:
 
 def smallest(bad: ScenarioJudgement, judge: Callable[[Program], ScenarioJudgement]) -> ScenarioJudgement:
     """Remove steps and nodes until removing any more would change the failure."""
-    best = bad._replace(program=bad.asked)
-    while (smaller := next((run for run in map(judge, _smaller(best.program)) if alike(run, bad)), None)) is not None:
-        best = smaller._replace(program=smaller.asked)
-    return best
+
+    def candidates(larger: ScenarioJudgement) -> Iterator[ScenarioJudgement]:
+        return (_cut_at_failure(judge(program)) for program in _smaller(larger.program))
+
+    return shrink(_cut_at_failure(bad), candidates, lambda judgement: alike(judgement, bad))
+
+
+def _cut_at_failure(judgement: ScenarioJudgement) -> ScenarioJudgement:
+    return judgement._replace(program=judgement.asked)
 
 
 def _smaller(program: Program) -> Iterator[Program]:

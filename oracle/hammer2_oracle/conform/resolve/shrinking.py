@@ -10,6 +10,7 @@ from itertools import islice
 
 from hammer2_oracle.conform.judging import Judgement, asserts, judge, size
 from hammer2_oracle.conform.port.examination import BATCH, Examination
+from hammer2_proofs.support.shrinking import shrink
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
@@ -17,23 +18,14 @@ from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 def smallest(bad: Judgement, examination: Examination, semantics: Semantics) -> Judgement:
     """Shrink a failure until removing a slot or lowering any one number changes its class. Raise GivenUp."""
-    best: Judgement | None = bad
-    while best is not None:
-        bad = best
-        simpler = (smaller_case for smaller_case in smaller(bad.configuration) if not asserts(smaller_case, semantics))
-        best = _first_with_same_failure(bad, simpler, examination, semantics)
-    return bad
 
+    def candidates(larger: Judgement) -> Iterator[Judgement]:
+        simpler = (case for case in smaller(larger.configuration) if not asserts(case, semantics))
+        while batch := list(islice(simpler, BATCH)):
+            for configuration, reply in zip(batch, examination.ask(batch), strict=True):
+                yield judge(configuration, reply, semantics)
 
-def _first_with_same_failure(
-    bad: Judgement, questions: Iterator[Configuration], examination: Examination, semantics: Semantics
-) -> Judgement | None:
-    while batch := list(islice(questions, BATCH)):
-        for configuration, reply in zip(batch, examination.ask(batch), strict=True):
-            judgement = judge(configuration, reply, semantics)
-            if judgement.kind == bad.kind:
-                return judgement
-    return None
+    return shrink(bad, candidates, lambda judgement: judgement.kind == bad.kind)
 
 
 def smaller(configuration: Configuration) -> list[Configuration]:

@@ -6,12 +6,11 @@ is disabled. A failed induction may show an unreachable state, so ``refuting_run
 run.
 """
 
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import product
-from typing import Any
+from itertools import islice, product
+from typing import Any, NamedTuple
 
 import z3
 
@@ -20,6 +19,7 @@ from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Obligation, Read
 from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.store.survival.shapes import any_like
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_spec.transition_system import replaced
 
 Function = Callable[..., Any]
@@ -41,6 +41,14 @@ def shown_step(step: Step) -> str:
 
 def _is_false(x: object) -> bool:
     return x is False or (isinstance(x, tuple) and not any(x))
+
+
+class _Arrival(NamedTuple):
+    """A state, and the way to it."""
+
+    state: Any
+    origin: "tuple[_Arrival, Step] | None" = None
+    """The arrival before and the step from there, or None at the start."""
 
 
 @dataclass(frozen=True)
@@ -72,18 +80,24 @@ class Machine:
     def refuting_run(self, most_states: int) -> str:
         """Describe a shortest run that breaks the theorem. Return the empty string if so many states show none."""
         steps = self.steps()
-        waiting = deque(self.initial)
-        runs = {state: [f"    at the start: {self.shown(state)}"] for state in self.initial}
-        while waiting and len(runs) < most_states:
-            state = waiting.popleft()
+
+        def successors(arrival: _Arrival) -> Iterator[_Arrival]:
             for step in steps:
-                if (after := step[0](state, **step[1])) is None or after in runs:
-                    continue
-                runs[after] = [*runs[state], f"    {shown_step(step)}: {self.shown(after)}"]
-                waiting.append(after)
-                if broken := [in_words(claim) for claim in self.theorem if not claim(after)]:
-                    return "\n".join(["  this run", *runs[after], f"  breaks: {', '.join(broken)}"])
+                action, arguments = step
+                if (after := action(arrival.state, **arguments)) is not None:
+                    yield _Arrival(after, (arrival, step))
+
+        arrivals = breadth_first(map(_Arrival, self.initial), successors, key=lambda arrival: arrival.state)
+        for arrival in islice(arrivals, most_states):
+            if broken := [in_words(claim) for claim in self.theorem if not claim(arrival.state)]:
+                return "\n".join(["  this run", *self._run_to(arrival), f"  breaks: {', '.join(broken)}"])
         return ""
+
+    def _run_to(self, arrival: _Arrival) -> list[str]:
+        if arrival.origin is None:
+            return [f"    at the start: {self.shown(arrival.state)}"]
+        before, step = arrival.origin
+        return [*self._run_to(before), f"    {shown_step(step)}: {self.shown(arrival.state)}"]
 
     def obligations(self) -> Iterator[Obligation]:
         """Yield the proof: the invariants hold at the start, every action keeps them, and they imply the theorem."""

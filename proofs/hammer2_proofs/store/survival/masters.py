@@ -4,13 +4,13 @@ A *visit* is all that one client does to one disk, from the mount until it stops
 through what they have confirmed, so whole visits are interleaved. A disk that gets no visit is absent.
 """
 
-from collections import deque
 from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
 
 from hammer2_proofs.store.survival.headers import MACHINE, shown
 from hammer2_proofs.store.survival.machine import Step, shown_step
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_spec.store import mounting_model as model
 from hammer2_spec.store.mounting import INVALID, NONE, is_confirmed, previous
 from hammer2_spec.store.mounting_model import Disk, Phase
@@ -35,6 +35,21 @@ class Visits(NamedTuple):
     lowest_vote: int | None
 
 
+class _Visit(NamedTuple):
+    """The steps of a visit so far, and the disk after them."""
+
+    disk: Disk
+    steps: tuple[Step, ...] = ()
+
+
+class _Arrival(NamedTuple):
+    """The sorted disks of all masters, and the way to them."""
+
+    disks: Disks
+    origin: "tuple[_Arrival, Disk, Disk] | None" = None
+    """The arrival before, and the visited disk before and after the visit. None at the start."""
+
+
 class Exploration:
     """A breadth-first search, up to the order of the masters."""
 
@@ -42,52 +57,63 @@ class Exploration:
         self._bounds = bounds
         self._steps = [step for step in MACHINE.steps() if bounds.bad_headers or not _needs_bad_header(step)]
         self._visits = cache(self._find_visits)
-        self.reached: dict[Disks, tuple[Disks, Disk, Disk, int] | None] = {}
-        """For each state: the one before, the disk that changed before and after, and the confirmed generation."""
+        self.reached: list[Disks] = []
+        """The states that ``refuting_run`` has checked."""
 
     def _find_visits(self, start: Disk, confirmed: int) -> Visits:
-        runs: dict[Disk, tuple[Step, ...]] = {start: ()}
-        for disk in (waiting := [start]):  # the list grows during the loop
+        newest = Disk().voted + self._bounds.writes
+
+        def successors(visit: _Visit) -> Iterator[_Visit]:
+            if visit.steps and visit.disk.phase == Phase.UNMOUNTED:
+                return
             for step in self._steps:
                 action, arguments = step
-                if action is model.decay and disk != start:
+                if action is model.decay and visit.steps:
                     continue
-                after = action(disk, **arguments)
-                if after is None or after in runs or max(after.slots) > Disk().voted + self._bounds.writes:
+                after = action(visit.disk, **arguments)
+                if after is None or max(after.slots) > newest:
                     continue
                 if not arguments.get("adopt") or max(after.seen) <= confirmed:
-                    runs[after] = (*runs[disk], step)
-                    if after.phase != Phase.UNMOUNTED:
-                        waiting.append(after)
+                    yield _Visit(after, (*visit.steps, step))
+
+        visits = breadth_first([_Visit(start)], successors, key=lambda visit: visit.disk)
+        runs = {visit.disk: visit.steps for visit in visits}
         ends = {disk: run for disk, run in runs.items() if disk.phase == Phase.UNMOUNTED}
         votes = {*map(model.offered, runs)} - {NONE}
         return Visits(ends | {Disk(LOST, start.voted): ()}, min(votes, default=None))
 
+    def _visits_to(self, disks: Disks) -> dict[Disk, Visits]:
+        confirmed = max(map(_confirmed, disks))
+        return {disk: self._visits(disk, confirmed) for disk in disks}
+
+    def _successors(self, arrival: _Arrival) -> Iterator[_Arrival]:
+        for disk, visits in self._visits_to(arrival.disks).items():
+            others = list(arrival.disks)
+            others.remove(disk)
+            for end in visits.ends:
+                yield _Arrival(tuple(sorted([*others, end])), (arrival, disk, end))
+
     def refuting_run(self) -> str:
         """Describe a run after which a majority can vote for less than a majority did, or return the empty string."""
-        first = (Disk(),) * self._bounds.masters
-        self.reached = {first: None}
-        waiting = deque([first])
-        while waiting:
-            disks = waiting.popleft()
-            confirmed = max(map(_confirmed, disks))
-            visits = [self._visits(disk, confirmed) for disk in disks]
+        self.reached = []
+        start = _Arrival((Disk(),) * self._bounds.masters)
+        for arrival in breadth_first([start], self._successors, key=lambda arrival: arrival.disks):
+            disks = arrival.disks
+            self.reached.append(disks)
+            visits = self._visits_to(disks)
+            lowest_votes = [visits[disk].lowest_vote for disk in disks]
             known = sorted(disk.voted for disk in disks)[(len(disks) - 1) // 2]
-            if 2 * sum(visit.lowest_vote is not None and visit.lowest_vote < known for visit in visits) > len(disks):
+            if 2 * sum(vote is not None and vote < known for vote in lowest_votes) > len(disks):
                 ending = f"  lets a majority vote for a generation before {known}, which was acknowledged or read"
-                return "\n".join([f"  this run of {len(disks)} masters", *reversed([*self._told(disks)]), ending])
-            for n, disk in enumerate(disks):
-                for end in visits[n].ends if disk not in disks[:n] else ():
-                    if (after := tuple(sorted((*disks[:n], end, *disks[n + 1 :])))) not in self.reached:
-                        self.reached[after] = disks, disk, end, confirmed
-                        waiting.append(after)
+                return "\n".join([f"  this run of {len(disks)} masters", *self._run_to(arrival), ending])
         return ""
 
-    def _told(self, disks: Disks) -> Iterator[str]:
-        while (origin := self.reached[disks]) is not None:
-            disks, before, after, confirmed = origin
-            steps = ", ".join(map(shown_step, self._visits(before, confirmed).ends[after])) or "it is lost"
-            yield f"    a disk with {shown(before)}: {steps}; now {shown(after)}"
+    def _run_to(self, arrival: _Arrival) -> list[str]:
+        if arrival.origin is None:
+            return []
+        earlier, before, after = arrival.origin
+        steps = ", ".join(map(shown_step, self._visits_to(earlier.disks)[before].ends[after])) or "it is lost"
+        return [*self._run_to(earlier), f"    a disk with {shown(before)}: {steps}; now {shown(after)}"]
 
 
 def _needs_bad_header(step: Step) -> bool:

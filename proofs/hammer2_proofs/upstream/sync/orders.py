@@ -5,13 +5,13 @@ are explored once, with the real collect, and reduced to their *traces*: the res
 branches only where traces differ in something that the thread looks at.
 """
 
-from collections import deque
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from hammer2_cluster.upstream.sync.chains import Chain, save
-from hammer2_cluster.upstream.sync.host import Feeds, Halt, begin
+from hammer2_cluster.upstream.sync.host import Feeds, Halt, Operation, begin
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_proofs.upstream.sync.evaluation import Observed, at_once
 from hammer2_spec.transition_system import replaced
 from hammer2_spec.upstream.sync.repairs import Repairs
@@ -37,6 +37,17 @@ class Trace(NamedTuple):
     turns: tuple[Turns, ...]
 
 
+class _Running(NamedTuple):
+    """A request that the thread will collect again."""
+
+    operation: Operation
+    turn: tuple[int, ...]
+    """The number of entries that each node feeds before that collect."""
+    fed: tuple[int, ...]
+    """The number of entries that each node has fed by then."""
+    trace: Trace
+
+
 @lru_cache(20_000)
 def traces(types: tuple[int, ...], nmasters: int, feeds: Feeds, once: bool, repairs: of_vote.Repairs) -> list[Trace]:
     """List the traces of a request, over all interleavings of feeds and collects. ``once`` is for an ask.
@@ -46,33 +57,37 @@ def traces(types: tuple[int, ...], nmasters: int, feeds: Feeds, once: bool, repa
     """
     idle = (0,) * len(types)
     everything = tuple(map(len, feeds))
-    frontier = deque([(begin(types, nmasters), idle, Trace((), ((),)))])
-    found: dict[tuple[Answer, ...], Trace] = {}
-    seen = set()
-    while frontier:
-        operation, turn, (answers, turns) = frontier.popleft()
-        fed = tuple(a + b for a, b in zip(operation.fed, turn, strict=True))
-        if (identity := (fed, operation.state.cursor, answers)) in seen:
-            continue
-        seen.add(identity)
-        for slot in (slot for slot in range(len(types)) if fed[slot] < everything[slot]):
-            frontier.append((operation, replaced(turn, slot, turn[slot] + 1), Trace(answers, turns)))
+
+    def successors(point: _Running | Trace) -> Iterator[_Running | Trace]:
+        """Let one node feed an entry, or the thread collect. A finished request leaves only its trace."""
+        if isinstance(point, Trace):
+            return
+        operation, turn, fed, trace = point
+        for slot in range(len(types)):
+            if fed[slot] < everything[slot]:
+                longer_turn = replaced(turn, slot, turn[slot] + 1)
+                yield _Running(operation, longer_turn, replaced(fed, slot, fed[slot] + 1), trace)
         after = operation.after_turn(feeds, turn).after_collect(repairs)
         code, _, focus, *_ = after.state.answer
-        turns = (*turns[:-1], (*turns[-1], turn))
+        turns = (*trace.turns[:-1], (*trace.turns[-1], turn))
         if code == OK:
-            answers += (Answer(code, focus, tuple(map(after.in_hand, range(len(types))))),)
-        elif code != EINPROGRESS or fed == everything:
-            answers += (Answer(code),)
+            answers = (*trace.answers, Answer(code, focus, tuple(map(after.in_hand, range(len(types))))))
+            if once or len(answers) > sum(everything):  # the bound cuts off a scan that repeats the largest key
+                yield Trace(answers, turns)
+            else:
+                yield _Running(after, idle, after.fed, Trace(answers, (*turns, ())))
+        elif code == EINPROGRESS and fed != everything:
+            yield _Running(after, idle, after.fed, Trace(trace.answers, turns))
         else:
-            frontier.append((after, idle, Trace(answers, turns)))
-            continue
-        # The bound cuts off a scan that repeats the largest key.
-        if code == OK and not once and len(answers) <= sum(everything):
-            frontier.append((after, idle, Trace(answers, (*turns, ()))))
-        else:
-            found.setdefault(answers, Trace(answers, turns))
-    return [*found.values()]
+            yield Trace((*trace.answers, Answer(code)), turns)
+
+    def key(point: _Running | Trace) -> Hashable:
+        if isinstance(point, Trace):
+            return point.answers
+        return point.fed, point.operation.state.cursor, point.trace.answers
+
+    start: _Running | Trace = _Running(begin(types, nmasters), idle, idle, Trace((), ((),)))
+    return [point for point in breadth_first([start], successors, key) if isinstance(point, Trace)]
 
 
 class Branching(Observed):

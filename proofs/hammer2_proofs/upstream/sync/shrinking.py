@@ -1,12 +1,13 @@
 """Shrink a failing case.
 
-A case is an input for the resynchronization thread. The search is greedy: it drops a node, an option, a pass, an event
-or a subtree, or moves an event earlier, and starts again whenever the case still fails. ``size`` and ``oddities`` let
-``examples`` prefer cases that an ordinary installation could meet.
+A case is an input for the resynchronization thread. A candidate drops a node, an option, a pass, an event or a subtree,
+or moves an event earlier. ``size`` and ``oddities`` let ``examples`` prefer cases that an ordinary installation could
+meet.
 """
 
 from collections.abc import Callable, Iterator
 
+from hammer2_proofs.support import shrinking
 from hammer2_proofs.upstream.sync.evaluation import at_once
 from hammer2_proofs.upstream.sync.worlds import with_limit
 from hammer2_spec.transition_system import replaced
@@ -35,11 +36,7 @@ def size(case: Case) -> tuple[int, ...]:
 
 def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
     """Simplify a case step by step, until every further step would make it pass."""
-    while simpler := next(
-        (simpler for simpler in map(with_limit, _simpler(case)) if simpler != case and fails(simpler)), None
-    ):
-        case = simpler
-    return case
+    return shrinking.shrink(case, lambda larger: map(with_limit, _simpler(larger)), fails)
 
 
 def _without(tree: Tree, path: Path) -> Tree:

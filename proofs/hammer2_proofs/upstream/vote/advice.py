@@ -5,10 +5,9 @@ An input gets *worse* if a property holds on it before a group of repairs, and f
 ``cluster_check``, and last from a breadth-first search of *scans*, which are sequences of feeds and collects.
 """
 
-from collections import deque
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from functools import cache
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple, cast
 
 import z3
 
@@ -18,6 +17,7 @@ from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.regressions import witness
 from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, negation
 from hammer2_proofs.original.decision.counting import formula
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
 from hammer2_proofs.upstream.vote.cases import cases
@@ -27,7 +27,7 @@ from hammer2_proofs.upstream.vote.obligations import SIZES, any_call
 from hammer2_proofs.upstream.vote.shrinking import shrink
 from hammer2_spec.upstream.vote import check as of_check
 from hammer2_spec.upstream.vote.advice import GROUPS, HARMED
-from hammer2_spec.upstream.vote.calls import Call, Run
+from hammer2_spec.upstream.vote.calls import Call, Event, Run
 from hammer2_spec.upstream.vote.collect import PROPERTIES, History, empty_history
 from hammer2_spec.upstream.vote.findings import FINDINGS
 from hammer2_spec.upstream.vote.notation import arguments
@@ -67,6 +67,32 @@ def worse_calls(before: Repairs, after: Repairs) -> Iterator[Call]:
             yield cast("Call", read(call))
 
 
+class _Side(NamedTuple):
+    """A scan under one set of repairs."""
+
+    state: xop.Xop
+    history: History
+
+    def after(self, event: Event, repairs: Repairs) -> "_Side":
+        state = xop.step(self.state, event, repairs)
+        return _Side(state, self.history.after(event, state.answer))
+
+
+class _Comparison(NamedTuple):
+    """The same events under the old and the new repairs."""
+
+    events: tuple[Event, ...]
+    old: _Side
+    new: _Side
+    excused: frozenset[object]
+    """The properties that have already failed with the old repairs."""
+    faults_left: int
+
+    def key(self) -> Hashable:
+        """Merge the states of each side as ``exploration.reachable`` does."""
+        return self.old.history, self.old.state.cursor, self.new.history, self.new.state.cursor, self.excused
+
+
 def compared_scans(bounds: Bounds, before: Repairs, after: Repairs) -> Iterator[Run]:
     """Explore both sets of repairs on the same events, and yield each run that may have become worse."""
 
@@ -74,26 +100,22 @@ def compared_scans(bounds: Bounds, before: Repairs, after: Repairs) -> Iterator[
     def failing(history: History) -> frozenset[object]:
         return frozenset(prop for prop in PROPERTIES if not prop(history))
 
+    def successors(comparison: _Comparison) -> Iterator[_Comparison]:
+        events, old, new, excused, faults_left = comparison
+        moves = (*enabled(old.history, bounds, faults_left), *enabled(new.history, bounds, faults_left))
+        for event, cost in dict.fromkeys(moves):
+            next_old, next_new = old.after(event, before), new.after(event, after)
+            now_excused = excused | failing(next_old.history)
+            yield _Comparison((*events, event), next_old, next_new, now_excused, faults_left - cost)
+
     empty = Run(bounds.types, bounds.nmasters)
-    start = xop.start(bounds.types, bounds.nmasters), empty_history(empty)
-    frontier = deque([(empty, start, start, frozenset[object](), bounds.faults)])
-    seen = set()
-    while frontier:
-        # `old` and `new` are pairs of a state and a history. `excused` has the properties that already failed with the
-        # old repairs, and `budget` is the number of faults left.
-        run, old, new, excused, budget = frontier.popleft()
+    side = _Side(xop.start(bounds.types, bounds.nmasters), empty_history(empty))
+    start = _Comparison((), side, side, frozenset(), bounds.faults)
+    for comparison in breadth_first([start], successors, _Comparison.key):
+        history = comparison.new.history
         # A scan that has ended is compared with its batch form, which the histories do not show.
-        if failing(new[1]) - excused or new[1].ending is not None:
-            yield run
-        for event, cost in dict.fromkeys((*enabled(old[1], bounds, budget), *enabled(new[1], bounds, budget))):
-            one, other = xop.step(old[0], event, before), xop.step(new[0], event, after)
-            was = old[1].after(event, one.answer)
-            now = new[1].after(event, other.answer)
-            identity = was, one.cursor, now, other.cursor, excused | failing(was)
-            if identity not in seen:
-                seen.add(identity)
-                longer = run._replace(events=(*run.events, event))
-                frontier.append((longer, (one, was), (other, now), identity[-1], budget - cost))
+        if failing(history) - comparison.excused or history.ending is not None:
+            yield Run(bounds.types, bounds.nmasters, comparison.events)
 
 
 @cache

@@ -3,12 +3,12 @@
 The compiled explorer cannot hold queues, so this search runs in Python.
 """
 
-from collections import deque
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from functools import cache
 from typing import Final, NamedTuple
 
 from hammer2_cluster.upstream import xop
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.upstream.vote.evaluation import histories
 from hammer2_spec.upstream.vote.calls import COLLECT, Chain, Entry, Event, Run
@@ -81,25 +81,35 @@ def enabled(history: History, bounds: Bounds, budget: int) -> Iterator[tuple[Eve
             yield from (move for move in moves(slot, fed, bounds.keys) if move[1] <= budget)
 
 
+class _Point(NamedTuple):
+    """A state of the search, and the events that lead to it."""
+
+    events: tuple[Event, ...]
+    state: xop.Xop
+    history: History
+    faults_left: int
+
+
 def reachable(bounds: Bounds, repairs: Repairs, *, merge: bool = True) -> Iterator[tuple[Run, History]]:
     """Yield each reachable state, as a shortest run and its history.
 
     With ``merge``, states are equal if their histories and cursors are. The rest of an operation cannot affect later
     codes or entries, because collect refills every slot up to the cursor before it votes.
     """
-    empty = Run(bounds.types, bounds.nmasters)
-    frontier = deque([(empty.events, xop.start(bounds.types, bounds.nmasters), empty_history(empty), bounds.faults)])
-    seen = set()
-    while frontier:
-        events, state, history, budget = frontier.popleft()
-        yield Run(bounds.types, bounds.nmasters, events), history
-        for event, cost in enabled(history, bounds, budget):
+
+    def successors(point: _Point) -> Iterator[_Point]:
+        events, state, history, faults_left = point
+        for event, cost in enabled(history, bounds, faults_left):
             after = xop.step(state, event, repairs)
-            later = history.after(event, after.answer)
-            identity = (later, after.cursor if merge else after)
-            if identity not in seen:
-                seen.add(identity)
-                frontier.append(((*events, event), after, later, budget - cost))
+            yield _Point((*events, event), after, history.after(event, after.answer), faults_left - cost)
+
+    def key(point: _Point) -> Hashable:
+        return point.history, point.state.cursor if merge else point.state
+
+    empty = Run(bounds.types, bounds.nmasters)
+    start = _Point((), xop.start(bounds.types, bounds.nmasters), empty_history(empty), bounds.faults)
+    for point in breadth_first([start], successors, key):
+        yield Run(bounds.types, bounds.nmasters, point.events), point.history
 
 
 def explore(bounds: Bounds, repairs: Repairs) -> Explored:

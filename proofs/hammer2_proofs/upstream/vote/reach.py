@@ -7,12 +7,13 @@ A *caller* is a kind of kernel operation that uses upstream's vote: a scan, a lo
 each node, feeds entries, and then *leaves*. ``xop`` is the reference's feed and collect.
 """
 
-from collections import Counter, deque
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Hashable, Iterator, Sequence
 from itertools import product
-from typing import Final
+from typing import Final, NamedTuple
 
 from hammer2_cluster.upstream import xop
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_proofs.upstream.vote.evaluation import violated
 from hammer2_spec.transition_system import replaced
 from hammer2_spec.upstream.vote.callers import BACKENDS, NEVER_STARTED, Backend, Effect, effect, has_returned
@@ -46,37 +47,51 @@ def finished(caller: str, run: Run, repairs: Repairs) -> tuple[Run, History]:
     return run._replace(events=tuple(events)), history
 
 
+class _Point(NamedTuple):
+    """A state of the search, and the events that lead to it."""
+
+    events: tuple[Event, ...]
+    state: xop.Xop
+    history: History
+    taken: tuple[int, ...]
+    """The number of steps that each backend has taken."""
+
+    def key(self) -> Hashable:
+        """Merge states as ``exploration.reachable`` does."""
+        return self.history, self.state.cursor
+
+    def after(self, events: tuple[Event, ...], taken: tuple[int, ...]) -> "_Point":
+        state, history = self.state, self.history
+        for event in events:
+            state = xop.step(state, event, UPSTREAM)
+            history = history.after(event, state.answer)
+        return _Point((*self.events, *events), state, history, taken)
+
+
 def interleavings(caller: str, cluster: Run, backends: Sequence[Backend]) -> Iterator[Run]:
     """Yield a shortest run to each state of upstream in which all nodes have left."""
     scripts: list[list[tuple[Event, ...]]] = [
         [(Event("feed", slot, entry),) for entry in backend.entries] or [()] for slot, backend in enumerate(backends)
     ]
     steps = [[*script[:-1], (*script[-1], Event("done", slot))] for slot, script in enumerate(scripts)]
-    start: tuple[Event, ...] = ()
-    frontier = deque([(start, xop.start(cluster.types, cluster.nmasters), empty_history(cluster), (0,) * len(steps))])
-    seen = set()
-    while frontier:
-        events, state, history, taken = frontier.popleft()
+
+    def successors(point: _Point) -> Iterator[_Point]:
         moves = [
-            (script[n], replaced(taken, i, n + 1))
-            for i, (script, n) in enumerate(zip(steps, taken, strict=True))
-            if script[n:]
+            (script[n], replaced(point.taken, slot, n + 1))
+            for slot, (script, n) in enumerate(zip(steps, point.taken, strict=True))
+            if n < len(script)
         ]
-        if not moves:
-            yield cluster._replace(events=events)
-        elif absent := [move for move in moves if move[0][0].kind == "done"]:
+        if absent := [move for move in moves if move[0][0].kind == "done"]:
             moves = absent[:1]  # a node that is never started has left before anything happens
-        elif not has_returned(caller, history):
-            moves.append(((COLLECT,), taken))
-        for more, now_taken in moves:
-            after = state
-            later = history
-            for event in more:
-                after = xop.step(after, event, UPSTREAM)
-                later = later.after(event, after.answer)
-            if (identity := (later, after.cursor)) not in seen:
-                seen.add(identity)
-                frontier.append(((*events, *more), after, later, now_taken))
+        elif moves and not has_returned(caller, point.history):
+            moves.append(((COLLECT,), point.taken))
+        return (point.after(events, taken) for events, taken in moves)
+
+    start = _Point((), xop.start(cluster.types, cluster.nmasters), empty_history(cluster), (0,) * len(steps))
+    all_steps = tuple(map(len, steps))
+    for point in breadth_first([start], successors, _Point.key):
+        if point.taken == all_steps:
+            yield cluster._replace(events=point.events)
 
 
 def runs(caller: str) -> Iterator[tuple[Run, int]]:

@@ -1,14 +1,14 @@
 """Shrink a failing call or run.
 
-The search is greedy: it takes the first simpler case that still fails, and repeats. It removes slots and events before
-it replaces the values in chains by ordinary ones. The result is a local minimum. ``fails`` may ask the reference or a
-port.
+The candidates remove slots and events before they replace the values in chains by ordinary ones. ``fails`` may ask the
+reference or a port.
 """
 
 from collections.abc import Callable, Iterator
-from itertools import combinations, islice
+from itertools import combinations
 from typing import Any, Final
 
+from hammer2_proofs.support import shrinking
 from hammer2_proofs.upstream.vote.evaluation import Case
 from hammer2_spec.transition_system import replaced
 from hammer2_spec.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Run
@@ -20,17 +20,7 @@ SHORT: Final = 12
 
 def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
     """Simplify a case step by step, until every further step would make it pass."""
-    start = 0
-    while True:
-        candidates = islice(enumerate(_simpler(case)), start, None)
-        if found := next(((i, smaller) for i, smaller in candidates if smaller != case and fails(smaller)), None):
-            # Retrying the earlier candidates after every success would make a large case take quadratic time.
-            start = found[0] if _is_large(case) else 0
-            case = found[1]
-        elif start:
-            start = 0
-        else:
-            return case
+    return shrinking.shrink(case, _simpler, fails, is_large=_is_large)
 
 
 def _is_large(case: Case) -> bool:
