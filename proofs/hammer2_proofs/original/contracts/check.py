@@ -37,6 +37,7 @@ from crosshair.options import AnalysisKind, AnalysisOptionSet
 from crosshair.statespace import MessageType
 
 from hammer2_proofs.engines.mutation.runner import in_workers
+from hammer2_proofs.original.contracts.speedups import without_repeated_work
 from hammer2_proofs.original.contracts.symbolic_clusters import MEMBERS, with_words
 from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS, as_plain_function
 from hammer2_proofs.support.paths import RESULTS
@@ -205,7 +206,8 @@ def examine(one: Target, seconds: float) -> Finding:
     for checkable in checkables(one, seconds):
         began = time.process_time()
         try:
-            messages = list(checkable.analyze())
+            with without_repeated_work():
+                messages = list(checkable.analyze())
         except (RecursionError, ctypes.ArgumentError):  # z3's bindings wrap the first in the second
             return Finding(Verdict.NOT_CONFIRMED, "CrossHair has run out of stack", longest)
         took = time.process_time() - began

@@ -5,6 +5,7 @@ MEMBERS members without parents, a lone chain has up to ANCESTORS ancestors, and
 """
 
 from collections.abc import Callable, Sequence
+from functools import cache
 from inspect import Signature
 from typing import Any
 
@@ -30,6 +31,31 @@ CLUSTER_FLAG_BITS = 15
 """The defined flags, plus one unknown bit that must be preserved."""
 
 
+Bits = tuple[Any, ...]
+"""Boolean terms, lowest first. Every path needs the same terms, and z3 builds them slowly, so they are cached."""
+
+
+@cache
+def _known_bit(is_set: bool) -> z3.BoolRef:
+    return z3.BoolVal(is_set)
+
+
+@cache
+def _unknown_bits(name: str, width: int) -> Bits:
+    return tuple(z3.Bool(f"{name}.{k}") for k in range(width))
+
+
+@cache
+def _combined(operator: Callable[[Any, Any], Any], left: Bits, right: Bits) -> Bits:
+    return tuple(z3.simplify(operator(*pair)) for pair in zip(left, right, strict=True))
+
+
+@cache
+def _value_of(bits: Bits, negative: bool) -> z3.ArithRef:
+    above = -(1 << len(bits)) if negative else 0
+    return z3.Sum([z3.IntVal(above), *(z3.If(bit, 1 << k, 0) for k, bit in enumerate(bits))])
+
+
 class FlagWord(SymbolicInt):
     """A number held bit by bit, lowest first. ``&``, ``|``, ``^``, ``~`` and ``<<`` preserve that form."""
 
@@ -37,8 +63,7 @@ class FlagWord(SymbolicInt):
         self.bits = tuple(bits)
         self.negative = negative
         """Whether all higher bits are set, as in two's complement."""
-        above = -(1 << len(bits)) if negative else 0
-        super().__init__(z3.Sum([z3.IntVal(above), *(z3.If(bit, 1 << k, 0) for k, bit in enumerate(bits))]))
+        super().__init__(_value_of(self.bits, negative))
 
     def __copy__(self) -> "FlagWord":
         return self
@@ -48,15 +73,14 @@ class FlagWord(SymbolicInt):
 
     def padded(self, width: int) -> list[Any]:
         """Return the bits, sign-extended to ``width``."""
-        return [*self.bits, *[z3.BoolVal(self.negative)] * (width - len(self.bits))]
+        return [*self.bits, *[_known_bit(self.negative)] * (width - len(self.bits))]
 
     def _with(self, other: object, operator: Callable[[Any, Any], Any]) -> Any:  # noqa: ANN401 - CrossHair has no types
         """Combine bitwise with another number. Values that are not FlagWords are enumerated."""
         with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
             word = other if isinstance(other, FlagWord) else constant(int(realize(other)))
             width = max(len(self.bits), len(word.bits)) + 1
-            pairs = zip(self.padded(width), word.padded(width), strict=True)
-            *bits, sign = [z3.simplify(operator(mine, its)) for mine, its in pairs]
+            *bits, sign = _combined(operator, tuple(self.padded(width)), tuple(word.padded(width)))
             return FlagWord(bits, z3.is_true(sign))
 
     def __and__(self, other: object) -> Any:  # noqa: ANN401 - as above
@@ -74,7 +98,7 @@ class FlagWord(SymbolicInt):
 
     def __lshift__(self, other: object) -> Any:  # noqa: ANN401 - as above
         with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
-            return FlagWord([*[z3.BoolVal(False)] * int(realize(other)), *self.bits], self.negative)
+            return FlagWord([*[_known_bit(False)] * int(realize(other)), *self.bits], self.negative)
 
     __rand__ = __and__
     __ror__ = __or__
@@ -83,12 +107,12 @@ class FlagWord(SymbolicInt):
 
 def constant(number: int) -> FlagWord:
     """Return a concrete flag word."""
-    return FlagWord([z3.BoolVal(number >> k & 1 == 1) for k in range(number.bit_length())], number < 0)
+    return FlagWord([_known_bit(number >> k & 1 == 1) for k in range(number.bit_length())], number < 0)
 
 
 def flag_word(make: SymbolicFactory, bits: int, name: str) -> Any:  # noqa: ANN401 - as number
     """Return a symbolic flag word of the given width."""
-    return FlagWord([z3.Bool(f"{make.get_suffixed_varname(name)}.{k}") for k in range(bits)])
+    return FlagWord(_unknown_bits(make.get_suffixed_varname(name), bits))
 
 
 def number(make: SymbolicFactory, high: int, name: str) -> Any:  # noqa: ANN401 - behaves as an int
