@@ -8,7 +8,7 @@ from hammer2_cluster.reference import NodeState
 from hammer2_proofs.original.interleavings.model import merging
 from hammer2_proofs.original.interleavings.model.memory import ErrorPlan, Memory
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
-from hammer2_proofs.original.interleavings.model.values import ChainValue, Holder, State, Version, World
+from hammer2_proofs.original.interleavings.model.values import Holder, State, Version, World
 from hammer2_proofs.original.interleavings.subject import Lock, Member, Node, Observation, Vote
 from hammer2_spec.vocabulary import Error
 
@@ -20,7 +20,6 @@ class Observer:
         self._world: Final = world
         self._known_vote: Final = cache(self._vote)
         self._known_nodes: Final = cache(self._nodes)
-        self._known_lock: Final = cache(self._lock)
 
     def observe(self, state: State) -> Observation:
         """Return the observation of a state."""
@@ -29,11 +28,7 @@ class Observer:
         if state.outbox is not None:
             soft_content = merging.shown(state.outbox, state.nodes[-1].disk)
             nodes = (*nodes[:-1], nodes[-1]._replace(soft_content=soft_content))
-        locks = tuple(
-            self._known_lock(client, holder, tuple(state.chains_of(holder.file).items()))
-            for client, holder in enumerate(state.holders)
-            if holder
-        )
+        locks = tuple(self._lock(state, client, holder) for client, holder in enumerate(state.holders) if holder)
         leaks = ("a chain is still referenced",) if any(node.chains for node in state.nodes) else ()
         return Observation(nodes, locks, (root_vote,), leaks)
 
@@ -54,10 +49,10 @@ class Observer:
             nodes.append(Node(type_of(node), state, disk.tid, (disk.stamp,), copies=disk.copies))
         return tuple(nodes), vote
 
-    def _lock(self, client: int, holder: Holder, chains: tuple[tuple[int, ChainValue], ...]) -> Lock:
+    def _lock(self, state: State, client: int, holder: Holder) -> Lock:
         members = {
             node: Member(node, self._world.type_of(node), chain.tid, bool(chain.error), chain.stamp or None)
-            for node, chain in chains
+            for node, chain in state.chains_of(holder.file).items()
         }
         vote = self._known_vote(tuple(members.values()))
         content = None if vote.decision.focus is None else members[vote.decision.focus].content

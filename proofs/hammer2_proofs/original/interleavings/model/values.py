@@ -3,7 +3,6 @@
 Each node has a directory with the file. The content of the file is a *stamp*: a number that no other write has.
 """
 
-from functools import cache
 from typing import Final, NamedTuple
 
 from hammer2_spec.vocabulary import PfsType
@@ -143,14 +142,8 @@ class Holder(NamedTuple):
     @property
     def nodes(self) -> frozenset[int]:
         """The nodes on which it holds a lock."""
-        return _nodes_with_a_chain(self.directory.slots, self.file.slots)
-
-
-@cache
-def _nodes_with_a_chain(directory: tuple[int, ...], file: tuple[int, ...]) -> frozenset[int]:
-    return frozenset(
-        node for node, indexes in enumerate(zip(directory, file, strict=True)) if indexes != (EMPTY, EMPTY)
-    )
+        slots = zip(self.directory.slots, self.file.slots, strict=True)
+        return frozenset(node for node, indexes in enumerate(slots) if indexes != (EMPTY, EMPTY))
 
 
 class Copy(NamedTuple):
