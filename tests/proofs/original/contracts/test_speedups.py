@@ -29,4 +29,4 @@ def test_only_a_function_without_state_has_its_signature_cached(function: Callab
 
 def test_icontract_has_an_ordinary_set_before_crosshair_can_trace_its_making() -> None:
     with without_repeated_work():
-        assert type(icontract._checkers._IN_PROGRESS.get()) is set
+        assert type(icontract._checkers._IN_PROGRESS.get()) is set  # noqa: SLF001 - the name under test
