@@ -12,7 +12,6 @@ import threading
 from collections.abc import Callable
 from dataclasses import replace
 from importlib.metadata import version
-from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -23,6 +22,7 @@ from click.testing import CliRunner
 from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.mutation.targets import TARGETS
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify import outputs, process, runner, summary
 from hammer2_oracle.selfcheck.verify import steps as known
@@ -356,14 +356,14 @@ def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
 
 
 def test_a_step_that_samples_mutants_has_a_floor_a_fixed_size_and_the_seed_of_the_day() -> None:
-    sampling = [part for step in known.DEEP_STEPS for part in step.parts if "--sample" in part.command]
+    commands = [part.command for step in known.DEEP_STEPS for part in step.parts]
+    options = {command[3]: command[4:] for command in commands if "hammer2_oracle.mutation" in command}
+    sampling = {name: TARGETS[name] for name in options if TARGETS[name].sample}
     assert sampling
-    for part in sampling:
-        options = dict(pairwise(part.command))
-        assert int(options["--sample"]) >= 40
-        assert int(options["--least"]) >= 65
-        assert options["--seed"] == known.DAILY_SEED
-        assert "--seconds" not in options
+    for name, target in sampling.items():
+        assert target.sample >= (12 if name == "contracts" else 40)  # contracts draws so many of each function
+        assert target.least >= 65
+        assert options[name] == ("--seed", known.DAILY_SEED)
 
 
 def test_the_list_shows_every_step_without_running_it() -> None:
