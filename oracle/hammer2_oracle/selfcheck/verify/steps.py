@@ -113,7 +113,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "contracts",
         _module("original.contracts.check", "--confirmed"),
-        105,
+        65,
         Kind.PROVED,
         "Contracts of resolve, lock, modify and others hold on all paths",
     ),
