@@ -169,9 +169,7 @@ def write_history(name, *processes, key="x"):
     Path(name).write_text("".join(json.dumps(event) + "\n" for event in events))
 
 
-@pytest.mark.parametrize(
-    ("first", "second"), [([0], [1]), ([0], [0]), ([0, 1], [2, 3])], ids=["clients", "unnumbered clients", "nodes"]
-)
+@pytest.mark.parametrize(("first", "second"), [([0], [1]), ([0, 1], [2, 3])], ids=["clients", "nodes"])
 def test_the_parts_of_one_history_are_undecided(first, second):
     write_history("a.jsonl", *first)
     write_history("b.jsonl", *second)
@@ -189,6 +187,10 @@ def test_independent_histories_pass_and_a_sequential_one_is_named():
     sequential = run("check", "c.jsonl")
     assert sequential.exit_code == ExitStatus.AGREE
     assert "no operations overlapped in c.jsonl" in last_line(sequential)
+    write_history("d.jsonl", 0)
+    of_one_client = run("check", "c.jsonl", "d.jsonl")
+    assert of_one_client.exit_code == ExitStatus.AGREE
+    assert "no operations overlapped in 2 of 2 histories" in last_line(of_one_client)
 
 
 @pytest.mark.slow
