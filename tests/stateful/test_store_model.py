@@ -466,7 +466,7 @@ def test_large_file_is_written_with_bounded_buffering() -> None:
             yield piece
 
     store.run(filesystem.put(b"large", watched(), 20 << 20))
-    assert 64 <= most <= 160
+    assert 16 <= most <= 40
     assert read(store, filesystem, b"large") == b"".join(pieces)
     store.run(filesystem.write(b"large", 5, b"changed after it was written"))
     store.run(filesystem.flush())

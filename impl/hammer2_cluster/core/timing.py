@@ -26,6 +26,8 @@ SLOW_MARGIN_SECONDS: Final = 0.005
 """Reads avoid a node that takes twice as long as the quickest one, and this much more."""
 SLOW_VERDICT_SECONDS: Final = 5.0
 """How long reads avoid such a node before they try it again."""
+CATCH_UP_SECONDS: Final = 0.05
+"""A node with a full queue is evicted unless it writes half of that queue in this time, if the others form a quorum."""
 LATE_SECONDS: Final = 1.0
 """A node that keeps a caller waiting for longer is evicted, if the others form a quorum."""
 ANSWER_SECONDS: Final = 10.0

@@ -283,7 +283,7 @@ class QueuedDevice:
             self._perform_now(step)
             return
         if self.backlog >= self.limit:
-            self._wait(lambda: self.backlog < self.limit, 0, "it lags behind the other nodes")
+            self._await_space()
         with self._mutex:
             # The wait also ends when a failure empties the queue. A write after lost ones would corrupt the node.
             self._require_usable()
@@ -430,6 +430,18 @@ class QueuedDevice:
             self._append(_Item(step, done, is_awaited=True))
         self._wait(done.done, timing.LATE_SECONDS, "it is too slow")
         done.result()
+
+    def _await_space(self) -> None:
+        """Wait for a full queue to shrink. Raises DisconnectedError as ``_wait`` does.
+
+        A busy writer keeps the interpreter from the workers, so a fast disk can have a full queue too. Unlike a slow
+        one, it catches up as soon as the writer pauses.
+        """
+        cause = "it lags behind the other nodes"
+        if self.is_spare():
+            self._wait(lambda: self.backlog <= self.limit // 2, timing.CATCH_UP_SECONDS, cause)
+        else:
+            self._wait(lambda: self.backlog < self.limit, 0, cause)
 
     def _wait(self, ready: Callable[[], bool], late_after: float, cause: str) -> None:
         """Wait for the device. Raises DisconnectedError if it fails, or if it is late and the owner can spare it."""

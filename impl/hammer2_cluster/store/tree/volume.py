@@ -33,8 +33,8 @@ from hammer2_spec.vocabulary import (
     enc_check,
 )
 
-WRITE_BEHIND_BYTES: Final = 1 << 23
-"""The amount of file data that may wait in memory for a flush."""
+WRITE_BEHIND_BYTES: Final = 2 << 20
+"""The file data that may wait in memory. A flush sends it at once, so it must be a small part of a node's queue."""
 
 
 class Volume:

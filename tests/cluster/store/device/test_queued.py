@@ -75,6 +75,30 @@ def test_a_full_queue_evicts_a_spare_node_and_holds_up_the_writer_otherwise(is_s
         gate.open.set()
 
 
+def test_a_spare_node_that_catches_up_while_the_writer_pauses_is_not_evicted(monkeypatch):
+    monkeypatch.setattr(timing, "CATCH_UP_SECONDS", 120)
+    with closing(QueuedDevice(gate := GatedDevice(MemoryDevice(SIZE)), "disk")) as queue:
+        gate.open.clear()
+        queue.limit, queue.is_spare = 1024, lambda: True
+        at_once(queue.write(0, bytes(1024)))
+        once_it_waits(gate.open.set, queue.write(0, bytes(1024)))
+        assert gate.open.is_set()
+        assert queue.problem is None
+
+
+def test_a_spare_node_that_frees_only_a_little_of_its_queue_is_evicted():
+    may_go_on = threading.Event()
+    with closing(QueuedDevice(gate := GatedDevice(MemoryDevice(SIZE)), "disk")) as queue:
+        gate.open.clear()
+        at_once(queue.write(0, bytes(1024)))
+        queue.call(may_go_on.wait)
+        at_once(queue.write(0, bytes(8192)))
+        queue.limit, queue.is_spare = queue.backlog, lambda: True
+        with pytest.raises(DeviceError, match="lags"):
+            once_it_waits(gate.open.set, queue.write(0, bytes(1024)))
+        may_go_on.set()
+
+
 @pytest.mark.parametrize(("is_spare", "cause"), [(True, "too slow"), (False, "did not answer within 0.2 s")])
 def test_a_hung_read_ends(monkeypatch, is_spare, cause):
     monkeypatch.setattr(timing, "LATE_SECONDS", 0)
