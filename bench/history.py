@@ -6,6 +6,7 @@ HAMMER2_HISTORIES names the directory with public.tar.xz.
 import json
 import os
 import re
+import statistics
 import tarfile
 import time
 from collections.abc import Iterator
@@ -25,7 +26,8 @@ RECORDED_PORCUPINE_SECONDS = 2.4
 def figures() -> Iterator[Figure]:
     """Measure simulated histories, and the public ones if they are available."""
     for clients in (5, 50):
-        short, long = (_seconds(length, clients) for length in (10_000, 100_000))
+        short = statistics.mean(_seconds(10_000, clients) for _ in range(10))  # one short run varies too much
+        long = _seconds(100_000, clients)
         yield Figure(f"history of 100,000 operations, {clients} clients, 5% timeouts", long, "CPU-s")
         yield Figure(f"100,000 operations against 10,000, {clients} clients", long / short, "times", at_most=15)
     yield from _formats()

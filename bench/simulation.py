@@ -17,7 +17,7 @@ PACKAGES = ("spec", "impl", "proofs")
 PROGRAM = """
 import logging, time
 from random import Random
-from hammer2_proofs.store.stateful.programs import SMALL, Program
+from hammer2_proofs.stateful.programs import SMALL, Program  # the path that the release has too
 logging.disable()
 layouts = "local", "network", "mixed"
 runs = [Program((3, 0, seed, layouts[seed % 3]), tuple(Random(seed).choices(SMALL, k=14))) for seed in range(30)]
