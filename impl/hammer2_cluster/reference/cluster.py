@@ -384,7 +384,8 @@ class ReferenceCluster:
         transaction = Transaction(self._engine, client, target, shared=shared)
         self._engine.step()
         if transaction.state is LockState.WAITING and not queue:
-            transaction.cancel(WouldBlockError(f"client {client} must wait for {self._obstacle()}, or pass queue=True"))
+            cause = f"client {client} must wait for {self._obstacle()} (a lock can wait with queue=True)"
+            transaction.cancel(WouldBlockError(cause))
         transaction.raise_error()
         self._transactions[client] = transaction
         return transaction
@@ -418,7 +419,8 @@ class ReferenceCluster:
         if self.locks:
             return f"the lock of client {self.locks[0].client}; unlock that"
         lagging = (NodeState.OUT_OF_SYNC, NodeState.RESYNCING)
-        nodes = [str(node) for node in range(len(self._types)) if self._state_of(node) in lagging]
+        masters = range(self._engine.control.setup.masters)
+        nodes = [str(node) for node in masters if self._state_of(node) in lagging]
         return f"a copy of the last version; resync node {' or '.join(nodes)}"
 
     def _lacks_a_source(self, node: int) -> bool:

@@ -175,6 +175,7 @@ def test_a_soft_master_that_the_quorum_has_filled_keeps_showing_its_writes():
         soft.put("soft", data(1, 5 << 16))
         cluster.put("hard", data(2, 6 << 16))
         assert (soft.merge(), soft.merge(), soft.names(), cluster.names()) == ([], [], ["soft"], ["hard", "soft"])
+        assert "replace" in cluster.resync()[SOFT_MASTER].why
         assert cluster.replace(SOFT_MASTER)[SOFT_MASTER].in_step
         assert (soft.pending(), files_of(soft)) == ([], files_of(cluster))
 
@@ -192,6 +193,54 @@ def test_a_write_that_the_masters_cannot_take_can_be_taken_back():
             cluster.replace(SOFT_MASTER)
         soft.remove("large")
         assert (soft.merge(), files_of(cluster)) == ([], {"small": b"x"})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("last_content", [None, b"short"])
+def test_a_write_that_is_replaced_after_a_failed_merge_leaves_space_to_follow(last_content):
+    disks = new_disks()
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("file", data(1, 300_000))
+        soft.put("small", b"x")
+        cluster.put("hard", data(2, 700_000))
+        with pytest.raises(h2.NoSpaceError):
+            soft.merge()
+        change(soft, last_content)
+        assert (soft.merge(), soft.pending()) == ([], [])
+        assert files_of(soft) == files_of(cluster)
+        assert (files_of(cluster).get("file"), cluster.get("small")) == (last_content, b"x")
+    assert not any(at_once(problems_of(disk)) for disk in disks)
+
+
+@pytest.mark.slow
+def test_a_node_that_has_not_followed_shows_the_last_writes_of_all_merged_batches(disks, monkeypatch):
+    monkeypatch.setattr(ConnectedMember, "_follow", lambda _: None)
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        expected = {}
+        for number in range(3):
+            for name in ("file", f"only in batch {number}"):
+                expected[name] = data(number, 5000)
+                soft.put(name, expected[name])
+            assert (soft.merge(), files_of(soft), files_of(cluster)) == ([], expected, expected)
+    assert not any(at_once(problems_of(disk)) for disk in disks)
+
+
+@pytest.mark.slow
+def test_a_full_soft_master_takes_the_removal_of_a_sealed_write():
+    with opened(new_disks(soft_bytes=2 << 20)) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("large", data(1, 700_000))
+        cluster.put("hard", data(2, 700_000))
+        assert "not merged" in cluster.resync()[SOFT_MASTER].why
+        soft.remove("large")
+        assert (soft.merge(), soft.pending(), soft.names()) == ([], [], ["hard"])
+
+
+def test_a_soft_member_is_not_ahead_of_masters_that_are_all_absent(disks):
+    with opened(disks, *MASTERS) as cluster:
+        assert not cluster.status().nodes[SOFT_MASTER].problem
 
 
 @pytest.mark.slow

@@ -31,7 +31,7 @@ from hammer2_cluster.store.files.replicas import Replicas
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.disks.scrub import Verified, is_damaged, recount
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.failures import ROOT
+from hammer2_cluster.store.replication.failure.failures import ROOT, Cause
 from hammer2_cluster.store.replication.outbox.member import Purpose
 from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.runners.inline import Inline
@@ -151,6 +151,8 @@ class Repair:
                 why = about(f"node {node}", engine.why(node))
                 if engine.trouble[node] and node in engine.damaged_nodes():  # its root cannot be read
                     why += "; replace the node"
+                elif node in engine.soft_types and engine.failures.causes.get(node) is Cause.FULL:
+                    why += "; replace the node, which merges its soft writes first"
                 reports.append(report._replace(why=why))
         return reports
 
@@ -391,7 +393,7 @@ class Repair:
             if need := self._need_for(node):
                 need = self._need_for(node, [report.node for report in self.resync() if report.in_step])
         except (DamagedError, NoQuorumError) as error:
-            raise type(error)(f"node {node} cannot be replaced, the others need it: {error}") from None
+            raise type(error)(f"node {node} cannot be replaced: {error}") from None
         if need:
             raise StoreError(f"node {node} cannot be replaced, the others need it: {need}")
         self._merge_for_the_last_time(node)  # it keeps the turn, so no soft write can follow

@@ -91,7 +91,7 @@ def judge(nodes: Sequence[Observation], current_tid: int, masters: int = 0, comm
 
     Args:
         nodes: the observation of each node.
-        current_tid: the version that every node should have.
+        current_tid: the version that every node should have, or 0 if no master shows one.
         masters: the number of masters, absent ones included, if it is known.
         committed_tid: the highest version that is known to be committed. No older one may be served.
     """
@@ -115,7 +115,7 @@ def judge(nodes: Sequence[Observation], current_tid: int, masters: int = 0, comm
 
 def _problems_of(node: Observation, current_tid: int) -> dict[Problem, str]:
     problems = {kind: cause for kind, cause in node.faults.items() if cause}
-    if node.tid is not None and node.tid != current_tid:
+    if node.tid is not None and current_tid not in (0, node.tid):
         problems.pop(Problem.LACKS_SNAPSHOT, None)  # the copy that ends the lag brings the snapshots too
         difference = f"at tid {node.tid}, not {current_tid}"
         if node.tid < current_tid:

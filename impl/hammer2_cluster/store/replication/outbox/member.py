@@ -190,6 +190,8 @@ class Member(ABC):
         self._commit(change)
         mark, new_conflicts = attempts[-1]  # the earlier ones had no effect
         if purpose is not Purpose.LAST:
+            with suppress(FilesystemError):  # the node may be able to follow without that space
+                self._make_space_to_follow(mark)
             with suppress(FilesystemError):  # the merge is committed, and the next one drops what is left
                 self._follow()
                 self._drop_merged(mark, purpose)
@@ -211,6 +213,15 @@ class Member(ABC):
             with self._disk_errors():
                 ids = self._look(lambda volume: SoftView(volume).ids)
         return ids[-1] if ids else None
+
+    def _make_space_to_follow(self, committed: Mark) -> None:
+        """Free the writes that a failed merge has sealed, and that were replaced or removed afterwards."""
+        with self._disk_errors():
+            merged = covered(self._look(lambda volume: SoftView(volume).ids), committed.batch_id)
+            if merged > 1:
+                with self._alone() as mount:
+                    volume, view = self._open(mount)
+                    at_once(writing.drop_replaced_writes(volume, view, view.batches[:merged]))
 
     def _drop_merged(self, committed: Mark, purpose: Purpose) -> None:
         """Drop the batches that the node has followed."""

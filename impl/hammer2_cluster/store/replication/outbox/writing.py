@@ -14,7 +14,7 @@ from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.directory import with_name
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES, must_fit, radix_for, room_on
 from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.replicas import leading
+from hammer2_cluster.store.files.replicas import Copies, leading
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.outbox.batches import UNREADABLE, Batch, SoftView, read_batches, reader_of
 from hammer2_cluster.store.replication.outbox.direct import DirectMount
@@ -40,6 +40,12 @@ def _space_for(data_bytes: int) -> int:
     tail = data_bytes % BLOCK_BYTES
     blocks = data_bytes - tail + (1 << radix_for(tail) if tail else 0)
     return 2 * INODE_BYTES + (blocks if data_bytes > EMBEDDED_BYTES else 0)
+
+
+def _space_of(view: SoftView, file: Copies) -> int:
+    """Return the bytes that a stored write takes."""
+    blocks = at_once(view.replicas.children(file)).found.values()
+    return _space_for(0) + sum(leading(block).length for block in blocks)
 
 
 def _root_of(batch_id: bytes, space: int, *, is_sealed: bool) -> InodeData:
@@ -115,11 +121,11 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
     else:
         inode = view.inode_of(earlier)
         base = UNREADABLE if inode is None else inode.pfs_clid
-        blocks = at_once(view.replicas.children(earlier)).found.values()
-        freed = _space_for(0) + sum(leading(block).length for block in blocks)
+        freed = _space_of(view, earlier)
     content = file or NewFile([], 0)
     space = _space_for(content.size - content.hole_bytes)
-    if file is not None or earlier is None:  # taking back a write must always be possible
+    takes_back = file is None and any(view.write_to(name, pending) for pending in view.pending)
+    if not takes_back:  # that must always be possible, because the write may block the merge
         _require_space(volume, space, sum(batch.space for batch in view.pending) + space - freed, freed)
 
     async def store() -> None:
@@ -161,6 +167,28 @@ async def seal(volume: Volume, batch: Batch) -> None:
     files = await DirectMount.of(volume, batch.key, root)
     await files.set_root(root)
     await files.write_blocks(_tid_for(volume))
+    await _sync(volume)
+
+
+async def drop_replaced_writes(volume: Volume, view: SoftView, merged: Sequence[Batch]) -> None:
+    """Remove the writes of merged batches that a later one of them replaces.
+
+    Neither a read nor a merge uses them again. Raises DeviceError, UnavailableError, Unwritten.
+    """
+    later_names: set[bytes] = set()
+    for batch in reversed(merged):
+        writes = dict(view.writes_in(batch))
+        replaced = [file for name, file in writes.items() if name in later_names]
+        later_names.update(writes)
+        if not replaced:
+            continue
+        root = deref(view.inode_of(batch.root))
+        root.size = max(1, batch.space - sum(_space_of(view, file) for file in replaced))
+        files = await DirectMount.of(volume, batch.key, root)
+        for file in replaced:
+            await files.replace_entry(leading(file).key)
+        await files.set_root(root)
+        await files.write_blocks(max(_tid_for(volume), leading(batch.root).mirror_tid))  # a release's may be higher
     await _sync(volume)
 
 
