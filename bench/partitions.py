@@ -195,8 +195,8 @@ def run(directory: Path, seconds: float, seed: int, log: Callable[[str], None] =
     return Run(history, problems, growth)
 
 
-def figures(minutes: float = 1, seed: int = 0) -> Iterator[Figure]:
-    """Run, and yield the figures."""
+def figures(minutes: float = 3, seed: int = 0) -> Iterator[Figure]:
+    """Run, and yield the figures. The caches take a minute to fill, which must not count as growth of memory."""
     with tempfile.TemporaryDirectory() as directory:
         result = run(Path(directory), 60 * minutes, seed, lambda text: print(text, file=sys.stderr))
     yield Figure("partitions: faults", len(result.history.faults), "")
