@@ -196,7 +196,7 @@ def _print_sections(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     violated = sum(bool(status.findings) for status in known)
     partial = sum(status.claim in GAPS for status in known)
     screen.line(f"The original violates {violated} of them, so the checks apply to the repaired code.")
-    screen.line(f"Of {partial} claims, one part is only modelled, undefined or different.")
+    screen.line(f"{partial} claims have a part that is not implemented as the original states it.")
     screen.line(f"--verbose shows each claim. Show the checks of one with: {pasted('claims', known[0].claim)}")
 
 
@@ -225,7 +225,7 @@ def _print_open_checks(screen: Screen, known: Sequence[ClaimStatus]) -> None:
         screen.line(f"Claims with a failed check or with none: {', '.join(failed)}", STYLES[Outcome.FAILED])
     if steps := dict.fromkeys(check.by for check, _ in pending if check.means is not Means.TEST):
         if deep := [name for name in steps if name not in {step.name for step in level(deep=False, nightly=False)}]:
-            screen.line(f"Steps that verify runs and lists only by name or with --deep: {', '.join(deep)}")
+            screen.line(f"These steps run only by name or with --deep: {', '.join(deep)}")
         screen.line(f"Run the steps with: {pasted('verify', *steps)}")
     if any(check.means is Means.TEST for check, _ in pending):
         screen.line("Run the tests in a checkout with: make test test-slow")
