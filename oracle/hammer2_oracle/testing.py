@@ -8,10 +8,11 @@ from functools import cache
 from typing import ClassVar, TypeVar
 
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
+from hypothesis.stateful import initialize, rule
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.decision.rules import rules
+from hammer2_proofs.support.machines import MachineThatMustRun
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.decision.notation import draw as draw_slots
 from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters
@@ -81,7 +82,7 @@ def members() -> st.SearchStrategy[Slot]:
     return st.builds(Slot, st.just(True), parts, weighted(NEAR_TIDS, NEAR_TIDS, EDGE_TIDS), errors())
 
 
-class DecisionMachine(RuleBasedStateMachine):
+class DecisionMachine(MachineThatMustRun):
     """A cluster whose members join, change and leave between calls of resolve.
 
     Subclass it with an adapter to your implementation, and give its ``TestCase`` to pytest or unittest:
@@ -177,7 +178,8 @@ def differing(configuration: Configuration, chosen: Semantics, expected: Verdict
     marks = {"focus before": configuration.prior, "expected focus": expected.focus, "got focus": got.focus}
     lines = [*draw_slots(configuration.slots, marks), format_nmasters(configuration.pfs_nmasters)]
     lines += [f"{name}: expected {shown(name, expected)}, got {shown(name, got)}" for name in fields]
-    return "\n".join(["", *lines, *rules(configuration, chosen, fields, got)])
+    heading = f"the verdict differs from the reference in {', '.join(fields) or 'its type'}"
+    return "\n".join([heading, *lines, *rules(configuration, chosen, fields, got)])
 
 
 def shown(field: str, verdict: Verdict) -> str:

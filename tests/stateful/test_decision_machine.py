@@ -1,5 +1,6 @@
 """`hammer2_oracle.testing.DecisionMachine` passes a correct adapter, and fails a wrong one with the violated rule."""
 
+import unittest
 from collections import Counter
 from typing import Any
 
@@ -9,6 +10,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.testing import DecisionMachine, configurations
+from hammer2_proofs.original.interleavings import InterleavingMachine
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
 from hammer2_spec.original.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType
@@ -122,3 +124,17 @@ def test_machine_generates_varied_clusters_with_prior_verdicts() -> None:
 def test_machine_without_an_adapter_raises_a_helpful_error() -> None:
     with pytest.raises(NotImplementedError, match="override decide"):
         DecisionMachine().decide(Configuration((), None, None, 0))
+
+
+@pytest.mark.parametrize("base", [Right, InterleavingMachine])
+def test_a_run_whose_examples_are_omitted_fails(base):
+    machine = settings(phases=[Phase.explicit, Phase.reuse], database=None)(type("Idle", (base,), {}))
+    result = unittest.TestResult()
+    machine.TestCase().run(result)
+    [(_, message)] = result.failures
+    assert "Idle ran no example" in message
+
+
+def test_the_first_line_of_a_failure_names_the_fields():
+    with pytest.raises(AssertionError, match=r"^the verdict differs from the reference in \w+"):
+        run_state_machine_as_test(ErrorsForgotten, settings=settings(FEW, phases=[Phase.generate]))

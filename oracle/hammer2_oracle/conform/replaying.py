@@ -11,6 +11,8 @@ from enum import Enum
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import msgspec
+
 from hammer2_oracle.conform.cluster.scenario_checker import Guarantees
 from hammer2_oracle.conform.cluster.scenarios import Program, ScenarioJudgement, judge_program
 from hammer2_oracle.conform.judging import GOOD, judge
@@ -28,7 +30,8 @@ from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_proofs.upstream.vote.evaluation import decision_of
+from hammer2_oracle.vote import references
+from hammer2_proofs.upstream.vote.evaluation import Answers, decision_of
 
 TRIES: Final = 20
 """The number of attempts for an intermittent failure."""
@@ -40,7 +43,7 @@ class ReplayOutcome(Enum):
     FIXED = "FIXED"
     FAILS = "still failing"
     OPEN = "undecided"
-    """The case is now skipped, an intermittent failure did not recur, or a crash became another answer."""
+    """The case or its wrong field is left out, an intermittent failure did not recur, or a crash became an answer."""
 
     @property
     def status(self) -> ExitStatus:
@@ -61,6 +64,7 @@ class Replayed(NamedTuple):
     judgement: AnyJudgement | Counterexample | None
     """The new result, if the case could be run."""
     why: str
+    """The reason for the result. For a fixed case, what its replay left unchecked."""
 
 
 def replay(found: Iterator[tuple[Path, Stored]], command: Sequence[str], timeout: float) -> Iterator[Replayed]:
@@ -82,6 +86,7 @@ def _replay_vote(
     case = divergence.case()
     if decision_of(case) not in examination.introduction.parts:
         return ReplayOutcome.OPEN, None, f"it does not implement {decision_of(case)}"
+    unchecked = ""
     for _ in range(1 if divergence.stable else TRIES):
         port = Port(examination, divergence.profile())
         try:
@@ -89,6 +94,9 @@ def _replay_vote(
             if divergence.got is not None and port.fails(case, divergence.violates, divergence.only_here):
                 found = port.counterexample(case, divergence.violates, divergence.only_here)
                 return ReplayOutcome.FAILS, found, found.title
+            if _has_dropped_counts(divergence, port.ask(case)) and _is_about_counts(divergence):
+                why = "it no longer reports the reference counts that were wrong; report them, as with H2P_REFS"
+                return ReplayOutcome.OPEN, None, why
             if divergence.got is None and port.fails(case):
                 # The record does not say whether this port may differ from the reference.
                 return ReplayOutcome.OPEN, None, "it answers now, but unlike the reference; run conform again"
@@ -98,9 +106,25 @@ def _replay_vote(
                 port.unanswered(case, error),
                 str(error),
             )
+        unchecked = "; ".join(map(str, port.restrictions()))
     if not divergence.stable:
         return ReplayOutcome.OPEN, None, f"it failed intermittently, and passed {TRIES} tries"
-    return ReplayOutcome.FIXED, None, ""
+    return ReplayOutcome.FIXED, None, unchecked
+
+
+def _has_dropped_counts(divergence: VoteDivergence, answers: Answers) -> bool:
+    pairs = zip(divergence.got or (), answers, strict=False)
+    return any("refs" in saved and not isinstance(answer, references.Counted) for saved, answer in pairs)
+
+
+def _is_about_counts(divergence: VoteDivergence) -> bool:
+    if divergence.violates:
+        return divergence.violates in references.PROPERTIES
+    try:
+        found = divergence.profile().differences(divergence.case(), divergence.answers() or ())
+    except (ValueError, msgspec.ValidationError):  # an edited file no longer shows what was wrong
+        return True
+    return any(difference.field in references.FIELDS for difference in found)
 
 
 def _replay_divergence(

@@ -5,7 +5,7 @@ state. An event may leave its action open, so ``follow`` tracks all states that 
 illegal if none remains, and undecided if there are too many. ``KIND`` registers this with the command.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from textwrap import wrap
 from typing import Final
 
@@ -23,6 +23,7 @@ from hammer2_oracle.protocol.verdict import (
     wrong_start,
 )
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.semantics import Semantics
 
@@ -44,6 +45,13 @@ def judge(
             yield i, Undecided(stop.event, f"more than {MAX_STATES:,} states are possible; {so_far} before it agreed")
         else:
             yield i, differences(rules, trace, stop)
+
+
+def _restrictions(trace: ProtocolTrace, _accepted: Collection[str]) -> Iterator[Restriction]:
+    if any(event.action is None for event in trace.events):
+        yield Restriction("any action is accepted where an event names none")
+    if not any(event.seen for event in trace.events):
+        yield Restriction("no state is compared where a trace observes none")
 
 
 def draw(trace: ProtocolTrace, _: Sequence[Difference]) -> list[str]:
@@ -95,4 +103,5 @@ KIND: Final = RecordKind(
     draw=draw,
     identify=lambda trace: str(trace.id),
     has_answer=lambda trace: any(event.action or event.seen for event in trace.events),
+    restrictions=_restrictions,
 )

@@ -174,7 +174,8 @@ def check(
                 tally.agreed += len(batch) - judged
                 records[batch[0].file] += len(batch)
                 unanswered[batch[0].file] += _count_unanswered(batch)
-                tally.restrictions += _restrictions_of(batch[0].kind, agreeing.values(), accept)
+                restrictions = _restrictions_of(batch[0].kind, agreeing.values(), accept)
+                tally.restrictions = list(dict.fromkeys([*tally.restrictions, *restrictions]))
                 watcher.advance(bytes_read, len(batch))
     except KeyboardInterrupt:
         tally.interrupted = True

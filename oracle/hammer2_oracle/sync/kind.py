@@ -5,7 +5,7 @@ up to three outputs: the thread's log, the way it ended, and its node's final tr
 the reference's exactly. ``results`` is for a port that resynchronizes in its own way.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import zip_longest
 from typing import Any, Final
 
@@ -17,6 +17,7 @@ from hammer2_cluster.upstream.sync.host import Halt, Host
 from hammer2_cluster.upstream.sync.thread import synchronize
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
 from hammer2_oracle.sync.records import SyncRecord, decode, row_of
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_spec.upstream.sync.notation import entry_text
 from hammer2_spec.upstream.sync.repairs import Repairs
 from hammer2_spec.upstream.sync.runs import Case, Outcome, Tree
@@ -55,6 +56,12 @@ def _compare(record: SyncRecord, case: Case, repairs: Repairs) -> list[Differenc
             return Undecided(None, f"the reference takes more than {most:,} steps")
         fields = {"log"}
     return [difference for difference in differences(expected, got) if difference.field in fields]
+
+
+def _restrictions(record: SyncRecord, _accepted: Collection[str]) -> Iterator[Restriction]:
+    for field in Outcome._fields:
+        if getattr(record, field) is msgspec.UNSET:
+            yield Restriction(f"the {field} is not compared where a sync record has none")
 
 
 def _bounded_host(most: int) -> type[Host]:
@@ -124,4 +131,5 @@ KIND: Final = RecordKind(
     identify=lambda record: None if record.id is msgspec.UNSET else str(record.id),
     decision=SYNC.name,
     has_answer=lambda record: record.passes != 0,
+    restrictions=_restrictions,
 )

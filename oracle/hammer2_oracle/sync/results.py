@@ -123,4 +123,6 @@ def draw(_record: SyncResult, found: list[Difference]) -> list[str]:
     return lines
 
 
-KIND: Final = kind.KIND._replace(decode=partial(decode, decoder=RESULT_DECODER), judge=judge, draw=draw)
+KIND: Final = kind.KIND._replace(
+    decode=partial(decode, decoder=RESULT_DECODER), judge=judge, draw=draw, restrictions=None
+)

@@ -12,6 +12,7 @@ import msgspec
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
 from hammer2_oracle.vote.explanation import command_line, differences, draw, draw_differences
 from hammer2_oracle.vote.records import CheckRecord, CollectedRow, CollectRecord, DoneRow, EndRow, FeedRow, SlotRow
+from hammer2_oracle.vote.restrictions import BY_LABEL
 from hammer2_proofs.upstream.vote.evaluation import answer
 from hammer2_spec.upstream.vote.notation import code_name
 from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
@@ -72,6 +73,7 @@ CHECK: Final = RecordKind(
     draw=_drawn,
     identify=lambda record: None if record.id is msgspec.UNSET else str(record.id),
     decision="check",
+    restrictions=lambda record, _: BY_LABEL.get(record.k, ()),
 )
 COLLECT: Final = CHECK._replace(
     name="collect record",

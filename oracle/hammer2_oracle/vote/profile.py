@@ -14,8 +14,10 @@ from random import Random
 from typing import Final, NamedTuple
 
 from hammer2_oracle.records.kinds import Difference
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.explanation import differences_by_field
+from hammer2_oracle.vote.restrictions import ONE_NODE, SYNCHRONOUS
 from hammer2_oracle.vote.scans import as_synchronous, growing_scans, is_synchronous, stopped_at_a_wait
 from hammer2_proofs.upstream.vote.cases import cases, random_call, random_run
 from hammer2_proofs.upstream.vote.evaluation import (
@@ -47,6 +49,11 @@ class Profile(NamedTuple):
     synchronous: bool = False
     growing_queues: bool = False
     """A node may feed into a full queue. This is always so in a one-node port."""
+
+    @property
+    def restrictions(self) -> list[Restriction]:
+        """What a test with this profile leaves out."""
+        return [ONE_NODE] * self.one_node + [SYNCHRONOUS] * self.synchronous
 
     # ------------------------------------------------------------ cases
 

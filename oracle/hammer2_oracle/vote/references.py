@@ -21,6 +21,8 @@ PROPERTIES: Final = {
     HELD: "The operation holds a reference on the returned chain and on all later ones, and releases none twice.",
 }
 """They depend only on the port's own answers, so they apply with any repairs."""
+LEAKED, RELEASED_EARLY = FIELDS = ("leaked_references", "released_references")
+"""The kinds of difference in the counts."""
 
 
 class Counted(Collected):
@@ -80,6 +82,6 @@ def differences(run: Run, repairs: Repairs, got: Answers) -> list[Difference]:
             if isinstance(answer, Counted) and answer.references != tuple(right.values()):
                 for (fed, wanted), count in zip(right.items(), answer.references, strict=True):
                     if count != wanted:
-                        kind = "leaked_references" if count > wanted else "released_references"
+                        kind = LEAKED if count > wanted else RELEASED_EARLY
                         found.setdefault(kind, Difference(kind, f"{wanted} on the chain of event {fed}", count, step))
     return [*found.values()]

@@ -1,15 +1,18 @@
-"""Extend a proof to the builds that define some of the function's switches.
+"""Extend a proof to the builds that define some of the function's switches, or that use ``$CFLAGS``.
 
 The prover does not see the port's Makefile, so it cannot know that a macro is undefined. If the port only asks whether
 a few macros are defined, each combination is proved. Otherwise the user must say which build is meant.
 """
 
+import shlex
 from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 from typing import Final
 
 from hammer2_proofs.c_prover.calling import Function
+from hammer2_proofs.c_prover.compiler_command import chosen_compiler, flags_of_the_environment
 from hammer2_proofs.c_prover.guesses import Guess
+from hammer2_proofs.c_prover.prelude import NO_CFLAGS
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.tokens import Tokens
 
@@ -29,6 +32,29 @@ def unconfirmed_switches(function: Function, is_proved: Callable[[Function], boo
         Guess(f"{place}: the function depends on {name}, and {obstacle}", remedy, f"--undefine {name}")
         for name, place in sorted(switches.items())
     ]
+
+
+def unconfirmed_flags(function: Function, is_proved: Callable[[Function], bool]) -> list[Guess]:
+    """Return a guess for a proved function, unless ``is_proved`` also holds with the flags that make would add."""
+    sources = function.unit.sources
+    if sources.is_preprocessed or NO_CFLAGS in sources.assumed:
+        return []
+    option = f"--assume {NO_CFLAGS}"
+    try:
+        flags = shlex.join(flags_of_the_environment(sources.compiler))
+    except ValueError as error:
+        return [Guess(f"$CFLAGS or $CPPFLAGS is malformed: {error}", "correct it", option)]
+    if not flags:
+        return []
+    try:
+        build = function.read_from(sources._replace(compiler=f"{chosen_compiler(sources.compiler)} {flags}"))
+        if is_proved(build):
+            return unconfirmed_switches(build, is_proved)
+        obstacle = "is not proved"
+    except Unsupported:
+        obstacle = "cannot be read"
+    reason = f"the function {obstacle} with {flags} from $CFLAGS or $CPPFLAGS"
+    return [Guess(reason, "to see why, give the build's compiler and options with --cc", option)]
 
 
 def _obstacles(function: Function, is_proved: Callable[[Function], bool]) -> Iterator[str]:

@@ -108,12 +108,16 @@ class Function:
     def with_defines(self, names: Sequence[str]) -> "Function":
         """Read it again, for a build that also defines some macros. Raise Unsupported or OSError."""
         sources = self.unit.sources
+        return self.read_from(sources._replace(defines=[*sources.defines, *names]))
+
+    def read_from(self, sources: Sources) -> "Function":
+        """Read it again, for another build. Raise Unsupported or OSError."""
         return Function(
             sources.source,
             self.decision,
             self.name,
             sources.headers,
-            [*sources.defines, *names],
+            sources.defines,
             sources.include_dirs,
             compiler=sources.compiler,
             assumed=sources.assumed,

@@ -44,6 +44,14 @@ OUTPUT_OPTIONS: Final = re.compile(r"-P$|-C|-d|-o|--output|-M|-Wp,-M")
 DEPENDENCY_OPTIONS: Final = ("-MD", "-MMD", "-MP")
 """They are left out, because they would only overwrite a file of the build."""
 
+BUILD_VARIABLES: Final = ("CFLAGS", "CPPFLAGS")
+IDLE_OPTIONS: Final = re.compile(r"-[Og]|-W(?!p,)|-pedantic|-(pipe|w|c|MD|MMD|MP)$|(-Wp,)?-[DU]_FORTIFY_SOURCE(=\d)?$")
+"""They only optimize, harden or warn."""
+MEANINGFUL_FEATURES: Final = re.compile(r"-f.*(char|freestanding|hosted)$")
+"""The harmless features that change a type or a header."""
+NEED_A_COMPILER: Final = re.compile(r"-m(16|x?32|abi)|--?(target|arch|include|imacros)")
+"""They change the types or the text in ways that the built-in preprocessor makes no guess about."""
+
 
 def chosen_compiler(given: str) -> str:
     """Return the given command, or else ``$CC``, or else ``cc`` if it is installed, or else BUILT_IN."""
@@ -75,6 +83,22 @@ def compiler_command(given: str) -> list[str] | None:
             reason = f"the option {option} may change the meaning of C, and is not supported"
             raise Unsupported(origin, f"{reason}; leave it out if you know that it does not")
     return [program, *options]
+
+
+def flags_of_the_environment(given: str) -> list[str]:
+    """Return the flags in BUILD_VARIABLES that may change the C which the chosen compiler reads. Raise ValueError."""
+    flags = [flag for variable in BUILD_VARIABLES for flag in shlex.split(os.environ.get(variable, ""))]
+    flags = [flag for flag in flags if _may_matter(flag)]
+    program, *options = shlex.split(chosen_compiler(given))
+    if program == BUILT_IN:
+        return [flag for flag in flags if NEED_A_COMPILER.match(flag) or not _is_harmless(flag)]
+    return [] if flags == [option for option in options if _may_matter(option)] else flags
+
+
+def _may_matter(option: str) -> bool:
+    if option.startswith("-f") and _is_harmless(option):
+        return bool(MEANINGFUL_FEATURES.match(option))
+    return not IDLE_OPTIONS.match(option)
 
 
 def _is_harmless(option: str) -> bool:

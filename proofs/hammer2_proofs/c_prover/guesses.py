@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover import prelude
+from hammer2_proofs.c_prover.compiler_command import BUILD_VARIABLES
 from hammer2_proofs.c_prover.conditionals import Conditional, Conditionals
 from hammer2_proofs.c_prover.declarations import Unit
 from hammer2_proofs.c_prover.indexing import KERNEL_ATTRIBUTES
@@ -30,7 +31,6 @@ HAS_INCLUDE: Final = re.compile(r'__has_include\w*\([<"]([^>"]+)')
 DOCUMENTED: Final = {*prelude.PRIMITIVES, *prelude.SYSTEM_MACROS, *KERNEL_ATTRIBUTES}
 """A port's fallback for one of these stands for the system's definition."""
 ASSERT: Final = re.compile(r"assert|__assert\w*")
-BUILD_VARIABLES: Final = ("CFLAGS", "CPPFLAGS")
 HEADER_OF_2015: Final = "hammer2.h"
 """No current tree has the header that the resolve of 2015 was built with, so for resolve the prelude replaces it."""
 NAMES_SHOWN: Final = 3
@@ -129,7 +129,7 @@ class Guesses:
         name = test.name
         depends = f"{test.place}: the function depends on {name}"
         option = f"--undefine {name}"
-        for variable in BUILD_VARIABLES:
+        for variable in () if prelude.NO_CFLAGS in self._unit.sources.assumed else BUILD_VARIABLES:
             if re.search(rf"-D\s*{re.escape(name)}\b", os.environ.get(variable, "")):
                 yield Guess(f"{depends}, which ${variable} defines", "give the build's options with --cc", option)
         headers = [header for header in (*test.missing, *self._unread) if not is_of_the_system(header)]

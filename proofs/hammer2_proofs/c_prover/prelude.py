@@ -121,7 +121,9 @@ PRELUDE: Final = "prelude"
 """With --assume, this states that the port's missing headers declare what this module does."""
 SIGNED_CHAR: Final = "signed-char"
 """With --assume, this gives the built-in preprocessor the sign of char."""
-STATEMENTS: Final = (INT_ENUMS, PRELUDE, SIGNED_CHAR)
+NO_CFLAGS: Final = "no-cflags"
+"""With --assume, this states that the port is not built with $CFLAGS and $CPPFLAGS."""
+STATEMENTS: Final = (INT_ENUMS, PRELUDE, SIGNED_CHAR, NO_CFLAGS)
 SETTING: Final = re.compile(r"([A-Za-z_]\w*)=(-?(?:0x[\da-fA-F]{1,16}|0|[1-9]\d{0,19}))", re.ASCII)
 """With --assume, this gives a global variable one value."""
 DEBUG: Final = "hammer2_debug"

@@ -121,3 +121,8 @@ def test_a_block_that_was_not_allocated_is_missing_under_the_masters_tid():
     assert synchronize(full, parse("+deep_flush")).tree == Tree(tid=3, children=(FILE._replace(children=()), ENTRY))
     in_memory, _ = synchronize(full._replace(on_disk=False)).tree.children
     assert in_memory.children == (Tree(DATA, 0, 16, tid=0),)
+
+
+def test_an_omitted_log_is_a_restriction(check):
+    result = check(load("disk")[:2], *PATCHED)
+    assert (result.exit_code, result.stdout.splitlines()[-1].count("the log is not compared")) == (0, 1)

@@ -31,9 +31,9 @@ from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, restricted, restrictions_json, unless_accepted
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
-from hammer2_oracle.vote import references
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.upstream.vote.evaluation import Case
 from hammer2_spec.upstream.vote.repairs import parse
 
 CASES_PER_EXAMPLE: Final = {"check": 50, "collect": 5}
@@ -67,15 +67,19 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         allowed = dict.fromkeys(baseline.NAMES, ONLY_HERE)
     reports = [VoteReport(decision, profile) for decision in options.decisions]
     kept: list[VoteDivergence] = []
+    of_the_answers: list[Restriction] = []
     status = ExitStatus.AGREE
     try:
         for report in reports:
-            _test(Port(examination, profile), report, plan, options.properties_only, allowed)
+            port = Port(examination, profile)
+            _test(port, report, plan, options.properties_only, allowed)
+            of_the_answers += port.restrictions()
             for counterexample in report.counterexamples:
                 kept.append(vote_report.record(counterexample, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
             if report.counterexamples and not profile.one_node:
                 report.like_one_node = votes.is_like_one_node(Port(examination, profile), report.decision, plan.seed)
-                report.like_synchronous = votes.is_like_synchronous(examination, report)
+                cases = partial(_cases, report.decision, plan, options.properties_only)
+                report.like_synchronous = votes.is_like_synchronous(examination, report, cases)
         examination.stop()
     except (KeyboardInterrupt, GivenUp, ProtocolError) as error:
         reports[-1].stopped = str(error) or "interrupted"
@@ -84,7 +88,9 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
     verdicts = {name: verdict for report in reports for name, verdict in report.properties.items()}
     restrictions = [
         *_restrictions_of_the_cases(options, examination.introduction.parts),
+        *profile.restrictions,
         *_restrictions_of_the_verdicts(options, verdicts, known, plan.accept),
+        *of_the_answers,
         *plan.restrictions(examination.introduction),
     ]
     status = restricted(worst(status, *map(vote_report.status_of, reports)), restrictions)
@@ -101,10 +107,6 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
 def _restrictions_of_the_cases(options: VoteOptions, offered: Sequence[str]) -> Iterator[Restriction]:
     if set(offered) != set(options.decisions):
         yield Restriction(f"only {options.decisions[0]}", f"--decision {options.decisions[0]}")
-    if options.one_node:
-        yield Restriction("one master and no flags, so no quorum is tested", "--profile one-node")
-    if options.synchronous:
-        yield Restriction("only scans whose nodes finish first", "--profile synchronous")
 
 
 def _restrictions_of_the_verdicts(
@@ -121,13 +123,15 @@ def _restrictions_of_the_verdicts(
             yield unless_accepted(stale, Gap.STALE_BASELINE, accepted)
     elif options.properties_only:
         yield Restriction(what, "--properties-only")
-    if verdicts and "collect" in options.decisions and references.HELD not in verdicts:
-        yield Restriction("the port reports no reference counts")
+
+
+def _cases(decision: str, plan: Plan, by_properties: bool, profile: Profile) -> list[Case]:
+    draw = profile.judged_cases if by_properties else profile.cases
+    return [*draw(decision, plan.slots, plan.examples * CASES_PER_EXAMPLE[decision], plan.seed)]
 
 
 def _test(port: Port, report: VoteReport, plan: Plan, by_properties: bool, allowed: dict[str, str] | None) -> None:
-    draw = port.profile.judged_cases if by_properties else port.profile.cases
-    cases = [*draw(report.decision, plan.slots, plan.examples * CASES_PER_EXAMPLE[report.decision], plan.seed)]
+    cases = _cases(report.decision, plan, by_properties, port.profile)
     try:
         with progress_display(report.decision, len(cases)) as update:
             if plan.infer:

@@ -34,12 +34,12 @@ from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.vote import explanation
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of, output_of
-from hammer2_proofs.c_prover.builds import unconfirmed_switches
+from hammer2_proofs.c_prover.builds import unconfirmed_flags, unconfirmed_switches
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
 from hammer2_proofs.c_prover.claims import DEFINED, EQUAL, Claim, Standard
 from hammer2_proofs.c_prover.compiler_command import SEARCH_VARIABLES, chosen_compiler
 from hammer2_proofs.c_prover.guesses import Guess
-from hammer2_proofs.c_prover.prelude import INT_ENUMS, PRELUDE, SIGNED_CHAR
+from hammer2_proofs.c_prover.prelude import INT_ENUMS, NO_CFLAGS, PRELUDE, SIGNED_CHAR
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Counterexample, Proof, Standing
 from hammer2_proofs.c_prover.tokens import Sources
@@ -63,6 +63,7 @@ STATED: Final = {
     INT_ENUMS: "only enumerations of 32 bits",
     PRELUDE: "missing headers not checked",
     SIGNED_CHAR: "only a signed char",
+    NO_CFLAGS: "$CFLAGS and $CPPFLAGS ignored",
 }
 
 
@@ -135,7 +136,9 @@ def run(request: Request, as_json: bool) -> ExitStatus:
         guesses = proof.function.guesses.all
         if _status_of(proof, request) is ExitStatus.AGREE:
             with progress_display("proving other builds"):
-                guesses = unconfirmed_switches(proof.function, partial(_is_proved, request))
+                is_proved = partial(_is_proved, request)
+                guesses = unconfirmed_switches(proof.function, is_proved)
+                guesses = guesses or unconfirmed_flags(proof.function, is_proved)
     except Unsupported as error:
         raise click.ClickException(str(error)) from None
     except NotReproduced as error:
@@ -160,9 +163,10 @@ def run(request: Request, as_json: bool) -> ExitStatus:
         for guess in guesses:
             screen.line(f"{guess.reason}; {guess.remedy}")
         options = " ".join(guess.option for guess in guesses)
-        screen.line(
-            f"{proof.function.name}: undecided, because a proof would rest on a guess; accept it with {options}"
-        )
+        remedy = f"accept it with {options}"
+        if "--undefine" in options:
+            remedy = f"give your build's macros with --define, or {remedy}"
+        screen.line(f"{proof.function.name}: undecided, because a proof would rest on a guess; {remedy}")
         return status
     printer.print_rest()
     if not status and (switches := proof.function.guesses.switches):

@@ -67,6 +67,8 @@ def run(
     not_replayed = "the saved history of a failed concurrent test was not replayed"
     restrictions = [unless_accepted(not_replayed, Gap.SKIPPED, accept)] if history else []
     restrictions += misplaced
+    fixed = [case for case in replayed if case.fate is ReplayOutcome.FIXED]
+    restrictions += dict.fromkeys(Restriction(case.why) for case in fixed if case.why)
     status = restricted(worst(*(replayed_case.fate.status for replayed_case in replayed)), restrictions)
     options = [] if timeout == 10.0 else ["--timeout", f"{timeout:g}"]
     reproduce = pasted(

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.explanation import command_line, draw, draw_differences, statement
 from hammer2_oracle.vote.profile import Profile
@@ -27,7 +28,7 @@ from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 HOLDS, AS_UPSTREAM, ONLY_HERE = VERDICTS = ("holds", "violated as upstream does", "violated only here")
 KINDS: Final = (
     *("code", "error", "key", "focus", "cursor", "focus_index", "slot_flags", "flags", "ddflag"),
-    *("released_references", "leaked_references"),
+    *(references.RELEASED_EARLY, references.LEAKED),
 )
 """The kinds of difference, in the order of the report."""
 SHOWN: Final = len(KINDS)
@@ -98,6 +99,13 @@ class Port:
         if case not in self._answers:
             self.fetch([case])
         return self._answers[case]
+
+    def restrictions(self) -> Iterator[Restriction]:
+        """Yield the checks that the answers so far have switched off, by leaving out an optional field."""
+        answers = [answer for case, got in self._answers.items() if isinstance(case, Run) for answer in got]
+        if missing := sum(not isinstance(answer, references.Counted) for answer in answers):
+            where = "" if missing == len(answers) else f" in {missing:,} of {len(answers):,} answers"
+            yield Restriction(f"the port reports no reference counts{where}, so leaks may go unnoticed")
 
     def fails(self, case: Case, name: str | None = None, only_here: bool = False) -> bool:
         """Test whether the port violates the named property or, without a name, differs from the reference."""
@@ -266,19 +274,23 @@ def is_like_one_node(port: Port, decision: str, seed: int) -> bool:
     return sum(map(alone.fails, cases)) <= len(cases) // 2  # it may have bugs as well
 
 
-def is_like_synchronous(examination: Examination, report: VoteReport) -> bool:
-    """Test whether every counterexample passes if its nodes finish before the first collect."""
+def is_like_synchronous(examination: Examination, report: VoteReport, cases: Callable[[Profile], list[Case]]) -> bool:
+    """Test whether the failures vanish if the nodes finish before the first collect. ``cases`` are those of a test."""
     port = Port(examination, report.profile._replace(synchronous=True))
+    runs: list[Case] = []
     for found in report.counterexamples:
         if not isinstance(found.case, Run) or is_synchronous(found.case):
             return False
-        run = as_synchronous(found.case)
-        try:
-            if not port.profile.admits(run) or port.fails(run, found.violates, found.only_here):
-                return False
-        except NoAnswer:
-            return False
-    return True
+        runs.append(as_synchronous(found.case))
+    if not all(map(port.profile.admits, runs)):
+        return False
+    runs += cases(port.profile)  # a shrunk case alone may be too short to show its bug in the other order
+    failures = {(found.violates, found.only_here) for found in report.counterexamples}
+    try:
+        fetched = _fetched(port, runs, lambda _: None, reorder=bool(report.properties))
+        return not any(port.fails(run, *failure) for run in fetched for failure in failures)
+    except NoAnswer:
+        return False
 
 
 def _if_judged(profile: Profile, fails: Callable[[Case], bool], case: Case) -> bool:

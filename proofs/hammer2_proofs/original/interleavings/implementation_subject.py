@@ -32,6 +32,8 @@ OPTIONAL_METHODS: Final = (
     Feature.VOTES,
     Feature.LEAKS,
 )
+CRASHES: Final = (AssertionError, AttributeError, IndexError, KeyError, NameError, TypeError, ZeroDivisionError)
+"""The exceptions by which a bug usually shows. No refusal may cover one."""
 
 
 class Refused(Exception):
@@ -74,7 +76,7 @@ class ImplementationSubject:
             raise TypeError(f"{type(implementation).__name__} has the method vote, so it must have disk too")
         self.offers = frozenset({Feature.SIZES, *optional})
         self._implementation: Final[Any] = implementation
-        self._refusals: Final = (Refused, *getattr(implementation, "refusals", ()))
+        self._refusals: Final = _refusals_of(implementation)
         self._masters: Final = masters
         self._locks: Final[dict[int, Lock]] = {}
         self._running: Final = set(range(masters))
@@ -90,7 +92,7 @@ class ImplementationSubject:
         self._just_resynced = None
         try:
             answers: list[Answer] = getattr(self, f"_{step.rule}")(**arguments)
-        except (UnknownOutcomeError, *self._refusals) as error:
+        except self._refusals as error:
             if step.rule in ("fail", "reconnect", "restart"):
                 raise
             if client is not None:
@@ -201,3 +203,17 @@ def _as_content(content: object, method: str) -> bytes:
     if not isinstance(content, bytes | bytearray):
         raise TypeError(f"{method} must return the content as bytes, not {type(content).__name__}")
     return bytes(content)
+
+
+def _refusals_of(implementation: Implementation) -> tuple[type[BaseException], ...]:
+    """Return the exceptions that are answers and not crashes. Raise TypeError."""
+    name = f"{type(implementation).__name__}.refusals"
+    refusals = getattr(implementation, "refusals", ())
+    if not isinstance(refusals, tuple | list):
+        raise TypeError(f"{name} must be a tuple of exception classes, not {refusals!r}")
+    for refusal in refusals:
+        if not (isinstance(refusal, type) and issubclass(refusal, BaseException)):
+            raise TypeError(f"{name} must hold exception classes, not {refusal!r}")
+        if any(issubclass(crash, refusal) for crash in CRASHES):
+            raise TypeError(f"{name} must not hold {refusal.__name__}, which would hide crashes; list your own classes")
+    return (UnknownOutcomeError, Refused, *refusals)

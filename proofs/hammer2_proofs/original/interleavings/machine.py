@@ -11,7 +11,7 @@ from contextlib import closing
 from hashlib import shake_128
 from typing import Final
 
-from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
+from hypothesis.stateful import invariant, rule
 
 from hammer2_cluster.reference import NodeState
 from hammer2_proofs.original.interleavings import invariants, rules
@@ -21,11 +21,12 @@ from hammer2_proofs.original.interleavings.expectations import Expectations
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
 from hammer2_proofs.original.interleavings.subject import Reply, Step, Subject, Target
+from hammer2_proofs.support.machines import MachineThatMustRun
 
 _EMPTY_CONTENTS: Final = (b"", ())
 
 
-class Machine(RuleBasedStateMachine):
+class Machine(MachineThatMustRun):
     """The part that all running subjects share. A subclass creates its subject, and passes it to ``_begin``."""
 
     rules_per_run: Final = 60

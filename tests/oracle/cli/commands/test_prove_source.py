@@ -547,7 +547,7 @@ def test_a_guess_is_undecided_until_the_named_option_accepts_it():
     options = (*CHECK, "--slots", "1")
     result = prove(text, *options, header=header)
     assert result.exit_code == 3
-    assert result.stdout.endswith(" --undefine HAMMER2_EVEN\n")
+    assert result.stdout.endswith(" --define, or accept it with --undefine HAMMER2_EVEN\n")
     report = json.loads(prove(text, *options, "--json", header=header).stdout)
     assert {claim["answer"] for claim in report["claims"]} == {"undecided"}
     assert [entry["option"] for entry in report["restrictions"] if not entry["accepted"]] == ["--undefine HAMMER2_EVEN"]
@@ -639,3 +639,32 @@ def test_a_file_with_only_the_other_function_gets_the_right_option():
     result = prove(EXAMPLE)
     assert result.exit_code == 2
     assert "use --decision check" in result.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("flags", "status"),
+    [
+        ("-O2 -g -Wall -Werror -fPIC -MD -D_FORTIFY_SOURCE=2", 0),
+        ("-std=c99 -I . -DOTHER -funsigned-char -fsigned-char", 0),
+        ("-O2 -funsigned-char", 3),
+        ("-m32", 3),
+        ("-fshort-enums", 3),
+        ("-include other.h", 3),
+        ("-D'", 3),
+    ],
+)
+def test_flags_of_the_environment_are_not_omitted(flags, status, monkeypatch):
+    needs("a C compiler")
+    monkeypatch.setenv("CC", "cc -fsigned-char")
+    monkeypatch.setenv("CFLAGS", flags)
+    Path("other.h").write_text("#define h2_same(value) 0\n")
+    text = "static int (h2_same)(int value) { return value; }\n"
+    text += edited(EXAMPLE, NEWER, f"{NEWER} && h2_same((char)-1 < 0)")
+    result = prove(text, *CHECK, "--slots", "1")
+    assert result.exit_code == status, result.output
+    if status:
+        assert result.stdout.endswith("--assume no-cflags\n")
+        accepted = prove(text, *CHECK, "--slots", "1", "--assume", "no-cflags")
+        assert accepted.exit_code == 0
+        assert "--assume no-cflags" in accepted.stdout.splitlines()[-1]

@@ -283,3 +283,47 @@ def test_growing_queues_grow_on_every_node(edits, options, status, monkeypatch):
         files=("-DH2P_GROWING_QUEUES", "-fsanitize=address", *EXAMPLE),
     )
     assert conform(*options)["status"] == status
+
+
+NO_COUNTS = ("#define H2P_REFS(chain) ((chain)->refs)", "")
+
+
+def test_omitted_reference_counts_are_a_restriction():
+    build()
+    assert "reference counts" not in str(conform(*QUICK)["restrictions"])
+    header = Path("hammer2_vote.h")
+    header.write_text(
+        header.read_text().replace("if (i < h2v_references.collects)", "if (!i && h2v_references.collects)")
+    )
+    build()
+    assert "no reference counts in " in str(conform(*QUICK)["restrictions"])
+    build(LEAK, NO_COUNTS)
+    result = run("conform", *QUICK, "--junit", "report.xml", "--", "./port")
+    assert result.exit_code == 0
+    assert "no reference counts" in result.stdout.splitlines()[-1]
+    assert "no reference counts" in Path("report.xml").read_text()
+    assert "reference counts" not in str(conform(*QUICK, "--decision", "check")["restrictions"])
+
+
+@pytest.mark.parametrize("options", [(), ("--properties-only",)])
+def test_a_leak_is_not_fixed_by_omitted_counts(options):
+    build(LEAK)
+    assert conform(*QUICK, "--decision", "collect", *options)["status"] == 1
+    build(NO_COUNTS)
+    assert run("replay", "divergences").exit_code == 3
+
+
+def test_another_bug_is_fixed_despite_omitted_counts():
+    build(ROUNDING)
+    assert conform(*QUICK, "--decision", "collect", "--properties-only")["status"] == 1
+    build(ROUNDING[::-1], NO_COUNTS)
+    result = run("replay", "divergences")
+    assert result.exit_code == 0
+    assert "no reference counts" in result.stdout.splitlines()[-1]
+
+
+def test_advice_for_a_profile_that_fails_too_is_omitted():
+    build(LEAK)
+    result = run("conform", "--decision", "collect", "--examples", "5", "--", "./port")
+    assert result.exit_code == 1
+    assert "--profile synchronous" not in result.stdout

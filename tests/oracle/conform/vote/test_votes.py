@@ -137,3 +137,12 @@ def test_the_c_table_runs_without_python(decision, profile, edits):
     for changes, status in ((edits, 0), ([SIGNED], 1)):
         build(*table, *changes, flags=["-DVECTORS"])
         assert subprocess.run(["./port"], capture_output=True, check=False).returncode == status
+
+
+@pytest.mark.parametrize(("decision", "profile"), [("check", "one-node"), ("collect", "synchronous")])
+def test_vectors_name_what_their_profile_omitted(decision, profile):
+    run("vectors", "--decision", decision, "--profile", profile, "--out", ".")
+    table = [('"check_vectors.h"', f'"{decision}_vectors.h"'), ("test_check(check)", f"test_{decision}({decision})")]
+    build(*table, flags=["-DVECTORS"])
+    for output in (subprocess.check_output(["./port"], text=True), run("check", f"{decision}.jsonl").stdout):
+        assert output.splitlines()[-1].count(f"(--profile {profile})") == 1

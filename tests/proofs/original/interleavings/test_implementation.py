@@ -170,6 +170,9 @@ def test_a_wrong_design_fails_with_a_short_program(design):
     [
         (Plain(3), {}),
         (str, {}),
+        (type("RefusesAll", (Plain,), {"refusals": (Exception,)}), {"runs": 1}),
+        (type("RefusesLookups", (Plain,), {"refusals": (LookupError,)}), {"runs": 1}),
+        (type("RefusesNoTuple", (Plain,), {"refusals": OSError}), {}),
         (Plain, {"masters": 3}),
         (Plain, {"masters": [0]}),
         (Plain, {"runs": 0}),

@@ -1,0 +1,38 @@
+"""The base of the public state machines. Hypothesis only skips a test without examples, so pytest would exit with 0."""
+
+import unittest
+from functools import cache, wraps
+from typing import Any
+
+from hypothesis import Phase
+from hypothesis.stateful import RuleBasedStateMachine
+
+
+class _TestCaseProperty:
+    """As in Hypothesis, the test case is made on first use, so it has the profile that is loaded by then."""
+
+    def __get__(self, _instance: object, machine: type) -> type[unittest.TestCase]:
+        return _test_case(machine)
+
+
+class MachineThatMustRun(RuleBasedStateMachine):
+    """A state machine whose ``TestCase`` fails if the settings let it run no example."""
+
+    TestCase: Any = _TestCaseProperty()
+
+
+@cache
+def _test_case(machine: type[MachineThatMustRun]) -> type[unittest.TestCase]:
+    original: Any = super(MachineThatMustRun, machine).TestCase
+
+    @wraps(original.runTest)
+    def run_test(test: Any) -> None:  # noqa: ANN401 - Hypothesis has no public type for it
+        try:
+            original.runTest(test)
+        except unittest.SkipTest:
+            if Phase.generate in test.settings.phases:  # the user's own skip
+                raise
+            cause = f"{machine.__name__} ran no example, because the Hypothesis settings lack Phase.generate"
+            raise AssertionError(f"{cause}; add it to their phases") from None
+
+    return type(original.__name__, (original,), {"runTest": run_test})
