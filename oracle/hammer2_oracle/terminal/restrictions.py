@@ -41,6 +41,7 @@ class Restriction(NamedTuple):
         return f"{self.what} ({self.option})" if self.option else self.what
 
 
+QUALIFIED: Final = "passed with restrictions: "
 ONLY_THE_REFERENCE: Final = Restriction("only the reference was tested, and no port")
 
 
@@ -86,7 +87,7 @@ def closing_lines(status: ExitStatus, restrictions: Sequence[Restriction]) -> li
     if status is ExitStatus.UNDECIDED:
         return [f"undecided: {restriction}" for restriction in restrictions if not restriction.accepted]
     if status is ExitStatus.AGREE and restrictions:
-        return [f"passed with restrictions: {'; '.join(map(str, restrictions))}"]
+        return [f"{QUALIFIED}{'; '.join(map(str, restrictions))}"]
     return []
 
 

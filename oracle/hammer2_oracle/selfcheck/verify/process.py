@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
+from hammer2_oracle.terminal.restrictions import QUALIFIED
 from hammer2_oracle.terminal.status import ExitStatus
 
 LIMIT_FACTOR = 10
@@ -157,7 +158,8 @@ def _run_part(step: Step, stopper: Stopper, say: Callable[[str], object], killed
             output.append(line)
             evidence.note(line, killed)
             if line.strip() and not line.startswith("Reproduce with:") and not running.why:
-                summary = line.strip()
+                # Restrictions qualify the line before them, which has the counts.
+                summary = f"{summary}, {line.strip()}" if summary and line.startswith(QUALIFIED) else line.strip()
             say(line)
         _, wait_status, usage = ended.result()
         process.returncode = code = os.waitstatus_to_exitcode(wait_status)
