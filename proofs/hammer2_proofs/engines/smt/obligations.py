@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from enum import Enum
-from functools import cache
+from functools import cache, partial
 from threading import Event
 from typing import Any, Final, Literal, TypeAlias, get_args
 
@@ -41,6 +41,11 @@ POLL_SECONDS: Final = 0.05
 """The main thread polls, because after z3 restores Python's handler a signal no longer interrupts system calls."""
 
 SCALARS: Final = (z3.Z3_BOOL_SORT, z3.Z3_INT_SORT)
+
+Z3Options: TypeAlias = tuple[tuple[str, int], ...]
+
+MOSTLY_BOOLEAN: Final[Z3Options] = (("relevancy", 0), ("arith.solver", 2), ("arith.propagation_mode", 0))
+"""Search options for large Boolean goals over comparisons and counts. With quantifiers, they can make z3 give up."""
 
 Read: TypeAlias = Callable[[Value], Value]
 """Returns the Python value of a lifted value in a counterexample."""
@@ -92,6 +97,8 @@ class Obligation:
     """Puts the goal's query to the solver, in place of the default for that solver."""
     lemma: str = ""
     """What it shows, if it bears the name of a property but may hold although that property is false."""
+    z3_options: Z3Options = ()
+    """They tune the search for a counterexample to the goal."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -152,7 +159,8 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
     if obligation.goal is True:
         return result(Status.PROVED)
     question = [*obligation.hypotheses, negation(obligation.goal)]
-    found = _ask(solver, question, timeout, obligation.procedure)
+    tuned = partial(_ask_z3, options=obligation.z3_options) if solver == "z3" and obligation.z3_options else None
+    found = _ask(solver, question, timeout, obligation.procedure or tuned)
     if callable(found) and obligation.refinement:  # the model may be spurious
         question += obligation.refinement
         found = _ask(solver, question, timeout)
@@ -223,11 +231,13 @@ def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure:
         limit *= 2
 
 
-def _ask_z3(conditions: Sequence[Truth], timeout: float) -> Found:
+def _ask_z3(conditions: Sequence[Truth], timeout: float, options: Z3Options = ()) -> Found:
     # On these goals SimpleSolver is several times faster than z3's default tactic.
     solver = z3.SimpleSolver()
     solver.set("timeout", int(timeout * 1000))
     solver.set("ctrl_c", False)
+    for name, value in options:
+        solver.set(name, value)
     solver.add(*map(_term, conditions))
     answer = solver.check()
     if answer == z3.unknown:

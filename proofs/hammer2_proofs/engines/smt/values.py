@@ -117,7 +117,19 @@ def negation(condition: Truth) -> Truth:
     """Return the negation of a condition."""
     if isinstance(condition, bool):
         return not condition
-    return condition.arg(0) if z3.is_not(condition) else z3.Not(condition)
+    if z3.is_not(condition):
+        return condition.arg(0)
+    return z3.BoolRef(z3.Z3_mk_not(condition.ctx_ref(), condition.as_ast()), condition.ctx)
+
+
+def _if(condition: z3.BoolRef, x: z3.ExprRef, y: z3.ExprRef) -> z3.Ast:
+    """Build an If without z3py's coercions, as ``_joined`` does. z3 itself still checks the sorts."""
+    return z3.Z3_mk_ite(condition.ctx_ref(), condition.as_ast(), x.as_ast(), y.as_ast())
+
+
+def _if_else_number(condition: z3.BoolRef, x: Number, y: Number) -> z3.ArithRef:
+    x_term, y_term = (z3.IntVal(value) if isinstance(value, int) else value for value in (x, y))
+    return z3.ArithRef(_if(condition, x_term, y_term), condition.ctx)
 
 
 def choose_truth(condition: Truth, x: Truth, y: Truth) -> Truth:
@@ -130,7 +142,7 @@ def choose_truth(condition: Truth, x: Truth, y: Truth) -> Truth:
         return disjunction(condition, y) if x else conjunction(negation(condition), y)
     if isinstance(y, bool):
         return disjunction(negation(condition), x) if y else conjunction(condition, x)
-    return x if x.eq(y) else z3.If(condition, x, y)
+    return x if x.eq(y) else z3.BoolRef(_if(condition, x, y), x.ctx)
 
 
 def same_truth(x: Truth, y: Truth) -> Truth:
@@ -205,7 +217,7 @@ def number(x: Value, demand: Demand) -> Number:
 
 
 def _if_number(condition: Truth, weight: int) -> Number:
-    return weight if condition is True else z3.If(condition, weight, 0)
+    return weight if condition is True else _if_else_number(condition, weight, 0)
 
 
 def bits(x: Value) -> Bits | None:
@@ -282,7 +294,7 @@ def _choose_number(condition: Truth, x: Value, y: Value) -> Value:
     if (x_bits := bits(x)) and (y_bits := bits(y)):
         return choose_bits(condition, x_bits, y_bits)
     left, right = number(x, _never), number(y, _never)
-    return left if _same_term(left, right) else z3.If(condition, left, right)
+    return left if _same_term(left, right) else _if_else_number(condition, left, right)
 
 
 def _same_term(left: Number, right: Number) -> bool:
@@ -538,7 +550,7 @@ def contains(container: Value, x: Value) -> Truth:
 def count(conditions: list[Truth]) -> Number:
     """Count the conditions that hold."""
     certain = sum(condition is True for condition in conditions)
-    symbolic = [z3.If(condition, 1, 0) for condition in conditions if not isinstance(condition, bool)]
+    symbolic = [_if_else_number(condition, 1, 0) for condition in conditions if not isinstance(condition, bool)]
     return z3.Sum([*symbolic, certain]) if symbolic else certain
 
 

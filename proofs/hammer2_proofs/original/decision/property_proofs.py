@@ -18,6 +18,7 @@ import z3
 from hammer2_cluster.original import resolve
 from hammer2_proofs.engines.smt.lift import Lifter, Stand
 from hammer2_proofs.engines.smt.obligations import (
+    MOSTLY_BOOLEAN,
     TIMEOUT_SECONDS,
     NotReproduced,
     Obligation,
@@ -209,7 +210,8 @@ def _obligations(
                 continue  # the hypothesis excludes empty clusters
             if wanted(which):
                 asked = question(prop, semantics, count, case, None if prop.holds in COUNTED else Counts())
-                yield Obligation(which, asked.given, asked.holds, reproduce, lemma="one case" if has_cases else "")
+                lemma = "one case" if has_cases else ""
+                yield Obligation(which, asked.given, asked.holds, reproduce, lemma=lemma, z3_options=MOSTLY_BOOLEAN)
 
 
 def all_properties(semantics: Semantics, wanted: Wanted) -> Iterator[Obligation]:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, cast
 
 from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import NotReproduced, Obligation, Read
+from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read
 from hammer2_proofs.engines.smt.values import conjunction, disjunction, equal, negation
 from hammer2_proofs.store.survival.machine import in_words
 from hammer2_proofs.store.survival.shapes import any_like
@@ -37,7 +37,9 @@ def obligations(masters: int) -> Iterator[Obligation]:
             raises = disjunction(*(demand.when for demand in lifter.demanded))
             name = f"recovery, {masters} master{'s' * (masters > 1)}: {in_words(claim)}"
             reproduce = partial(_reproduced, assumptions, claim, (situation, node))
-            yield Obligation(name, hypotheses, conjunction(holds, negation(raises)), reproduce)
+            yield Obligation(
+                name, hypotheses, conjunction(holds, negation(raises)), reproduce, z3_options=MOSTLY_BOOLEAN
+            )
 
 
 def _reproduced(assumptions: Sequence[Condition], claim: Condition, arguments: Sequence[Any], read: Read) -> str:

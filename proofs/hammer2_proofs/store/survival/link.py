@@ -20,7 +20,7 @@ import z3
 from hammer2_cluster.store.replication.state.control import STEPS, Control
 from hammer2_proofs.engines.smt import unbounded, values
 from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import NotReproduced, Obligation, Read
+from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read
 from hammer2_proofs.engines.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation
 from hammer2_proofs.store.survival.invariants import equal_tids_have_equal_writes
 from hammer2_proofs.store.survival.mismatch import described, differences
@@ -251,6 +251,7 @@ class Link:
             (*self._before, *self._lemma(action), happens),
             conjunction(*cases),
             reproduce,
+            z3_options=MOSTLY_BOOLEAN,
         )
 
     def _cases(self, goal: Truth, indices: list[Bits]) -> Iterator[Truth]:

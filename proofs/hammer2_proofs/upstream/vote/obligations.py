@@ -13,7 +13,7 @@ import z3
 
 from hammer2_cluster.upstream.cluster_check import check
 from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import NotReproduced, Obligation, Read, Wanted, anything
+from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read, Wanted, anything
 from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, conjunction, negation
 from hammer2_proofs.original.decision.inputs import within
 from hammer2_proofs.upstream.vote.counts import Count, Counts, laws
@@ -116,7 +116,14 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
             is_exact = repairs != REPAIRED or size <= 4
             hypotheses = (*domain, assumption, laws([*counts.known.values()]), sums if is_exact else True)
             reproduce = partial(_reproduce, call, name, repairs)
-            yield Obligation(name_of(name, size), hypotheses, goal, reproduce, refinement=() if is_exact else (sums,))
+            yield Obligation(
+                name_of(name, size),
+                hypotheses,
+                goal,
+                reproduce,
+                refinement=() if is_exact else (sums,),
+                z3_options=MOSTLY_BOOLEAN,
+            )
 
 
 def _reproduce(call: Call, name: str, repairs: Repairs, read: Read) -> str:

@@ -146,3 +146,9 @@ def test_spurious_model_of_an_abstraction_is_not_a_counterexample():
     assert discharge(Obligation("even", (), twice != 1, refinement=exact)).status is Status.PROVED
     refuted = discharge(Obligation("not six", (), twice != 6, lambda read: str(read(x)), refinement=exact))
     assert (refuted.status, refuted.detail) == (Status.REFUTED, "3")
+
+
+@pytest.mark.parametrize(("solver", "status"), [("z3", Status.UNDECIDED), ("cvc5", Status.PROVED)])
+def test_the_options_for_z3_reach_z3_and_replace_no_other_solver(solver: Solver, status: Status) -> None:
+    obligation = Obligation("named", (*BETWEEN, Y > X), Y > 1, z3_options=(("rlimit", 1),))
+    assert discharge(obligation, solver).status is status
