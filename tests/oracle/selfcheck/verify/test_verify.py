@@ -96,6 +96,13 @@ def test_a_passing_step_is_summarized_by_its_last_line() -> None:
     assert screen.splitlines()[-1].startswith("verify: 1 passed in ")
 
 
+def test_the_summary_of_a_restricted_step_has_its_counts_and_the_restriction() -> None:
+    program = "print('3 agreed'); print('passed with restrictions: no log')"
+    [result] = runner.run_steps([Step("restricted", ("python", "-c", program), 60)]).results
+    assert "3 agreed" in result.summary
+    assert "no log" in result.summary
+
+
 def test_step_results_are_stored_with_the_hash_of_their_sources(
     evidence_directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
