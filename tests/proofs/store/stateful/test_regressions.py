@@ -21,6 +21,20 @@ REGRESSIONS = {
             ("heal", ()),
         ),
     ),
+    "two masters at one tid list different files while one still has a placeholder for a directory block": Program(
+        setup=Setup(masters=3, slaves=0, seed=16833, layout="network", disks="slow", schedule=0),
+        steps=(
+            ("put_many", (0, 70, 700, 30, 0.3)),
+            ("only_without", (0,)),
+            ("put_many", (0, 7, 70000, 30, None)),
+            ("only_without", (1,)),
+            ("change", ("put", "bb", 700, 0, "bytes")),
+            ("rot_block", (0, "tree", 36)),
+            ("only_without", (2,)),
+            ("change", ("put", "cc", 700, 0, "bytes")),
+            ("recover", ()),
+        ),
+    ),
     "a full node has the only good copy of a snapshot": Program(
         setup=Setup(masters=3, slaves=0, seed=18456, layout="network", disks="one small", schedule=0),
         steps=(

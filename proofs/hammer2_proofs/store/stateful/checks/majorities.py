@@ -50,7 +50,8 @@ def _summary(disk: Disk) -> Hashable:
     version = disk.version
     prepared = disk.prepared
     damaged = frozenset(key for key, data in version.seen.files.items() if data is None)
-    return version.tid, prepared and prepared.tid, version.missing_snapshots, damaged
+    listed = frozenset(version.seen.files)  # a damaged directory block hides its files
+    return version.tid, prepared and prepared.tid, version.missing_snapshots, listed, damaged
 
 
 class Majorities:
