@@ -283,10 +283,11 @@ class StoreCommands(RuleBasedStateMachine):
 @pytest.mark.hypothesis
 @pytest.mark.claims("C80", "C94", "C97")
 def test_acknowledged_writes_and_deletions_persist_across_commands() -> None:
-    runs = 100 if settings.get_current_profile_name() in ("fuzz", "nightly") else 20
-    run_state_machine_as_test(StoreCommands, settings=settings(max_examples=runs, stateful_step_count=30))
-    counts = (f"{command} {status} {count}" for (command, status), count in sorted(EXIT_COUNTS.items()))
-    print(f"{runs} runs: {', '.join(counts)}")
-    assert {"put", "get", "rm", "snapshot", "replace", "resync"} <= {
-        command for command, status in EXIT_COUNTS if status == 0
-    }
+    least_runs = 100 if settings.get_current_profile_name() in ("fuzz", "nightly") else 20
+    never_succeeded = {"put", "get", "rm", "snapshot", "replace", "resync"}
+    for runs in (least_runs, 3 * least_runs):  # a small sample may try to replace only nodes that a quorum needs
+        run_state_machine_as_test(StoreCommands, settings=settings(max_examples=runs, stateful_step_count=30))
+        never_succeeded -= {command for command, status in EXIT_COUNTS if status == 0}
+        if not never_succeeded:
+            break
+    assert not never_succeeded, EXIT_COUNTS
