@@ -261,7 +261,7 @@ class StoreCommands(RuleBasedStateMachine):
     # ---- final check
 
     def teardown(self) -> None:
-        """Once failures stop, all data is there and every node is in sync."""
+        """Once failures stop, all data is there, every node is in sync, and a spare master can be replaced."""
         if not hasattr(self, "place"):
             return
         with self.place:
@@ -277,17 +277,20 @@ class StoreCommands(RuleBasedStateMachine):
                 for name in known.files if known.is_certain else ():
                     self.get_from_snapshot(label, name)
             assert run_counted("fsck", self.store).exit_code == 0, run_counted("fsck", self.store).output
+            if self.masters > 2:  # the rule may have tried only nodes that a quorum needed
+                replaced = run_counted("replace", self.store, "0")
+                assert replaced.exit_code == 0, replaced.output
+                self.get(b"a")
 
 
 @pytest.mark.slow
 @pytest.mark.hypothesis
 @pytest.mark.claims("C80", "C94", "C97")
 def test_acknowledged_writes_and_deletions_persist_across_commands() -> None:
-    least_runs = 100 if settings.get_current_profile_name() in ("fuzz", "nightly") else 20
-    never_succeeded = {"put", "get", "rm", "snapshot", "replace", "resync"}
-    for runs in (least_runs, 3 * least_runs):  # a small sample may try to replace only nodes that a quorum needs
-        run_state_machine_as_test(StoreCommands, settings=settings(max_examples=runs, stateful_step_count=30))
-        never_succeeded -= {command for command, status in EXIT_COUNTS if status == 0}
-        if not never_succeeded:
-            break
-    assert not never_succeeded, EXIT_COUNTS
+    runs = 100 if settings.get_current_profile_name() in ("fuzz", "nightly") else 20
+    run_state_machine_as_test(StoreCommands, settings=settings(max_examples=runs, stateful_step_count=30))
+    counts = (f"{command} {status} {count}" for (command, status), count in sorted(EXIT_COUNTS.items()))
+    print(f"{runs} runs: {', '.join(counts)}")
+    assert {"put", "get", "rm", "snapshot", "replace", "resync"} <= {
+        command for command, status in EXIT_COUNTS if status == 0
+    }
