@@ -582,7 +582,8 @@ def filling_disks(scene: Scene) -> None:
     scene.add("change", kind="remove", name="cc")
     for name in ("aa", "bb", "cc")[: scene.pick((2, 3))]:
         if name != "aa" and scene.pick(_EITHER):
-            scene.add("burst", size=_BLOCK, wait=30, timeout=None)  # the disks may have space for only some of them
+            # The disks may have space for only some of these puts. Small ones mostly free space, as they overwrite.
+            scene.add("burst", size=scene.pick((1, 2, 3, 3)) * _BLOCK, wait=30, timeout=None)
         scene.put([blocks * _BLOCK for blocks in (3, 2, 4)], name=name, source="bytes")
         scene.add("resync", "resync", "idle", wait=_FOREVER, seconds=5)
     scene.add("status")
