@@ -7,7 +7,6 @@ computes these. Both ``check`` and the concurrent test of ``conform`` use this r
 
 from collections import Counter
 from operator import attrgetter, countOf
-from os.path import commonprefix
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.program import quoted
@@ -97,11 +96,18 @@ def described(it: Operation) -> str:
     return shortened(f"{place}, process {it.process}: {it} ({OUTCOMES[it.outcome] if it.end_line else 'in progress'})")
 
 
+def _common_prefix_length(texts: list[str]) -> int:
+    for position, characters in enumerate(zip(*texts, strict=False)):
+        if len(set(characters)) > 1:
+            return position
+    return min(map(len, texts))
+
+
 def _possible(violation: Violation) -> str:
     if not violation.possible:
         return "Possible values: none found within the limits of the explanation"
     texts = [literal(value) for value in violation.possible]
     # Appends make long strings that differ only near their end, so a long common start is cut.
-    shared = len(commonprefix([*texts, literal(violation.operation.value)]))  # noqa: RUF071 - not paths
+    shared = _common_prefix_length([*texts, literal(violation.operation.value)])
     values = ", ".join(f'"...{text[shared - 10 :]}' if shared > 24 and text[0] == '"' else text for text in texts)
     return f"Possible values{'' if violation.exhaustive else ' include'}: {values}"
