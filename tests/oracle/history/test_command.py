@@ -128,6 +128,13 @@ def test_a_missing_initial_value_is_named_with_the_option_that_works(operations,
     assert json.loads(run(text, "--json").stdout)["histories"][0]["fitting_initial"] == [initial]
 
 
+@pytest.mark.parametrize("end_of_the_read", ["", "b", "ab"])
+def test_a_long_common_start_of_the_possible_values_is_cut(end_of_the_read):
+    start = "x" * 40
+    result = run(sequential(("write", f"{start}c"), ("read", start + end_of_the_read)))
+    assert f'Possible values: "...{start[:10]}c"' in result.stdout
+
+
 def test_no_initial_value_excuses_a_stale_read():
     stale = sequential(("read", 0), ("write", 6), ("read", 0))
     assert "starts at" not in run(stale).stdout
