@@ -52,16 +52,6 @@ from hammer2_spec.store.protocol.model import (
 from tests.support.paths import RELEASED_CHECKS
 
 RELEASED = json.loads(RELEASED_CHECKS.read_text())
-MUTATION_TARGETS = {
-    "python -m hammer2_proofs.contracts.mutation --most --least --seed": "contracts",
-    "python -m hammer2_proofs.vote mutate --sample --least --seed": "vote",
-    "python -m hammer2_proofs.protocol.mutation --sample --least --seed": "protocol",
-    "python tools/mutate_port.py": "port",
-    "python tools/mutate_operations.py properties --sample --least --seed": "operations",
-    "python tools/mutate_operations.py replay --sample --least --seed": "replay",
-    "python tools/mutate_store.py --of failures --sample --least --seed": "failures",
-}
-"""The target that has replaced each released mutation command."""
 
 
 def command_lines(steps: Iterable[Step]) -> list[str]:
@@ -96,8 +86,6 @@ def missing_commands(released: list[str], present: list[str]) -> list[str]:
     """Return the released commands that no longer run. A command may gain arguments, and its module may move."""
 
     def words(command: str) -> set[str]:
-        if command in MUTATION_TARGETS:
-            return {"hammer2_oracle.mutation", MUTATION_TARGETS[command], "--seed"}
         return {present_name(word) for word in command.split()}
 
     unmatched = sorted(map(words, present), key=len)

@@ -15,7 +15,7 @@ from hammer2_oracle.cli import main
 from tests.support.paths import ROOT
 
 
-@pytest.fixture(params=["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc"])
+@pytest.fixture(params=["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae"])
 def released(request):
     return json.loads(lzma.decompress((Path(__file__).with_name(request.param) / "interface.json.xz").read_bytes()))
 

@@ -33,7 +33,7 @@ def contents(store, *options):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("modified", [False, True], ids=["as written", "after resync and a write"])
-@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc"])
+@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae"])
 def test_the_store_opens_whole(tmp_path, release, modified):
     unpack("store", tmp_path, release)
     store = tmp_path / "s"
@@ -44,7 +44,11 @@ def test_the_store_opens_whole(tmp_path, release, modified):
     )
     if release == "cda4b16":
         del snapshot["a/../b//"]  # it was stored after the snapshot
+    pending = {"pending": (tmp_path / "pending").read_bytes()} if release == "d5ebfae" else {}
+    for name, content in pending.items():
+        assert run("store", "get", store, name, "--soft", 4) == content
     if modified:
+        live |= pending  # the resync merges it
         run("store", "reconnect", store, 2)
         run("store", "resync", store)
         run("store", "put", store, slash, "new")
