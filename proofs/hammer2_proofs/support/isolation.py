@@ -12,7 +12,7 @@ import signal
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 from itertools import islice
-from typing import IO, Any, Final, TypeVar
+from typing import IO, Any, Final, Generic, TypeVar
 
 from hammer2_proofs.support.cpu_timer import cpu_limit
 
@@ -32,30 +32,52 @@ class Died(ChildProcessError):
         self.cpu_seconds = cpu_seconds
 
 
-def in_subprocess(work: Callable[[], Result], cpu_seconds: int | None = None) -> Result:
-    """Run a function in a forked process, and return its picklable result.
+class Child(Generic[Result]):
+    """A function that is running in a forked process. ``cpu_seconds`` limits the process, unless it is None."""
 
-    ``cpu_seconds`` limits the process, unless it is None. Raise Died if there is no result.
-    """
-    reading, writing = os.pipe()
-    child = os.fork()
-    if child == 0:
-        signal.signal(signal.SIGINT, signal.SIG_DFL)
-        limit = nullcontext() if cpu_seconds is None else cpu_limit(cpu_seconds, None)
-        with contextlib.suppress(BaseException), os.fdopen(writing, "wb") as pipe, limit:
-            pickle.dump(work(), pipe)
-        os._exit(0)
-    os.close(writing)
-    with os.fdopen(reading, "rb") as pipe:
-        answer = pipe.read()
-    _, status, usage = os.wait4(child, 0)
-    if not answer:
-        used = usage.ru_utime + usage.ru_stime
-        if cpu_seconds is not None and os.waitstatus_to_exitcode(status) == -signal.SIGPROF:
-            used = max(used, cpu_seconds)  # the timer counts whole ticks, so on a busy machine it can expire early
-        raise Died("stopped" if os.WIFSIGNALED(status) else "died", used)
-    result: Result = pickle.loads(answer)  # noqa: S301 - from our own child
-    return result
+    def __init__(self, work: Callable[[], Result], cpu_seconds: int | None = None) -> None:
+        self._cpu_seconds = cpu_seconds
+        reading, writing = os.pipe()
+        self._pid = os.fork()
+        if self._pid == 0:
+            signal.signal(signal.SIGINT, signal.SIG_DFL)
+            os.close(reading)
+            limit = nullcontext() if cpu_seconds is None else cpu_limit(cpu_seconds, None)
+            with contextlib.suppress(BaseException), os.fdopen(writing, "wb") as pipe, limit:
+                pickle.dump(work(), pipe)
+            os._exit(0)
+        os.close(writing)
+        self._pipe = os.fdopen(reading, "rb")
+
+    def fileno(self) -> int:
+        """Return a descriptor that becomes readable when the process answers or dies."""
+        return self._pipe.fileno()
+
+    def result(self) -> Result:
+        """Wait for the picklable result. Raise Died if there is none."""
+        answer = self._pipe.read()
+        self._pipe.close()
+        _, status, usage = os.wait4(self._pid, 0)
+        if not answer or status:  # a killed process may have written half an answer
+            used = usage.ru_utime + usage.ru_stime
+            if self._cpu_seconds is not None and os.waitstatus_to_exitcode(status) == -signal.SIGPROF:
+                used = max(used, self._cpu_seconds)  # the timer counts whole ticks, so it can expire early
+            raise Died("stopped" if os.WIFSIGNALED(status) else "died", used)
+        result: Result = pickle.loads(answer)  # noqa: S301 - from our own child
+        return result
+
+    def close(self) -> None:
+        """End the process, unless its result has been taken."""
+        if not self._pipe.closed:
+            self._pipe.close()
+            os.kill(self._pid, signal.SIGKILL)
+            os.waitpid(self._pid, 0)
+
+
+def in_subprocess(work: Callable[[], Result], cpu_seconds: int | None = None) -> Result:
+    """Run a function as a ``Child``, and return its result. Raise Died if there is none."""
+    with contextlib.closing(Child(work, cpu_seconds)) as child:
+        return child.result()
 
 
 def ahead(work: Callable[[], Iterable[Result]]) -> Iterator[Result]:

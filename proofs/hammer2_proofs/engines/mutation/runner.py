@@ -6,25 +6,24 @@ Each kind of mutation testing supplies only its mutants and its kill criterion.
 import gc
 import os
 import random
-import signal
 import sys
+import traceback
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from multiprocessing import get_context
-from multiprocessing.pool import AsyncResult
-from threading import Semaphore
-from typing import Any, Final, Generic, TypeVar
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import islice
+from select import select
+from typing import Final, Generic, TypeVar
 
 import click
 
+from hammer2_proofs.support.isolation import Child, Died
 from hammer2_proofs.support.options import usable_cores
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
-
-_worker_check: list[Callable[[Any], Any]] = []
 
 seconds_option: Final = click.option(
     "--seconds",
@@ -73,41 +72,61 @@ class Draw(Generic[Item]):
         return f"{done} of {self._available} tried{drawn}"
 
 
-def in_workers(check: Callable[[Item], Result], items: Iterable[Item], processes: int | None) -> Iterator[Result]:
+def in_workers(
+    check: Callable[[Item], Result],
+    items: Iterable[Item],
+    processes: int | None,
+    if_died: Callable[[Died], Result] | None = None,
+) -> Generator[Result, None, None]:
     """Yield the results in order. Each comes from a fresh fork, so a check cannot affect the next one.
 
-    An item is taken only when a worker is free, so that a Draw can end the run.
+    An item is taken only when a worker is free, so that a Draw can end the run. If a worker ends without a result,
+    ``if_died`` supplies one, or else Died is raised.
     """
     gc.freeze()  # a collection in a worker would copy every page
     processes = processes or usable_cores()
-    free = Semaphore(processes - 1)
-    pending = deque[AsyncResult[Result]]()
-
-    def release(_: object) -> None:
-        free.release()
-
-    with get_context("fork").Pool(processes, _start_worker, (check,), maxtasksperchild=1) as pool:
-        for item in items:
-            pending.append(pool.apply_async(_check, (item,), callback=release, error_callback=release))
-            free.acquire()
-            while pending and pending[0].ready():
-                yield pending.popleft().get()
-        yield from (result.get() for result in pending)
-
-
-def _start_worker(check: Callable[[Any], Any]) -> None:
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent ends the workers
-    _worker_check[:] = [check]  # inherited by fork, because a closure cannot be pickled
+    waiting = iter(items)
+    workers = deque[Child[Result | Exception]]()
+    results: dict[Child[Result | Exception], Result] = {}
+    try:
+        while True:
+            for item in islice(waiting, processes - (len(workers) - len(results))):
+                workers.append(Child(partial(_result_or_error, check, item)))
+            if not workers:
+                return
+            finished, _, _ = select([worker for worker in workers if worker not in results], [], [])
+            results |= {worker: _result_of(worker, if_died) for worker in finished}
+            while workers and workers[0] in results:
+                yield results.pop(workers.popleft())
+    finally:
+        for worker in workers:
+            worker.close()
 
 
-def _check(item: object) -> Any:  # noqa: ANN401 - the result type of the check
-    return _worker_check[0](item)
+def _result_or_error(check: Callable[[Item], Result], item: Item) -> Result | Exception:
+    try:
+        return check(item)
+    except Exception as error:  # noqa: BLE001 - the parent raises it
+        error.add_note(traceback.format_exc())
+        return error
+
+
+def _result_of(worker: Child[Result | Exception], if_died: Callable[[Died], Result] | None) -> Result:
+    try:
+        result = worker.result()
+    except Died as death:
+        if if_died is None:
+            raise
+        return if_died(death)
+    if isinstance(result, Exception):
+        raise result
+    return result
 
 
 def run_mutants(
     results: Iterable[Result], total: int, report: Callable[[Result], object] = lambda _: None
 ) -> list[Result]:
-    """Collect and report lazily computed results. After Ctrl-C, return those that are complete."""
+    """Collect and report lazily computed results. After Ctrl-C or the death of a worker, return the complete ones."""
     done: list[Result] = []
     try:
         with progress_display("mutants", total) as update:
@@ -117,6 +136,8 @@ def run_mutants(
                 update(1)
     except KeyboardInterrupt:
         print(f"stopped after {len(done)} of {total} mutants", file=sys.stderr)
+    except Died as death:
+        print(f"a worker was lost after {len(done)} of {total} mutants: {death}", file=sys.stderr)
     return done
 
 
