@@ -62,7 +62,7 @@ def judged(mutant: Mutant) -> Finding:
     module = load(mutant)
     found = vars(module)[owner] if owner else None
     function = vars(found)[method] if found else vars(module)[method]
-    contract_target = target(mutant.function, found, function)
+    contract_target = target(f"{mutant.module}.{mutant.function}".removeprefix(f"{PACKAGE}."), found, function)
     assert contract_target is not None, mutant.function  # noqa: S101 - for the type checker
     return examine(contract_target, SECONDS)
 

@@ -4,8 +4,7 @@ contracts.toml counts the contracts of each function, and names the step or test
 run fails if any contract is refuted, if a confirmed one is no longer confirmed, or if a count differs from the source.
 
 "All paths" covers all arguments of the annotated types that meet the preconditions, with clusters and chains from
-symbolic_clusters. symbolic_operations has the bounds for resolve, lock, unlock, modify and modsync. An exception that
-the function's docstring names is not a failure.
+symbolic_clusters. ``bounds`` states their limits, and ``raising`` the exceptions that are no failure.
 """
 
 import ctypes
@@ -19,6 +18,7 @@ import sys
 import time
 import tomllib
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
 from enum import Enum
 from pathlib import Path
@@ -37,8 +37,11 @@ from crosshair.options import AnalysisKind, AnalysisOptionSet
 from crosshair.statespace import MessageType
 
 from hammer2_proofs.engines.mutation.runner import in_workers
-from hammer2_proofs.original.contracts.speedups import without_repeated_work
-from hammer2_proofs.original.contracts.symbolic_clusters import MEMBERS, with_words
+from hammer2_proofs.original.contracts import bounds
+from hammer2_proofs.original.contracts.analysis import analyze
+from hammer2_proofs.original.contracts.bounds import MEMBERS
+from hammer2_proofs.original.contracts.raising import RaisedAsStated, with_checked_exceptions
+from hammer2_proofs.original.contracts.symbolic_clusters import with_words
 from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS, as_plain_function
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.progress import progress_display
@@ -67,6 +70,8 @@ class Verdict(Enum):
     NOT_CONFIRMED = "not confirmed"
     """The contracts hold on the paths that CrossHair could follow."""
     OUT_OF_TIME = "out of time"
+    LOST = "lost"
+    """The process that checked it has ended without a result."""
 
 
 @dataclass(frozen=True)
@@ -189,16 +194,22 @@ def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
     for checkable in analyze_function(info, options):
         inner = checkable.checkable if isinstance(checkable, ClampedCheckable) else checkable
         if isinstance(inner, ConditionCheckable):
-            declared = inner.conditions.raises | declared_exceptions(one.function)
-            inner.conditions = replace(inner.conditions, raises=declared, sig=with_words(inner.conditions.sig))
+            conditions = inner.conditions
+            documented = conditions.raises | declared_exceptions(one.function)
+            inner.conditions = replace(
+                conditions,
+                fn=with_checked_exceptions(one.name, conditions.fn, documented),
+                raises=frozenset({RaisedAsStated}),
+                sig=with_words(conditions.sig),
+            )
         yield checkable
 
 
 def examine(one: Target, seconds: float) -> Finding:
     """Run CrossHair on each contract of a function, with a limit in CPU seconds."""
     if one.function in OPERATIONS:
-        with as_plain_function(one.function, one.masters) as function:
-            return examine(replace(one, function=function), seconds * OPERATION_FACTOR ** (one.masters - 1))
+        function = as_plain_function(one.function, one.masters)
+        return examine(replace(one, function=function), seconds * OPERATION_FACTOR ** (one.masters - 1))
     if one.is_coroutine:
         return Finding(Verdict.NOT_CONFIRMED, "a coroutine function", 0)
     longest = 0.0
@@ -206,21 +217,19 @@ def examine(one: Target, seconds: float) -> Finding:
     for checkable in checkables(one, seconds):
         began = time.process_time()
         try:
-            with without_repeated_work():
-                messages = list(checkable.analyze())
+            messages, solver_gave_up = analyze(checkable)
         except (RecursionError, ctypes.ArgumentError):  # z3's bindings wrap the first in the second
             return Finding(Verdict.NOT_CONFIRMED, "CrossHair has run out of stack", longest)
         took = time.process_time() - began
         longest = max(longest, took)
+        unfinished = Verdict.OUT_OF_TIME if solver_gave_up or took >= seconds else Verdict.NOT_CONFIRMED
         for message in messages:
             if message.state == MessageType.PRE_UNSAT:  # CrossHair built no valid argument: that refutes nothing
-                return Finding(Verdict.NOT_CONFIRMED, f"{message.state.value}: {message.message}", longest)
+                return Finding(unfinished, f"{message.state.value}: {message.message}", longest)
             if message.message.startswith("NotDeterministic"):  # as with a clock; it has found no counterexample
                 return Finding(Verdict.NOT_CONFIRMED, message.message, longest)
             if message.state == MessageType.CANNOT_CONFIRM:
-                worst = (
-                    Verdict.OUT_OF_TIME if took >= seconds or worst is Verdict.OUT_OF_TIME else Verdict.NOT_CONFIRMED
-                )
+                worst = worst if worst is Verdict.OUT_OF_TIME else unfinished
             elif message.state != MessageType.CONFIRMED:
                 return Finding(Verdict.REFUTED, f"{message.state.value}: {message.message}", longest)
         if not messages:
@@ -232,8 +241,14 @@ def examine(one: Target, seconds: float) -> Finding:
 
 def examine_all(targets: dict[str, Target], jobs: Sequence[tuple[str, float]]) -> Iterator[tuple[str, Finding]]:
     """Run (name, CPU seconds per contract) jobs, each in a fresh process because CrossHair keeps state."""
-    with progress_display("contracts", len(jobs)) as update:
-        for name, finding in in_workers(lambda job: (job[0], examine(targets[job[0]], job[1])), jobs, None):
+    findings = in_workers(
+        lambda job: examine(targets[job[0]], job[1]),
+        jobs,
+        None,
+        if_died=lambda death: Finding(Verdict.LOST, str(death), death.cpu_seconds),
+    )
+    with progress_display("contracts", len(jobs)) as update, closing(findings):
+        for (name, _), finding in zip(jobs, findings, strict=True):
             update(1, name)
             yield name, finding
 
@@ -299,10 +314,12 @@ def judged(name: str, confirmed: bool, finding: Finding) -> tuple[ExitStatus, st
     """Return the exit status and message for a function, given whether it is listed as confirmed."""
     if finding.verdict is Verdict.REFUTED:
         return REFUTED, f"{name}: refuted: {finding.message}"
+    if finding.verdict is Verdict.LOST:
+        return UNDECIDED, f"{name}: undecided: {finding.message}, perhaps for lack of memory"
     if confirmed and finding.verdict is Verdict.NOT_CONFIRMED:
         return (
             REFUTED,
-            f"{name}: no longer confirmed: {finding.message or 'CrossHair cannot follow every path to its end'}",
+            f"{name}: no longer confirmed: {finding.message or 'a path is unsupported, or raises without a rule'}",
         )
     if confirmed and finding.verdict is Verdict.OUT_OF_TIME:
         return UNDECIDED, f"{name}: undecided: not confirmed within {finding.seconds:.0f} CPU seconds"
@@ -317,6 +334,7 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
     statuses = {REFUTED} if wrong else {HOLDS}
     counts = dict.fromkeys(Verdict, 0)
     contracts = 0
+    undecided = 0
     to_do = sorted(found.keys() & listed.keys(), key=lambda name: (bool(listed[name].checked_by), name))
     left_out = [name for name in to_do if listed[name].checked_by and not searches]
     to_do = [name for name in to_do if name not in left_out]
@@ -326,6 +344,7 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
             status, description = judged(name, not listed[name].checked_by, finding)
             statuses.add(status)
             counts[finding.verdict] += 1
+            undecided += status is UNDECIDED
             contracts += max(1, len(found[name].ensures)) if finding.verdict is Verdict.CONFIRMED else 0
             if description:
                 print(description)
@@ -334,12 +353,15 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
     except KeyboardInterrupt:
         statuses.add(UNDECIDED)
         print(f"interrupted: {len(to_do) - sum(counts.values())} functions were not checked")
-    others = counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME] + len(left_out)
+    others = (
+        counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME] + counts[Verdict.LOST] + len(left_out) - undecided
+    )
+    open_ones = f"{undecided} undecided, " if undecided else ""
     masters = [one.masters for one in found.values() if one.function in OPERATIONS]
     bound = f" (operations on {min(masters)} masters)" if masters else ""
     print(
         f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths{bound}, "
-        f"{counts[Verdict.REFUTED]} functions refuted, {others} left to other checks; "
+        f"{counts[Verdict.REFUTED]} functions refuted, {open_ones}{others} left to other checks; "
         f"contracts.toml is {'out of date' if wrong else 'current'}"
     )
     return next(status for status in (REFUTED, UNDECIDED, HOLDS) if status in statuses)
@@ -352,6 +374,9 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
     known = {name for name, entry in listed.items() if not entry.checked_by}  # a slow machine must not demote these
     limits = [(name, CONFIRM_SECONDS if name in known else EASY_SECONDS) for name in sorted(found)]
     for name, finding in examine_all(found, limits):
+        if finding.verdict is Verdict.LOST:
+            print(f"{name}: undecided: {finding.message}; the list is left as it was")
+            return UNDECIDED
         if finding.verdict is Verdict.REFUTED:
             print(f"{name}: refuted: {finding.message}")
             refuted += 1
@@ -367,6 +392,10 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
     return HOLDS
 
 
+def _is_within(function: str, names: Sequence[str]) -> bool:
+    return any(function == name or function.startswith(f"{name}.") for name in names)
+
+
 @click.command()
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--write", "writes", is_flag=True, help="Rewrite the list.")
@@ -377,17 +406,20 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
 def main(
     functions: Sequence[str], writes: bool, package: str, file: Path, confirmed: bool = False, masters: int = MEMBERS
 ) -> None:
-    """Check the contracts of a package, or of the named functions, with CrossHair, and compare with the list."""
+    """Check the contracts of a package, or of the named functions or subpackages, and compare with the list."""
     found = {name: replace(one, masters=masters) for name, one in targets_in(package).items()}
     listed = {} if writes and not file.exists() else read_list(file)
     for name in functions:
-        if name not in found and name not in listed:
+        if not any(_is_within(known, [name]) for known in (*found, *listed)):
             raise click.UsageError(f"no function with contracts is called {name!r}")
     if writes:
         sys.exit(write(found, listed, file))
+    confirmable = [name for name, entry in listed.items() if not entry.checked_by]
     if functions:
-        found = {name: contract_target for name, contract_target in found.items() if name in functions}
-        listed = {name: entry for name, entry in listed.items() if name in functions}
+        found = {name: contract_target for name, contract_target in found.items() if _is_within(name, functions)}
+        listed = {name: entry for name, entry in listed.items() if _is_within(name, functions)}
+    if any(_is_within(name, ["original"]) for name in found):
+        print(*bounds.statements(confirmable, masters), sep="\n")
     sys.exit(check(found, listed, searches=not confirmed))
 
 

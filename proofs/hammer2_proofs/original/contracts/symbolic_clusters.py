@@ -2,6 +2,7 @@
 
 By default CrossHair would build unbounded chains of parents, and try flag values one by one. Here a cluster has up to
 MEMBERS members without parents, a lone chain has up to ANCESTORS ancestors, and a flag word has one Boolean per bit.
+``bounds`` tells the user about every field that is left at its default here.
 """
 
 from collections.abc import Callable, Sequence
@@ -18,11 +19,10 @@ from crosshair.util import CrosshairUnsupported
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_proofs.original.contracts.bounds import ANCESTORS, COUNT_MAX, MEMBERS
 from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, ChainFlag
 
-MEMBERS = 2
-ANCESTORS = 2
 WORDS = frozenset({"flags", "check_algo"})
 """The arguments that are passed as flag words of WORD_BITS."""
 WORD_BITS = 32
@@ -31,8 +31,18 @@ CLUSTER_FLAG_BITS = 15
 """The defined flags, plus one unknown bit that must be preserved."""
 
 
-Bits = tuple[Any, ...]
-"""Boolean terms, lowest first. Every path needs the same terms, and z3 builds them slowly, so they are cached."""
+class Bits(tuple[Any, ...]):
+    """Boolean terms, lowest first.
+
+    Every path needs the same terms, and z3 builds them slowly, so they are cached. They are compared by identity,
+    because z3's ``==`` builds another term.
+    """
+
+    __slots__ = ()
+    __hash__ = object.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        return self is other
 
 
 @cache
@@ -42,25 +52,43 @@ def _known_bit(is_set: bool) -> z3.BoolRef:
 
 @cache
 def _unknown_bits(name: str, width: int) -> Bits:
-    return tuple(z3.Bool(f"{name}.{k}") for k in range(width))
+    return Bits(z3.Bool(f"{name}.{k}") for k in range(width))
 
 
 @cache
-def _combined(operator: Callable[[Any, Any], Any], left: Bits, right: Bits) -> Bits:
-    return tuple(z3.simplify(operator(*pair)) for pair in zip(left, right, strict=True))
+def _unknown_number(name: str, low: int, high: int) -> tuple[z3.ArithRef, z3.BoolRef]:
+    variable = z3.Int(name)
+    return variable, z3.And(variable >= low, variable <= high)
+
+
+@cache
+def _known_bits(number: int) -> Bits:
+    return Bits(_known_bit(number >> k & 1 == 1) for k in range(number.bit_length()))
+
+
+@cache
+def _combined(
+    operator: Callable[[Any, Any], Any], left: tuple[Bits, bool], right: tuple[Bits, bool]
+) -> tuple[Bits, bool]:
+    """Apply a bitwise operator. Each number is given as its bits and whether it is negative."""
+    words = FlagWord(*left), FlagWord(*right)
+    width = max(len(word.bits) for word in words) + 1
+    pairs = zip(*(word.padded(width) for word in words), strict=True)
+    *bits, sign = (z3.simplify(operator(*pair)) for pair in pairs)
+    return Bits(bits), z3.is_true(sign)
 
 
 @cache
 def _value_of(bits: Bits, negative: bool) -> z3.ArithRef:
     above = -(1 << len(bits)) if negative else 0
-    return z3.Sum([z3.IntVal(above), *(z3.If(bit, 1 << k, 0) for k, bit in enumerate(bits))])
+    return z3.Sum([z3.IntVal(above), *(z3.If(bit, 1 << k, 0) for k, bit in enumerate(bits) if not z3.is_false(bit))])
 
 
 class FlagWord(SymbolicInt):
     """A number held bit by bit, lowest first. ``&``, ``|``, ``^``, ``~`` and ``<<`` preserve that form."""
 
     def __init__(self, bits: Sequence[Any], negative: bool = False) -> None:
-        self.bits = tuple(bits)
+        self.bits = bits if isinstance(bits, Bits) else Bits(bits)
         self.negative = negative
         """Whether all higher bits are set, as in two's complement."""
         super().__init__(_value_of(self.bits, negative))
@@ -79,9 +107,7 @@ class FlagWord(SymbolicInt):
         """Combine bitwise with another number. Values that are not FlagWords are enumerated."""
         with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
             word = other if isinstance(other, FlagWord) else constant(int(realize(other)))
-            width = max(len(self.bits), len(word.bits)) + 1
-            *bits, sign = _combined(operator, tuple(self.padded(width)), tuple(word.padded(width)))
-            return FlagWord(bits, z3.is_true(sign))
+            return FlagWord(*_combined(operator, (self.bits, self.negative), (word.bits, word.negative)))
 
     def __and__(self, other: object) -> Any:  # noqa: ANN401 - as above
         return self._with(other, z3.And)
@@ -93,8 +119,7 @@ class FlagWord(SymbolicInt):
         return self._with(other, z3.Xor)
 
     def __invert__(self) -> Any:  # noqa: ANN401 - as above
-        with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
-            return FlagWord([z3.Not(bit) for bit in self.bits], not self.negative)
+        return self._with(-1, z3.Xor)
 
     def __lshift__(self, other: object) -> Any:  # noqa: ANN401 - as above
         with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
@@ -107,7 +132,7 @@ class FlagWord(SymbolicInt):
 
 def constant(number: int) -> FlagWord:
     """Return a concrete flag word."""
-    return FlagWord([_known_bit(number >> k & 1 == 1) for k in range(number.bit_length())], number < 0)
+    return FlagWord(_known_bits(number), number < 0)
 
 
 def flag_word(make: SymbolicFactory, bits: int, name: str) -> Any:  # noqa: ANN401 - as number
@@ -115,12 +140,11 @@ def flag_word(make: SymbolicFactory, bits: int, name: str) -> Any:  # noqa: ANN4
     return FlagWord(_unknown_bits(make.get_suffixed_varname(name), bits))
 
 
-def number(make: SymbolicFactory, high: int, name: str) -> Any:  # noqa: ANN401 - behaves as an int
-    """Return a symbolic number from 0 to ``high``."""
-    value = SymbolicInt(make.get_suffixed_varname(name))
-    make.space.add(value.var >= 0)
-    make.space.add(value.var <= high)
-    return value
+def number(make: SymbolicFactory, high: int, name: str, low: int = 0) -> Any:  # noqa: ANN401 - behaves as an int
+    """Return a symbolic number from ``low`` to ``high``."""
+    variable, is_in_range = _unknown_number(make.get_suffixed_varname(name), low, high)
+    make.space.add(is_in_range)
+    return SymbolicInt(variable)
 
 
 def make_member(make: SymbolicFactory, name: str) -> Chain:
@@ -128,12 +152,18 @@ def make_member(make: SymbolicFactory, name: str) -> Chain:
     bref = Blockref(
         type=number(make, 255, f"{name}.type"),
         methods=flag_word(make, 8, f"{name}.methods"),
+        copyid=number(make, 255, f"{name}.copyid"),
+        vradix=number(make, 255, f"{name}.vradix"),
+        flags=flag_word(make, 8, f"{name}.bref_flags"),
         keybits=number(make, 64, f"{name}.keybits"),
         key=number(make, KEY_MAX, f"{name}.key"),
         mirror_tid=number(make, TID_MAX, f"{name}.mirror_tid"),
+        modify_tid=number(make, TID_MAX, f"{name}.modify_tid"),
         data_off=number(make, 2**64 - 1, f"{name}.data_off"),
     )
-    chain = Chain(0, bref, refs=1, locks=1)
+    chain = Chain(0, bref)
+    chain.refs = number(make, COUNT_MAX, f"{name}.refs")
+    chain.locks = number(make, COUNT_MAX, f"{name}.locks")
     chain.bytes = number(make, 65536, f"{name}.bytes")
     chain.flags = flag_word(make, CHAIN_FLAG_BITS, f"{name}.flags")
     chain.error = number(make, 3, f"{name}.error")
@@ -152,11 +182,13 @@ def make_chain(make: SymbolicFactory) -> Chain:
 
 
 def make_cluster(make: SymbolicFactory, pfs: Pfs | None = None, members: int = MEMBERS) -> Cluster:
-    """Return a symbolic cluster of 0 to ``members`` slots, which may be empty, with or without a focus.
+    """Return a symbolic cluster of 0 to ``members`` slots, which may be empty or late, with or without a focus.
 
     Its PFS is symbolic too, and may be absent, unless ``pfs`` is given.
     """
-    cluster = Cluster(0, pfs, refs=1)
+    cluster = Cluster(0, pfs)
+    cluster.refs = number(make, COUNT_MAX, "cluster.refs", low=1)
+    cluster.ddflag = number(make, 1, "cluster.ddflag")
     cluster.flags = flag_word(make, CLUSTER_FLAG_BITS, "cluster.flags")
     cluster.error = number(make, 3, "cluster.error")
     if pfs is None and make.space.smt_fork(desc="has_pmp"):
@@ -166,6 +198,7 @@ def make_cluster(make: SymbolicFactory, pfs: Pfs | None = None, members: int = M
         if make.space.smt_fork(desc=f"has_chain{cluster.nchains}"):
             chain = make_member(make, f"chain{cluster.nchains}")
             cluster.array[cluster.nchains].chain = chain
+            cluster.array[cluster.nchains].owes = number(make, COUNT_MAX, f"owes{cluster.nchains}")
             if cluster.focus is None and make.space.smt_fork(desc=f"has_focus{cluster.nchains}"):
                 cluster.focus = chain
         cluster.nchains += 1

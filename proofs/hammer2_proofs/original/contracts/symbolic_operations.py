@@ -3,27 +3,27 @@
 CrossHair does not run a coroutine's body. So it checks a plain function that assumes the operation's preconditions,
 runs the body to its end, and returns the postcondition that fails, if any.
 
-The bounds: all repairs, and an inode on a PFS of a given number of masters. Any member may be absent. Tids, flags,
-errors and the previous focus are arbitrary, and each call of the chain layer may fail.
+``bounds`` states which inputs are covered.
 """
 
 import inspect
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, Final, cast
-from unittest.mock import patch
 
 import icontract
 from crosshair.core import SymbolicFactory, register_type
 
-from hammer2_cluster.original import locking, membership, modifying
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original import locking, modifying
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_proofs.original.contracts.symbolic_clusters import MEMBERS, WORD_BITS, flag_word, make_cluster, number
+from hammer2_proofs.original.contracts.analysis import first_broken
+from hammer2_proofs.original.contracts.bounds import MEMBERS, MODSYNC_REFS
+from hammer2_proofs.original.contracts.symbolic_clusters import WORD_BITS, flag_word, make_cluster, number
 from hammer2_spec.original.semantics import REPAIRED_2
-from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefType, ChainFlag, Error, PfsType
+from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, NMASTERS_MAX, BrefType, ChainFlag, Error, PfsType
 
 OPERATIONS: Final = (locking.resolve, locking.lock, locking.unlock, modifying.modify, modifying.modsync)
 
@@ -31,21 +31,41 @@ OPERATIONS: Final = (locking.resolve, locking.lock, locking.unlock, modifying.mo
 class SymbolicNodes:
     """The arguments of one operation, and the chain layer below it."""
 
-    def __init__(self, make: SymbolicFactory, masters: int = MEMBERS) -> None:
-        pfs = Pfs(0, [PfsType.MASTER] * masters + [PfsType.NONE] * (MAXCLUSTER - masters), masters)
+    def __init__(self, make: SymbolicFactory, operation: Callable[..., Any], masters: int) -> None:
+        # Each runner calls resolve, but under the sequential one no other operation meets a late member.
+        is_resolve = operation is locking.resolve
+        nmasters = number(make, NMASTERS_MAX, "nmasters") if is_resolve else masters
+        pfs = Pfs(0, [PfsType.MASTER] * masters + [PfsType.NONE] * (MAXCLUSTER - masters), nmasters)
         self.cluster: Final = make_cluster(make, pfs, masters)
+        if operation is modifying.modsync:
+            self.cluster.refs = number(make, MODSYNC_REFS, "refs", low=1)
         self.flags: Final = flag_word(make, WORD_BITS, "flags")
         self.errors: Final = [number(make, max(Error), f"error{slot}") for slot in range(masters)]
         """The result of each member's call."""
         self.is_loaded: Final = [number(make, 1, f"is_loaded{slot}") for slot in range(masters)]
-        for slot, chain in self.cluster.members():
-            chain.id = slot
-            chain.bref.type = BrefType.INODE
-            chain.bytes = INODE_BYTES
-            chain.locks = 0
+        for slot, item in enumerate(self.cluster.array):
+            if not is_resolve:
+                item.owes = 0
+            if item.chain is not None:
+                item.chain.id = slot
+                item.chain.bref.type = BrefType.INODE
+                item.chain.bytes = INODE_BYTES
 
     def __repr__(self) -> str:
-        return f"cluster={self.cluster}, flags={self.flags}, errors={self.errors}"
+        cluster = self.cluster
+        lines = [
+            f"cluster: refs {cluster.refs}, flags {cluster.flags:#x}, error {cluster.error}, ddflag {cluster.ddflag}",
+            f"nchains {cluster.nchains}, pfs_nmasters {deref(cluster.pmp).pfs_nmasters}",
+            f"flags of the call: {self.flags:#x}",
+        ]
+        for slot, item in enumerate(cluster.array):
+            if chain := item.chain:
+                lines.append(
+                    f"slot {slot}{' (the focus)' if chain is cluster.focus else ''}: tid {chain.bref.mirror_tid}, "
+                    f"error {chain.error}, flags {chain.flags:#x}, refs {chain.refs}, locks {chain.locks}, "
+                    f"owes {item.owes}, loaded {self.is_loaded[slot]}, next error {self.errors[slot]}"
+                )
+        return "".join(f"\n    {line}" for line in lines)
 
     def load_some_members(self) -> None:
         """Give data to an arbitrary set of members."""
@@ -73,6 +93,10 @@ class SymbolicNodes:
         """Add a reference."""
         chain.refs += 1
 
+    def drop(self, chain: Chain) -> None:
+        """Release a reference."""
+        chain.refs -= 1
+
     def kfree(self, cluster: Cluster) -> None:
         """Do nothing: the garbage collector frees the cluster."""
 
@@ -81,16 +105,8 @@ _EMPTY_INODE: Final = bytearray(INODE_BYTES)
 """Its copies are concrete. Under CrossHair, a call of ``bytearray`` gives a symbolic one, which is slow."""
 
 
-def _first_broken(contracts: Iterable[Any], values: Mapping[str, object]) -> str:
-    for contract in contracts:
-        if not contract.condition(**{name: values[name] for name in contract.condition_args}):
-            return str(contract.description)
-    return ""
-
-
-@contextmanager
-def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> Iterator[Callable[..., str]]:
-    """Yield a function whose contract holds exactly if all contracts of the operation do."""
+def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> Callable[..., str]:
+    """Return a function whose contract holds exactly if all contracts of the operation do."""
     declared = cast("Any", icontract._checkers.find_checker(operation))  # noqa: SLF001 - icontract documents it for tools
     preconditions = [contract for group in declared.__preconditions__ for contract in group]
     body = inspect.unwrap(operation)
@@ -100,12 +116,12 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
     class Nodes(SymbolicNodes):
         """CrossHair builds an argument from its type, so each number of masters needs a type."""
 
-    register_type(Nodes, lambda make: Nodes(make, masters))
+    register_type(Nodes, lambda make: Nodes(make, operation, masters))
 
     def meets_preconditions(nodes: SymbolicNodes) -> bool:
         if body.__name__ == "modsync":  # the others never read a member's earlier data
             nodes.load_some_members()
-        return not _first_broken(preconditions, arguments_for(nodes))
+        return not first_broken(preconditions, arguments_for(nodes))
 
     def arguments_for(nodes: SymbolicNodes) -> dict[str, Any]:
         on = Sequential(cast("ChainLayer", nodes), REPAIRED_2)
@@ -122,13 +138,6 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
         result = body(**arguments)
         if is_coroutine:
             result = arguments["on"].run(result)
-        return _first_broken(
-            declared.__postconditions__, {**arguments, "result": result, "OLD": SimpleNamespace(**old)}
-        )
+        return first_broken(declared.__postconditions__, {**arguments, "result": result, "OLD": SimpleNamespace(**old)})
 
-    # CrossHair would test the postconditions of a called coroutine before its body has run.
-    with ExitStack() as stack:
-        for module in (locking, membership):
-            for name in {"unlock", "ref", "resolve", "tid_of"} & vars(module).keys():
-                stack.enter_context(patch.object(module, name, inspect.unwrap(getattr(module, name))))
-        yield broken_postcondition
+    return broken_postcondition

@@ -1,0 +1,87 @@
+"""Run one of CrossHair's analyses so that "confirmed" covers every path.
+
+By default CrossHair takes the postconditions of a called function for granted: it may skip the body, and it drops the
+paths on which they fail. Here a called function must get what it requires, and then its body always runs.
+"""
+
+import inspect
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache
+from types import FunctionType
+from typing import Any, NamedTuple
+from unittest.mock import patch
+
+import icontract
+from crosshair import core, statespace
+from crosshair.enforce import EnforcedConditions, NoEnforce, PreconditionFailed
+from crosshair.statespace import AnalysisMessage
+from crosshair.tracers import NoTracing
+from crosshair.util import UnknownSatisfiability
+
+
+class Analysis(NamedTuple):
+    """The result for one postcondition."""
+
+    messages: list[AnalysisMessage]
+    solver_gave_up: bool
+    """Whether a query had no answer. z3's limit is in wall-clock time, so a busy machine can cause that."""
+
+
+def analyze(checkable: core.Checkable) -> Analysis:
+    """Explore the paths of a function."""
+    solver_gave_up = False
+    is_satisfiable = statespace.solver_is_sat
+
+    def watched(*arguments: object) -> bool:
+        nonlocal solver_gave_up
+        try:
+            return is_satisfiable(*arguments)
+        except UnknownSatisfiability:
+            solver_gave_up = True
+            raise
+
+    # icontract makes this set at its first check. If CrossHair traced that, the set would be a slow, symbolic one.
+    icontract._checkers._IN_PROGRESS.set(set())  # noqa: SLF001 - icontract has no other way to make it
+    with patch.object(core, "EnforcedConditions", _Calls), patch.object(statespace, "solver_is_sat", watched):
+        messages = list(checkable.analyze())
+    return Analysis(messages, solver_gave_up)
+
+
+def first_broken(contracts: Iterable[Any], values: Mapping[str, object]) -> str:
+    """Describe the first of icontract's contracts that these values break, or return an empty string."""
+    for contract in contracts:
+        if not contract.condition(**{name: values[name] for name in contract.condition_args}):
+            return str(contract.description or contract.location)
+    return ""
+
+
+class _Calls(EnforcedConditions):
+    """CrossHair asks this tracer at each call for a function to run in place of the called one."""
+
+    def trace_call(self, _frame: object, fn: Callable[..., Any], _receiver: object) -> Callable[..., Any] | None:
+        if isinstance(fn, NoEnforce):
+            return fn.fn  # type: ignore[no-any-return] # CrossHair's
+        return _with_preconditions_only(fn) if _is_checker(fn) else None
+
+
+def _is_checker(function: object) -> bool:
+    """Return whether this is icontract's wrapper of a function. Further decorators copy its attributes."""
+    if type(function) is not FunctionType or "__preconditions__" not in vars(function):
+        return False
+    return icontract._checkers.find_checker(function) is function  # noqa: SLF001 - icontract documents it for tools
+
+
+@cache
+def _with_preconditions_only(checker: Any) -> Callable[..., Any]:  # noqa: ANN401 - icontract adds attributes
+    signature = inspect.signature(checker)
+    preconditions = [contract for group in checker.__preconditions__ for contract in group]
+
+    def call(*arguments: object, **keywords: object) -> object:
+        with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
+            bound = signature.bind(*arguments, **keywords)
+            bound.apply_defaults()
+        if broken := first_broken(preconditions, bound.arguments):
+            raise PreconditionFailed(f"{checker.__name__} requires {broken}")
+        return checker.__wrapped__(*arguments, **keywords)
+
+    return call if preconditions else checker.__wrapped__
