@@ -3,8 +3,8 @@
 `hammer2-cluster verify survival` proves each claim for 1 to 8 masters with any tids, in every situation that meets the
 assumptions. A situation follows one write. That write is arbitrary, so a claim about it holds for all writes.
 
-The assumptions name the invariants of the abstract protocol from which they follow. ``s`` is a situation, and ``n``
-the index of a master.
+The same step derives the three assumptions about a known write from the invariants of the abstract protocol, for any
+size. That protocol has no restored images. ``s`` is a situation, and ``n`` the index of a master.
 """
 
 from typing import NamedTuple
@@ -64,9 +64,11 @@ def a_disk_goes_back_only_beside_a_receipt(s: Situation) -> bool:
 
 
 def later_versions_have_a_known_write(s: Situation) -> bool:
-    """From ``later_versions_contain_earlier_ones`` and ``committed_versions_are_not_abandoned``.
+    """A master at or after the first committed version with the write has it.
 
-    After a restore it is a true assumption: no session has begun a second history on the restored images.
+    From ``masters_hold_proposed_versions``, ``later_versions_contain_earlier_ones`` and
+    ``committed_versions_are_not_abandoned``. After a restore it is a true assumption: no session has begun a second
+    history on the restored images.
     """
     return not s.is_known or all(
         s.pasts[n].has_write for n, master in enumerate(s.masters) if master.is_seen and master.tid >= s.known_since

@@ -33,6 +33,8 @@ TIMEOUT_SECONDS: Final = 900.0
 
 WORKER: Final = ThreadPoolExecutor(max_workers=1)
 """Solvers run in this thread, so that the main thread can respond to Ctrl-C."""
+# The garbage collector may free a term in the main thread while the worker solves, which z3 must be told.
+z3.Z3_enable_concurrent_dec_ref(z3.main_ctx().ref())
 
 INTERRUPTED: Final = Event()
 """Set while the main thread waits for a query to stop after Ctrl-C."""

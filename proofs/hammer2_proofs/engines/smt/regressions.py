@@ -7,7 +7,7 @@ from hammer2_proofs.engines.smt.values import concrete
 
 
 class Undecided(Exception):
-    """z3 gave up or was interrupted, so the change is not known to be safe."""
+    """z3 gave up or was interrupted, so it is open whether there is a counterexample."""
 
 
 def witness(worse: z3.BoolRef) -> Read | None:

@@ -16,6 +16,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_proofs.engines.mutation.runner import print_result
 from hammer2_proofs.engines.smt import obligations as smt
+from hammer2_proofs.engines.smt.regressions import Undecided
 from hammer2_proofs.store.survival import ablations, choice, conformance, copies, eviction, headers, link
 from hammer2_proofs.store.survival.induction import Goal, Induction
 from hammer2_proofs.store.survival.invariants import INVARIANTS
@@ -64,6 +65,18 @@ def require(obligation: smt.Obligation, explain: Callable[[], str] | None = None
             raise Failed(f"undecided: {result.name}", f"  {solver}: {result.detail}", ExitStatus.UNDECIDED)
         unexplained = "  no small state that has all invariants shows it: see SUPPORT for a missing entry"
         raise Failed(f"refuted: {result.name}", unexplained if explain else result.detail)
+
+
+def require_refutation(obligations: Iterable[smt.Obligation], otherwise: str) -> None:
+    """Refute one of the obligations. Raises Failed, which is undecided if z3 gave up on any."""
+    failure = Failed(otherwise)
+    for obligation in obligations:
+        result = smt.discharge(obligation, "z3", TIMEOUT)
+        if result.status is smt.Status.REFUTED:
+            return
+        if result.status is smt.Status.UNDECIDED:
+            failure = Failed(f"undecided: {otherwise}", f"  z3: {result.detail}", ExitStatus.UNDECIDED)
+    raise failure
 
 
 def _explained(induction: Induction, goal: Goal) -> str:
@@ -165,9 +178,7 @@ def _refute_variants(part: str, obligations: Callable[[], Iterable[smt.Obligatio
     """Require that each ablation of a rule refutes one of its obligations. Raises Failed."""
     for bug in ablations.of_part(part):
         with bug.injected():
-            results = (smt.discharge(obligation, "z3", TIMEOUT) for obligation in obligations())
-            if not any(result.status is smt.Status.REFUTED for result in results):
-                raise Failed(f"the theorem is not refuted if {bug.name}")
+            require_refutation(obligations(), f"the theorem is not refuted if {bug.name}")
         print_result(part, bug.name)
 
 
@@ -204,8 +215,7 @@ def check_ablations(update: Update) -> str:
     for mechanism, name in ablations.MECHANISMS.items():
         update(text=f"without {mechanism}")
         obligation = protocol.without(mechanism).of_action({**link.ACTIONS, ABORT.name: ABORT}[name])
-        if smt.discharge(obligation, "z3", TIMEOUT).status is not smt.Status.REFUTED:
-            raise Failed(f"{name} is not refuted without {mechanism}")
+        require_refutation([obligation], f"{name} is not refuted without {mechanism}")
         print_result("the link", f"{name} without {mechanism}")
     return f"{len(variants) + len(ablations.MECHANISMS) + _ablate_rules(update)} ablations are refuted"
 
@@ -241,6 +251,9 @@ def main(parts: tuple[str, ...], deep: bool) -> None:
     except Failed as failure:
         print(f"{failure}\n{failure.detail}\nReproduce with: {pasted('verify', '--verbose', *step)}\n{failure}")
         sys.exit(failure.status)
+    except Undecided as reason:
+        print(f"undecided: the search for a small counterexample: {reason}")
+        sys.exit(ExitStatus.UNDECIDED)
     except KeyboardInterrupt:
         print("interrupted")
         sys.exit(ExitStatus.UNDECIDED)

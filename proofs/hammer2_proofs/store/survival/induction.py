@@ -12,11 +12,13 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.engines.smt import values
 from hammer2_proofs.engines.smt.obligations import SOLVERS, Obligation, find_model
+from hammer2_proofs.engines.smt.regressions import Undecided
 from hammer2_proofs.engines.smt.unbounded import Element, Subset, for_all
 from hammer2_proofs.engines.smt.values import Truth, disjunction, negation
 from hammer2_proofs.store.survival import history, logic
 from hammer2_proofs.store.survival.history import History
 from hammer2_proofs.store.survival.invariants import (
+    ASSUMED_BY_RECOVERY,
     INSTANTIATED,
     INVARIANTS,
     LEMMAS_OF_WINNING,
@@ -28,7 +30,7 @@ from hammer2_proofs.store.survival.small import Reader, Small, described
 from hammer2_proofs.store.survival.support import SUPPORT
 from hammer2_spec.store.survival import ACTIONS, THEOREM, State
 
-CONSEQUENCES: Final = (*THEOREM, committed_versions_form_a_chain, equal_tids_have_equal_writes)
+CONSEQUENCES: Final = (*THEOREM, committed_versions_form_a_chain, equal_tids_have_equal_writes, *ASSUMED_BY_RECOVERY)
 Function = Callable[..., Any]
 
 
@@ -173,12 +175,14 @@ class Induction:
     def counterexample(self, goals: Sequence[Goal]) -> tuple[Goal | None, str]:
         """Find a small state that has all invariants and refutes one of these goals, and describe it.
 
-        The goals are of one action, or of none. Raises NotReproduced.
+        The goals are of one action, or of none. Raises NotReproduced or Undecided.
         """
         given = [*self._axioms, *map(self._quantified, INVARIANTS), goals[0].enabled]
         broken = [self._small(negation(goal.obligation.goal)) for goal in goals]
         model = find_model([*map(self._small, given), disjunction(*broken)])
-        if not callable(model):
+        if isinstance(model, str):
+            raise Undecided(model)
+        if model is None:
             return None, ""
         goal = next(goal for goal, fails in zip(goals, broken, strict=True) if values.concrete_truth(fails, model))
         read = Reader(self._small, model)

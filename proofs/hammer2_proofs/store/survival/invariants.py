@@ -323,3 +323,27 @@ def equal_tids_have_equal_writes(s: State, c: ClientId, n: MasterId, k: MasterId
     return (memory.tid != prior.tid or memory.writes == prior.writes) and (
         one.tid != other.tid or one.writes == other.writes
     )
+
+
+# ---------------------------------------------------------------- consequences that the recovery rule assumes
+# In the terms of ``recovery_model``: t is ``known_since``, a master that is seen is not blank, and its tid is the one
+# in its memory.
+
+
+def a_majority_stored_a_known_write(s: State, h: History, t: Tid) -> bool:
+    """A majority of the masters has stored each committed version, on this disk or an earlier one."""
+    return t not in h.committed or is_majority(s, {n for n, past in enumerate(h.masters) if t in past.stored})
+
+
+def no_seen_master_has_gone_back(s: State, h: History, t: Tid, n: MasterId) -> bool:
+    """A master that is not blank reports no tid below one that it has stored."""
+    return s.masters[n].blank or t not in h.masters[n].stored or t <= s.masters[n].memory.tid
+
+
+def later_versions_have_a_known_write(s: State, h: History, t: Tid, n: MasterId) -> bool:
+    """A master at or after a committed version has all of its writes."""
+    version = s.masters[n].memory
+    return t not in h.committed or version.tid < t or h.writes[t] <= version.writes
+
+
+ASSUMED_BY_RECOVERY = (a_majority_stored_a_known_write, no_seen_master_has_gone_back, later_versions_have_a_known_write)

@@ -163,4 +163,11 @@ SUPPORT: Final[Mapping[Callable[..., bool], tuple[Callable[..., bool], ...]]] = 
         it.committed_versions_are_not_abandoned,
     ),
     it.equal_tids_have_equal_writes: (it.masters_hold_proposed_versions, it.clients_hold_proposed_versions),
+    it.a_majority_stored_a_known_write: (it.a_majority_stored_each_committed_tid,),
+    it.no_seen_master_has_gone_back: (it.disks_never_go_back,),
+    it.later_versions_have_a_known_write: (
+        it.masters_hold_proposed_versions,
+        it.later_versions_contain_earlier_ones,
+        it.committed_versions_are_not_abandoned,
+    ),
 }
