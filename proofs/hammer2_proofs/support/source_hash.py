@@ -21,7 +21,7 @@ class Syntax(NamedTuple):
     logic: str
     """Hash of the tree without docstrings and imports; empty if nothing else is left."""
     imports: frozenset[tuple[str, str]]
-    """Pairs of the imported dotted name and the local name."""
+    """Pairs of the imported dotted name and the local name. A relative name starts with dots; see ``imports_of``."""
     strings: frozenset[str]
     names: frozenset[str]
     """Variables and attributes."""
@@ -48,7 +48,8 @@ def syntax_of(source: bytes) -> Syntax:
             if isinstance(node, ast.Import):
                 imports.update((alias.name, alias.asname or "") for alias in node.names)
             elif isinstance(node, ast.ImportFrom):
-                imports.update((f"{node.module}.{alias.name}", alias.asname or alias.name) for alias in node.names)
+                origin = "." * node.level + (f"{node.module}." if node.module else "")
+                imports.update((origin + alias.name, alias.asname or alias.name) for alias in node.names)
             elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
                 before += 1
                 yield plain(node)
@@ -78,10 +79,27 @@ def syntax_of(source: bytes) -> Syntax:
 
 def module_name(file: Path) -> str:
     """Return the name under which a file is imported."""
-    packages = [
-        package.name for package in takewhile(lambda directory: (directory / "__init__.py").exists(), file.parents)
-    ]
-    return ".".join([*reversed(packages), file.stem]).removesuffix(".__init__")
+    packages = [*takewhile(_is_in_a_package, file.parents)]
+    return ".".join([*(package.name for package in reversed(packages)), file.stem]).removesuffix(".__init__")
+
+
+def _is_in_a_package(directory: Path) -> bool:
+    """Below one of our packages, Python also imports a directory that has no __init__.py."""
+    if (directory / "__init__.py").exists():
+        return True
+    return any(above.name.startswith(OWN_PREFIX) and (above / "__init__.py").exists() for above in directory.parents)
+
+
+def imports_of(syntax: Syntax, file: Path) -> set[tuple[str, str]]:
+    """Return the imports of code in a file, all with absolute names."""
+    imports = set()
+    for dotted, local in syntax.imports:
+        name = dotted.lstrip(".")
+        if level := len(dotted) - len(name):
+            packages = module_name(file.with_name("sibling.py")).split(".")[:-level]
+            name = ".".join([*packages, name])
+        imports.add((name, local))
+    return imports
 
 
 def import_identity(dotted: str, logic: Mapping[str, str]) -> str:
@@ -100,17 +118,17 @@ def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
 
     ``with_places`` adds the position of each import, which decides whether a module loads but not what it computes.
     """
-    modules: list[tuple[str, Syntax]] = []
+    modules: list[tuple[Path, Syntax]] = []
     parts: list[str] = []
     for file in files:
         if file.suffix == ".py":
-            modules.append((module_name(file), syntax_of(file.read_bytes())))
+            modules.append((file, syntax_of(file.read_bytes())))
         else:
             parts.append(f"{file.name} {sha256(file.read_bytes()).hexdigest()}")
-    logic = {name: syntax.logic for name, syntax in modules}
-    for _, syntax in modules:
+    logic = {module_name(file): syntax.logic for file, syntax in modules}
+    for file, syntax in modules:
         if syntax.logic or syntax.imports:
-            imports = sorted((import_identity(dotted, logic), local) for dotted, local in syntax.imports)
+            imports = sorted((import_identity(dotted, logic), local) for dotted, local in imports_of(syntax, file))
             parts.append(_hashed((syntax.logic, imports)))
             if with_places:
                 parts.append(_hashed((syntax.logic, sorted(syntax.places))))

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from hammer2_proofs.support import paths
-from hammer2_proofs.support.source_hash import Syntax, module_name, source_hash, syntax_of
+from hammer2_proofs.support.source_hash import Syntax, imports_of, module_name, source_hash, syntax_of
 from hammer2_spec._compat import present_name
 
 HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
@@ -27,10 +27,20 @@ BUILT_HASHES: Final = paths.DATA / "source_hashes.json"
 """In a wheel: the hashes that the commands of the stored results had in the checkout that it was built from."""
 BUILT: Final = (BUILT_HASHES.name, "marked_tests.json")
 """The files that the build hook adds."""
-DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
+DYNAMIC: Final = frozenset(
+    {
+        "__import__",
+        "import_module",
+        "resolve_name",
+        "run_module",
+        "run_path",
+        "spec_from_file_location",
+        "walk_packages",
+    }
+)
 """Functions that load modules which no import statement names."""
-RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli")
-"""These load only aliases and the named command, which are both followed anyway."""
+RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli", "hammer2_proofs.engines.mutation.injection")
+"""These load only aliases, the named command and the code under test, which are all followed anyway."""
 FACADE = "hammer2_cluster"
 API = ("hammer2_cluster.store.api.", "hammer2_cluster.reference")
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""
@@ -138,19 +148,23 @@ def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax
         if name not in modules:
             continue
         syntax = found[modules[name]] = syntax_of(modules[name].read_bytes())
-        imported = {dotted for dotted, _ in syntax.imports}
+        imported = {dotted for dotted, _ in imports_of(syntax, modules[name])}
+        if "__all__" in syntax.names and name != FACADE:  # `import *` loads the submodules that are named there
+            imported |= {f"{name}.{text}" for text in syntax.strings} & modules.keys()
         if name == FACADE:
             waiting |= {name for name in imported if not name.startswith(API)}
             continue
         if any(name == FACADE or (name.rpartition(".")[0] == FACADE and name not in modules) for name in imported):
             imported |= {name for name in modules if name.startswith(API)}
         waiting |= imported
-        if syntax.names & DYNAMIC and name not in RESOLVED:
+        used = syntax.names | {dotted.rpartition(".")[2] for dotted in imported}
+        if used & DYNAMIC and name not in RESOLVED:
             prefixes = tuple(text.partition(":")[0] for text in syntax.strings if text.startswith("hammer2_"))
             loadable = {name for name in modules if name.startswith(prefixes)}
             if not loadable:
                 return None
-            waiting |= loadable
+            package = module_name(modules[name].with_name("__init__.py"))
+            waiting |= loadable | {package + text for text in syntax.strings if text.startswith(".")}
     return found
 
 

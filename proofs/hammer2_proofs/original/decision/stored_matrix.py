@@ -20,7 +20,7 @@ import hammer2_spec.original.decision.resolve
 import hammer2_spec.vocabulary
 from hammer2_proofs.original.decision.examples import Example
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_proofs.support.source_hash import import_identity, source_hash, syntax_of
+from hammer2_proofs.support.source_hash import import_identity, imports_of, source_hash, syntax_of
 from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.original.semantics import RESOLVE_REPAIRS
 
@@ -57,7 +57,7 @@ def row_digests() -> dict[str, str]:
         }
         for name in [node.name] if isinstance(node, ast.FunctionDef | ast.ClassDef) else bound or [""]:
             statements.setdefault(name, []).extend([(syntax.logic, syntax.names)] if syntax.logic else [])
-        for dotted, local in syntax.imports:
+        for dotted, local in imports_of(syntax, Path(properties.__file__)):
             identity = import_identity(dotted, module_logic)
             statements.setdefault(local or dotted.partition(".")[0], []).append((identity, frozenset()))
 
