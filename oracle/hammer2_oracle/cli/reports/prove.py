@@ -36,6 +36,8 @@ STATUS: Final = {
     Answer.UNDECIDED: ExitStatus.UNDECIDED,
 }
 FILE_NAME_LENGTH: Final = 100
+IN_SIGHT: Final = 3
+"""The number of results that surely stay on the screen."""
 Z3_STATUS: Final = "(set-info :status unknown)\n"
 """A line that z3 adds to every script, and that exported scripts omit."""
 
@@ -73,6 +75,10 @@ def prove(
         more = {"restrictions": restrictions_json(restrictions), "reproduce": again}
         click.echo(json.dumps(_as_json(tally, semantics, decision, status) | more))
         return status
+    failed = [result for result in tally.results if STATUS[result.status] is not ExitStatus.AGREE]
+    if failed and failed[0] not in tally.results[-IN_SIGHT:]:
+        screen.line("The first failure again:")
+        _show(failed[0], screen, before="")
     for family, rest in NOT_PROVED.items():
         if any(prop.name.startswith(f"{family}: ") for prop in asked):
             screen.line(f"{family}: {rest}")

@@ -2,6 +2,7 @@
 
     python -m hammer2_proofs.original.decision.matrix            checks every stored result again
     python -m hammer2_proofs.original.decision.matrix --write    computes the new and changed rows, and stores them
+    python -m hammer2_proofs.original.decision.matrix --repaired proves each property with all repairs, and no more
 
 The stored matrix is valid only for the sources whose hash it contains.
 
@@ -19,9 +20,10 @@ from typing import Final, NamedTuple, NoReturn, TypeAlias
 
 import click
 
+from hammer2_cluster.core.program import pasted
 from hammer2_proofs.engines.smt.obligations import NotReproduced, Status, discharge
-from hammer2_proofs.original.decision.examples import Example, judge, known
-from hammer2_proofs.original.decision.property_proofs import PropertyStatus, Search, judgement, with_at_least
+from hammer2_proofs.original.decision.examples import Example, drawn, judge, known
+from hammer2_proofs.original.decision.property_proofs import PropertyStatus, Search, judgement, proved, with_at_least
 from hammer2_proofs.original.decision.stored_matrix import (
     STORED,
     Row,
@@ -34,8 +36,10 @@ from hammer2_proofs.original.decision.stored_matrix import (
     row_digests,
     unchanged_rows,
 )
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty
 from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 FEW: Final = 3
 """The largest size searched for an example that shows a repair to be needed."""
@@ -202,7 +206,11 @@ def differences(stored: Row, progress: Progress) -> Iterator[Difference]:
 
 
 def _differences(prop: AnyProperty, row: Row) -> Iterator[Difference]:
-    original = check_original(prop)
+    # The proof below for every set of repairs covers the original too.
+    needs_no_repair = row["enough"] == [[]]
+    original: Row = (
+        {"standing": PropertyStatus.HOLDS.value, "example": None} if needs_no_repair else check_original(prop)
+    )
     if original != row["seed"]:
         undecided = original["standing"] == PropertyStatus.UNDECIDED.value
         yield Difference(f"{prop.name}, seed: found {original}, stored {row['seed']}", undecided)
@@ -228,6 +236,28 @@ def _differences(prop: AnyProperty, row: Row) -> Iterator[Difference]:
         yield Difference(f"{prop.name}: stored as undecided with {row['undecided']}", undecided=True)
 
 
+def prove_repaired() -> ExitStatus:
+    """Prove each property with all repairs, until one fails. Replay the original's stored counterexamples."""
+    examples = {row["property"]: examples_of(row) for row in load()["rows"]}
+    violated = 0
+    for prop in PROPERTIES:
+        found = proved(prop, REPAIRED)
+        if found.standing is not PropertyStatus.HOLDS:
+            example = Search(prop, REPAIRED).smallest()
+            click.echo("\n".join(drawn(prop, example, REPAIRED)) if example else found.detail)
+            click.echo(f"{prop.name} is {'refuted' if example else 'undecided'} with all repairs")
+            click.echo(f"Reproduce with: {pasted('prove', f'properties: {prop.name}')}")
+            return ExitStatus.DIFFER if example else ExitStatus.UNDECIDED
+        is_violated = bool(known(prop, SEED, examples.get(prop.name, [])))
+        violated += is_violated
+        click.echo(f"proved {prop.name}{'; the original violates it' if is_violated else ''}")
+    click.echo(
+        f"{len(PROPERTIES)} properties proved with all repairs, for 0 to {MAXCLUSTER} slots; "
+        f"counterexamples show that the original violates {violated}"
+    )
+    return ExitStatus.AGREE
+
+
 def _finish(wrong: Sequence[Difference], started: float) -> NoReturn:
     for line in wrong:
         click.echo(line.text, err=True)
@@ -244,11 +274,16 @@ def _finish(wrong: Sequence[Difference], started: float) -> NoReturn:
 @click.command()
 @click.option("--write", is_flag=True, help="Compute the rows of new and changed properties, and store them.")
 @click.option("--renew", is_flag=True, help="Mark the stored matrix as current if every row still holds.")
-def main(*, write: bool, renew: bool) -> None:
+@click.option("--repaired", is_flag=True, help="Only prove each property with all repairs.")
+def main(*, write: bool, renew: bool, repaired: bool = False) -> None:
     """Prove or refute every property of resolve, with and without repairs, and compare with the stored results."""
+    if repaired and (write or renew):
+        raise click.UsageError("--repaired stores nothing: leave out --write and --renew")
     started = time.process_time()
     wrong: list[Difference] = []
     try:
+        if repaired:
+            raise SystemExit(prove_repaired())
         if write:
             matrix = compute(click.echo)
             store(matrix)

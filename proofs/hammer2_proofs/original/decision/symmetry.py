@@ -2,7 +2,8 @@
 
 Each loop of the decision is a fold over the slots. Adjacent swaps generate every order, so three facts suffice: folding
 two neighbours in either order gives equivalent states, folding a slot preserves equivalence, and the code after the
-loop treats equivalent states alike. Each is proved of the lifted loop bodies, for arbitrary slots and states.
+loop treats equivalent states alike. Each is proved of the lifted loop bodies, for arbitrary slots and states,
+at any position. No other code may look at the slots, except to count them.
 
 States are equivalent ("alike") if all variables but the focus are equal, and the focuses are both absent or on members
 of equal type, tid and error. Ghost state tracks the focused member.
@@ -22,6 +23,7 @@ from hammer2_proofs.engines.smt.obligations import Obligation
 from hammer2_proofs.engines.smt.source import source_of
 from hammer2_proofs.engines.smt.values import (
     Bits,
+    Number,
     Optional,
     Truth,
     Value,
@@ -39,6 +41,8 @@ from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, NMASTERS_MAX, PfsType
 
 ACCESS_BITS: Final = [k for k in range(16) if (CLUSTER_RDOK | CLUSTER_WROK) >> k & 1]
+POSITION: Final = z3.Int("position")
+"""The index of the first of two neighbours."""
 
 
 class Focused(NamedTuple):
@@ -57,7 +61,7 @@ class State(NamedTuple):
 
 
 class NotAFold(Exception):
-    """A loop can return early, so this proof method does not apply."""
+    """A loop can return early, or the code depends on more than a fold has, so this proof method does not apply."""
 
 
 class Fold(NamedTuple):
@@ -71,7 +75,7 @@ class Fold(NamedTuple):
     variables: Sequence[str]
     standing_in: Mapping[Callable[..., object], Callable[..., Value]]
 
-    def after(self, state: State, i: int, slot: Slot) -> State:
+    def after(self, state: State, i: Number, slot: Slot) -> State:
         """Return the state after folding one slot. Raises NotAFold."""
         node = loops(self.function)[self.number]
         lifter = Lifter(self.standing_in)
@@ -102,12 +106,12 @@ class Fold(NamedTuple):
         return State(names, focused)
 
     def seen_by(self, state: State, *slots: Slot) -> Truth:
-        """State that if the focus is already on one of these slots, the ghost state matches that slot."""
+        """State that if the focus is already on one of these slots from POSITION on, the ghost state matches it."""
         if state.focused is None:
             return True
         return conjunction(
             *(
-                implies(_is_on(state.names["focus"], i), equal(state.focused, self.member(slot)))
+                implies(_is_on(state.names["focus"], POSITION + i), equal(state.focused, self.member(slot)))
                 for i, slot in enumerate(slots)
             )
         )
@@ -122,7 +126,7 @@ def _any(name: str) -> Value:
     return number
 
 
-def _is_on(focus: Value, i: int) -> Truth:
+def _is_on(focus: Value, i: Number) -> Truth:
     place = optional(focus)
     return False if place.none is True else conjunction(negation(place.none), equal(place.value, i))
 
@@ -144,7 +148,7 @@ def typed(state: State) -> Truth:
 
 
 def obligations(semantics: Semantics) -> Iterator[Obligation]:
-    """Yield the obligations for these semantics. Raises NotAFold if an assertion can end a loop."""
+    """Yield the obligations for these semantics. Raises NotAFold, for example if an assertion can end a loop."""
     slots = [
         Slot._make([z3.Bool(f"{name}.present"), *z3.Ints(f"{name}.type {name}.tid {name}.error")]) for name in "xy"
     ]
@@ -153,47 +157,98 @@ def obligations(semantics: Semantics) -> Iterator[Obligation]:
     view = {"slots": (), "pfs_nmasters": pfs_nmasters, "semantics": semantics}
     agreed = any_quorum()
     count = z3.Function("votes", z3.IntSort(), z3.IntSort())
-    domain = [within(nmasters, 0, NMASTERS_MAX), *(count(slot.tid) >= 0 for slot in slots)]
+    configured = z3.Int("configured")
+    domain = [
+        POSITION >= 0,
+        configured >= 0,
+        within(nmasters, 0, NMASTERS_MAX),
+        *(count(slot.tid) >= 0 for slot in slots),
+    ]
 
     def votes_for(tid: Value, **_: object) -> Value:
         votes: Value = count(tid)
         return votes
 
-    before = Lifter().statements(resolve.quorum, _prelude(resolve.quorum), view).names
+    counts: dict[Callable[..., object], Callable[..., Value]] = {
+        resolve.votes_for: votes_for,
+        resolve.configured_masters: lambda **_: configured,
+    }
+    before = Lifter(counts).statements(resolve.quorum, _prelude(resolve.quorum), view).names
     numbers = ("quorum_tid", "nmasters", "ttlmasters")
     choice = ("focus", "focus_type", "focus_tid", "error", "nflags", "ttlslaves", "nslaves")
     chosen_by = {**view, "prior": None, "flags": _any("before.nflags"), "agreed": agreed}
     folds = [
+        Fold(resolve.configured_masters, 0, {}, ("count",), {}),
         Fold(resolve.votes_for, 0, {**view, "tid": agreed.tid}, ("nmasters",), {}),
         Fold(
             resolve.quorum,
             0,
             {k: x for k, x in before.items() if k not in numbers},
             numbers,
-            {resolve.votes_for: votes_for},
+            counts,
         ),
         Fold(resolve.choose, 0, chosen_by, choice, {}),
         Fold(resolve.choose, 1, chosen_by, choice, {}),
     ]
+    _require_only_folds(folds)
     for fold in folds:
         name = f"{fold.function.__name__}, loop {fold.number + 1}"
         x, y = slots
         one, other = fold.any_state("one"), fold.any_state("other")
         counted = [z3.Int(f"one.{variable}") >= 0 for variable in fold.variables if variable.startswith("ttl")]
         start = [*domain, alike(one, other), typed(one), *counted]
-        forth = fold.after(fold.after(one, 0, x), 1, y)
-        back = fold.after(fold.after(other, 0, y), 1, x)
+        forth = fold.after(fold.after(one, POSITION, x), POSITION + 1, y)
+        back = fold.after(fold.after(other, POSITION, y), POSITION + 1, x)
         ready = [fold.seen_by(one, x, y), fold.seen_by(other, y, x)]
         yield Obligation(f"{name}: neighbours may change places", (*start, *ready), alike(forth, back))
         ready = [fold.seen_by(one, x), fold.seen_by(other, x)]
-        onward = alike(fold.after(one, 0, x), fold.after(other, 0, x))
+        onward = alike(fold.after(one, POSITION, x), fold.after(other, POSITION, x))
         yield Obligation(f"{name}: what is alike stays alike", (*start, *ready), onward)
-        elsewhere = negation(_is_on(one.names["focus"], 0)) if one.focused is not None else True
-        absent = fold.after(one, 0, ABSENT)
+        elsewhere = negation(_is_on(one.names["focus"], POSITION)) if one.focused is not None else True
+        absent = fold.after(one, POSITION, ABSENT)
         yield Obligation(f"{name}: an absent slot changes nothing", (*start, elsewhere), alike(absent, one))
         if one.focused is not None:
-            yield Obligation(f"{name}: no focus has a type", tuple(start), typed(fold.after(one, 0, x)))
+            yield Obligation(f"{name}: no focus has a type", tuple(start), typed(fold.after(one, POSITION, x)))
     yield from _behind(folds[-1], domain)
+
+
+def _require_only_folds(folds: Sequence[Fold]) -> None:
+    """Raise NotAFold unless these folds are the decision's only way to tell the slots apart."""
+    folded = {fold.function.__name__ for fold in folds}
+    for function in {resolve.resolve, *(fold.function for fold in folds)}:
+        known_loops = [loops(function)[fold.number] for fold in folds if fold.function is function]
+        nodes = list(ast.walk(source_of(function).tree))
+        harmless: list[ast.AST] = []
+        for node in nodes:
+            match node:
+                case ast.For(iter=ast.Call(ast.Name("enumerate"), [sequence], []) | sequence) if node in known_loops:
+                    harmless.append(sequence)
+                case ast.Call(ast.Name(callee), arguments) if callee in folded or (
+                    callee == "len" and function is resolve.resolve
+                ):
+                    harmless += arguments
+        for node in nodes:
+            if isinstance(node, ast.Name) and node.id == "slots" and node not in harmless:
+                raise NotAFold(f"{function.__name__} uses the slots outside a fold, in line {node.lineno}")
+    for fold in folds:
+        _require_whole_state(fold)
+
+
+def _require_whole_state(fold: Fold) -> None:
+    """Raise NotAFold unless a loop passes on only the fold's variables, and to a next loop unchanged."""
+    body = source_of(fold.function).tree.body
+    all_loops = loops(fold.function)
+    outside = [statement for statement in body if statement not in all_loops]
+    assigned = {name.id for name in _names_in([all_loops[fold.number]]) if isinstance(name.ctx, ast.Store)}
+    lasting = {*fold.fixed, *(name.id for name in _names_in(outside))}
+    if unknown := (assigned & lasting).difference(fold.variables):
+        raise NotAFold(f"loop {fold.number + 1} of {fold.function.__name__} also passes on {min(unknown)}")
+    if body[len(_prelude(fold.function)) + fold.number] is not all_loops[fold.number]:
+        raise NotAFold(f"{fold.function.__name__} has statements between its loops")
+
+
+def _names_in(statements: Sequence[ast.stmt]) -> list[ast.Name]:
+    return [node for statement in statements for node in ast.walk(statement) if isinstance(node, ast.Name)]
 
 
 def _prelude(function: Callable[..., object]) -> list[ast.stmt]:

@@ -177,10 +177,10 @@ def test_the_reported_time_includes_lifting(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_a_family_with_missing_obligations_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(proving, "FAMILIES", {"induction": lambda *_: iter([KINDS["true"]] * 699)})
+    monkeypatch.setattr(proving, "FAMILIES", {"induction": lambda *_: iter([KINDS["true"]] * 409)})
     result = run("induction")
     assert result.exit_code == Status.BAD_INPUT
-    assert "induction has lost obligations: 699, where there were 700" in result.stderr
+    assert "induction has lost obligations: 409, where there were 410" in result.stderr
 
 
 @pytest.mark.parametrize("fake_obligations", [["true", "false", "hard"]], indirect=True)
