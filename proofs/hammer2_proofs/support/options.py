@@ -10,6 +10,8 @@ import click
 F = TypeVar("F", bound=Callable[..., Any])
 
 DEFAULT_SEED: Final = 20150330
+CORES: Final = "HAMMER2_CORES"
+"""The environment variable by which `verify` gives each step its share of ``--jobs``."""
 
 
 def seed_option(default: int | None = DEFAULT_SEED, name: str = "seed", least: int | None = None) -> Callable[[F], F]:
@@ -43,7 +45,9 @@ def scheduler_option(function: F) -> F:
 
 def usable_cores() -> int:
     """Return the number of cores that this process may use. Every default number of jobs comes from here."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    share = os.environ.get(CORES, "")
+    return max(1, min(cores, int(share))) if share.isdecimal() else cores
 
 
 def worker_count(text: str) -> int:

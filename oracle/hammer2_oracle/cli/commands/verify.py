@@ -14,8 +14,9 @@ from pathlib import Path
 import click
 
 from hammer2_cluster.core.program import NAME, pasted
-from hammer2_oracle.selfcheck.verify.step import Step
-from hammer2_oracle.selfcheck.verify.steps import level, named, selected
+from hammer2_oracle.selfcheck.verify.step import Result, Step
+from hammer2_oracle.selfcheck.verify.steps import level, named
+from hammer2_oracle.selfcheck.verify.subjects import SUBJECTS, omissions, steps_for
 from hammer2_oracle.terminal.files import JSON_START, MARKUP_START, empty_earlier_report, require_writable, write_whole
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.screen import Screen
@@ -44,14 +45,25 @@ def _list(steps: Sequence[Step], *, verbose: bool) -> None:
                 click.echo(f"    {command}")
 
 
+def _selection(names: Sequence[str], tier: Sequence[Step], steps: Sequence[Step], *, deep: bool) -> Restriction:
+    """Describe a run that lacks some steps of its tier."""
+    if SUBJECTS.keys().isdisjoint(names):
+        return Restriction(f"only {len(steps)} of {len({*tier, *steps})} steps", " ".join(names) or "--quick")
+    if paths.INSTALLED:
+        full_run = f"{NAME} verify --deep" if deep else f"{NAME} verify"
+    else:
+        full_run = "make verify-deep" if deep else "make verify-all"
+    return Restriction(f"left to `{full_run}`: {', '.join(omissions(names, tier, steps))}", " ".join(names))
+
+
 @click.command("verify")
-@click.argument("names", metavar="[STEP]...", nargs=-1)
+@click.argument("names", metavar="[SUBJECT|STEP]...", nargs=-1)
 @click.option("--quick", is_flag=True, help="Run a subset that takes about two CPU-minutes.")
 @click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
 @click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing.")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
 @click.option("--list", "listing", is_flag=True, help="List the steps without running them; --verbose adds commands.")
-@click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2, or 1 on one core]")
+@click.option("--jobs", type=click.IntRange(min=1), help="Processes to work at once.  [default: 2, or 1 on one core]")
 @click.option("--verbose", "-v", is_flag=True, help="Print the steps' output, each property and the exact bounds.")
 @click.option(
     "--json",
@@ -80,11 +92,13 @@ def verify(  # noqa: PLR0913 - one parameter per option
     scheduler: str | None,
     changed: bool = False,
 ) -> ExitStatus:
-    """Run the proofs and model checkers, or only the named steps, and summarize the results.
+    """Run the proofs and model checkers, or only the named subjects and steps, and summarize the results.
+
+    The subjects are original (the 2015 code), upstream and store. Without a name, all of them are checked.
 
     The exit status is the worst of the steps. Known defects of the C code are expected, and do not fail the run.
     """
-    if report and named(report, level()):  # --json STEP
+    if report and (report in SUBJECTS or named(report, level())):  # --json STEP
         names = (*names, report)
         report = "-"
     json_file = Path(report) if report and report != "-" else None
@@ -92,13 +106,13 @@ def verify(  # noqa: PLR0913 - one parameter per option
         for path, start in (json_file, JSON_START), (junit, MARKUP_START), (html, MARKUP_START):
             empty_earlier_report(path, start)
     if quick and (names or deep or nightly):
-        raise click.UsageError("--quick selects its own steps: leave out STEP and --deep")
+        raise click.UsageError("--quick selects its own steps: leave out SUBJECT, STEP and --deep")
     if keep and paths.INSTALLED:
         raise click.UsageError("--keep needs a checkout of the project")
     if keep:
         _require_current_install()
     tier = level(deep=deep, nightly=nightly)
-    asked = selected(tier, names) if names else tier
+    asked = steps_for(names, tier, deep=deep or nightly) if names else tier
     steps = [step for step in asked if step.quick or not quick]
     if listing:
         _list(steps, verbose=verbose)
@@ -119,13 +133,13 @@ def verify(  # noqa: PLR0913 - one parameter per option
         if verbose:
             print(f"{step.name}| {line}", end="", file=sys.stderr if report == "-" else sys.stdout, flush=True)
 
+    def announce(result: Result, count: str) -> None:
+        print(*summary.announcement(result, count), sep="\n", file=sys.stderr, flush=True)
+
     with connected(scheduler) as cluster:
         jobs = jobs or (sum(cluster.threads.values()) if cluster else min(2, usable_cores()))
-        run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed)
-    chosen = []
-    if not set(tier) <= set(steps):
-        selection = "--quick" if quick else " ".join(names)
-        chosen.append(Restriction(f"only {len(steps)} of {len({*tier, *steps})} steps", selection))
+        run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed, announce=announce)
+    chosen = [] if set(tier) <= set(steps) else [_selection(names, tier, steps, deep=deep or nightly)]
     if reused := sum(bool(result.reused) for result in run.results):
         chosen.append(Restriction(f"{reused} of {len(steps)} results are from earlier runs", "--changed"))
     run = replace(run, left_out=[step for step in asked if step not in steps], chosen=chosen)
@@ -133,7 +147,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
         click.echo(outputs.as_json(run), nl=False)
     else:
         screen = Screen()
-        for line, style in summary.lines(run, verbose=verbose or bool(names)):
+        for line, style in summary.lines(run, verbose=verbose or bool(set(names) - set(SUBJECTS))):
             screen.line(line, style)
     for path, content in files:
         write_whole(path, content(run))

@@ -94,13 +94,19 @@ def read(directory: Path, step: str = "*") -> Iterator[Record]:
         yield Record(**json.loads(path.read_text(encoding="utf-8")))
 
 
+def relevance(result: tuple[Record, bool]) -> tuple[bool, str]:
+    """Rank a record by whether it is current, and then by its date."""
+    record, is_current = result
+    return is_current, record.date
+
+
 def latest() -> dict[str, tuple[Record, bool]]:
     """Return each step's newest record, preferring current ones, and whether it is current."""
     found: dict[str, tuple[Record, bool]] = {}
     records = [*read(LAST), *read(KEPT)]
     for record, sources in zip(records, sources_of_each([record.command for record in records]), strict=True):
         one = record, record.sources == sources
-        found[record.step] = max(one, found.get(record.step, one), key=lambda pair: (pair[1], pair[0].date))
+        found[record.step] = max(one, found.get(record.step, one), key=relevance)
     return found
 
 
@@ -173,7 +179,34 @@ def _cached(file: Path, text: str) -> dict[str, str]:
 
 
 def text_of(command: Sequence[str]) -> str:
-    """Hash the names and bytes of the files that a command may read.
+    """Hash the names and bytes of the files that a command may read."""
+    return text_hash({str(path.relative_to(ROOT)): path for path in _read_by(command)})
+
+
+def file_versions() -> dict[Path, object]:
+    """Return, for each file that any command may read, a value that changes with every write."""
+    versions: dict[Path, object] = {}
+    for file in (*every_source(), *_read_only_by_tests()):
+        with suppress(FileNotFoundError):
+            status = file.stat()
+            versions[file] = status.st_ino, status.st_size, status.st_ctime_ns
+    return versions
+
+
+def was_edited(command: Sequence[str], before: Mapping[Path, object]) -> bool:
+    """Return whether a file that a command may read has changed since ``file_versions``, or any file is gone."""
+    now = file_versions()
+    if now == before:
+        return False
+    return not before.keys() <= now.keys() or any(now.get(file) != before.get(file) for file in _read_by(command))
+
+
+def _read_only_by_tests() -> list[Path]:
+    return [file for pattern in READ_BY_TESTS for file in ROOT.glob(pattern) if file.is_file()]
+
+
+def _read_by(command: Sequence[str]) -> list[Path]:
+    """Return the files that a command may read.
 
     A path can be computed at run time, so this includes all data files outside tests/, not only the named ones.
     """
@@ -181,9 +214,9 @@ def text_of(command: Sequence[str]) -> str:
     every = sources.files
     inputs = sources.inputs_of(command)
     if inputs == every:  # it runs tests, which also read the pages and pytest's settings
-        others = [file for pattern in READ_BY_TESTS for file in ROOT.glob(pattern) if file.is_file()]
+        others = _read_only_by_tests()
     else:
         tests = ROOT / "tests"
         others = [path for path in every if path.suffix != ".py" and not path.is_relative_to(tests)]
         others += [path for path in every if path.match(MAIN)]
-    return text_hash({str(path.relative_to(ROOT)): path for path in (*inputs, *others)})
+    return [*inputs, *others]

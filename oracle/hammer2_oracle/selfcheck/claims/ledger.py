@@ -42,6 +42,8 @@ OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "m
 TESTED: Final = Path("build/tests.json")
 TESTS_STEP: Final = "tests"
 """The verification step that runs every test of a claim."""
+SUFFICIENT_SHARES: Final = ("properties", "contracts")
+"""``verify original`` runs only a share of these steps, which has all their checks of claims."""
 
 
 class Means(Enum):
@@ -291,6 +293,9 @@ class Evidence:
             step if is_current else f"{step}, {Outcome.STALE.value}": record
             for step, (record, is_current) in self._steps.items()
         }
+        for step in SUFFICIENT_SHARES:
+            if results := [self._steps[name] for name in (step, f"{step}.original") if name in self._steps]:
+                self._steps[step] = max(results, key=evidence.relevance)
         self._tests = _read_test_results(ROOT / TESTED)
         self._tests_are_current = bool(self._tests["outcomes"]) and self._tests["sources"] == digest()
 

@@ -14,7 +14,7 @@ from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 from hammer2_oracle.conform.output.junit import printable, restriction_case
 from hammer2_oracle.selfcheck.verify import results, summary
 from hammer2_oracle.selfcheck.verify.runner import Run
-from hammer2_oracle.selfcheck.verify.step import WORDS, Kind, Step
+from hammer2_oracle.selfcheck.verify.step import WORDS, Step
 from hammer2_oracle.terminal.restrictions import closing_lines, restrictions_json
 from hammer2_oracle.terminal.status import ExitStatus
 
@@ -29,6 +29,8 @@ def as_json(run: Run) -> bytes:
         {
             "name": result.step.name,
             "kind": result.step.kind.name.lower(),
+            "subject": result.step.subject.name.lower() if result.step.subject else None,
+            "narrowed": result.step.is_narrowed,
             "command": result.step.shown,
             "status": result.status,
             "result": result.word,
@@ -93,7 +95,6 @@ def as_html(run: Run) -> bytes:
     )
     page = templates.get_template("report.html").render(
         run=run,
-        kinds=Kind,
         summary=summary,
         closing_lines=closing_lines(run.status, run.restrictions),
         skipped=_skipped(run),

@@ -19,6 +19,7 @@ from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import QUALIFIED
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.options import CORES
 
 LIMIT_FACTOR = 10
 """A process is stopped, undecided, after this many times the step's CPU budget."""
@@ -111,12 +112,12 @@ class Stopper:
             running.send(signal.SIGKILL)
 
 
-def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
-    """Run the parts of a step until one does not pass, passing each line of their output to ``say``."""
+def run(step: Step, stopper: Stopper, say: Callable[[str], object], cores: int = 1) -> Result:
+    """Run the parts of a step on so many cores until one does not pass. ``say`` gets each line of their output."""
     results: list[Result] = []
     killed: dict[str, list[str]] = {}
     for part in step.parts:
-        results.append(_run_part(part, stopper, say, killed))
+        results.append(_run_part(part, stopper, say, killed, cores))
         if results[-1].status:
             break
     last = results[-1]
@@ -133,14 +134,16 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
     )
 
 
-def _run_part(step: Step, stopper: Stopper, say: Callable[[str], object], killed: dict[str, list[str]]) -> Result:
+def _run_part(
+    step: Step, stopper: Stopper, say: Callable[[str], object], killed: dict[str, list[str]], cores: int
+) -> Result:
     started = time.monotonic()
     limit = max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
     process = subprocess.Popen(  # noqa: S603 - our own commands
         [*GUARDED, *LIMITED, str(limit), *step.argv],
         cwd=step.directory,
         # Neither a skipped test nor a disabled assertion may pass.
-        env=os.environ | {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1", "PYTHONOPTIMIZE": ""},
+        env=os.environ | {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1", "PYTHONOPTIMIZE": "", CORES: str(cores)},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

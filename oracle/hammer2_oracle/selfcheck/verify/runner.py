@@ -5,7 +5,6 @@ Each step runs in a child process, which a thread waits for. Its result is store
 --changed`` to skip a step that has already passed.
 """
 
-import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -14,6 +13,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from importlib.metadata import version
+from pathlib import Path
+from threading import Lock
 
 import click
 
@@ -64,8 +65,8 @@ class Run:
         return sum(result.cpu_seconds for result in self.results)
 
     def passed(self, name: str) -> bool:
-        """Return whether the named step ran and passed."""
-        return any(result.step.name == name and result.status is ExitStatus.AGREE for result in self.results)
+        """Return whether the whole step of that name ran and passed."""
+        return any(result.step.record_name == name and result.status is ExitStatus.AGREE for result in self.results)
 
 
 def run_steps(
@@ -76,10 +77,12 @@ def run_steps(
     keep: bool = False,
     cluster: DaskCluster | None = None,
     changed: bool = False,
+    announce: Callable[[Result, str], object] = lambda *_: None,
 ) -> Run:
     """Run the steps until Ctrl-C, passing each line of their output to ``say``.
 
     ``keep`` stores the results for a release. ``changed`` reuses the result of each step that has passed on its inputs.
+    ``announce`` gets each result at once, with a count such as "3/9".
     """
     started = time.monotonic()
     stopper = process.Stopper()
@@ -88,36 +91,44 @@ def run_steps(
         for step in steps:
             if result := _reused(step, keep=keep):
                 done[step] = result
-    runnable = [step for step in steps if not step.obstacle and step not in done]
-    if jobs > 1:
-        runnable.sort(key=lambda step: -step.cpu_budget)  # so that all jobs end at about the same time
-
-    def perform(step: Step) -> Result | None:
-        if stopper.interrupted:
-            return None
-        text = evidence.text_of(step.command)
-        run = partial(run_on, cluster) if cluster and not step.needs_checkout else process.run
-        result = run(step, stopper, lambda line: say(step, line))
-        sources = evidence.sources_of(step.command)
-        # If the inputs were edited during the run, the result is evidence for neither version.
-        if evidence.text_of(step.command) == text and not stopper.interrupted:
-            _store(result, sources, text, keep=keep)
-        return result
-
+    runnable = _in_starting_order([step for step in steps if not step.obstacle and step not in done], jobs)
+    cores_of_a_step = max(1, jobs // max(1, len(runnable)))
     reused = len(done)
+    announcing = Lock()
+
+    def perform(step: Step) -> None:
+        if stopper.interrupted:
+            return
+        before = evidence.file_versions()
+        if cluster and not step.needs_checkout:
+            result = run_on(cluster, step, stopper, partial(say, step))
+        else:
+            result = process.run(step, stopper, partial(say, step), cores_of_a_step)
+        with announcing:
+            done[step] = result
+            announce(result, f"{len(done) - reused}/{len(runnable)}")
+            update(1)
+        if not stopper.interrupted:
+            _store(result, before, keep=keep)
+
     click.echo(f"verify: running {len(runnable)} of {len(steps)} steps, {jobs} at a time", err=True)
     with stopper.listening(), progress_display("steps", len(runnable)) as update, ThreadPoolExecutor(jobs) as pool:
         for future in as_completed([pool.submit(perform, step) for step in runnable]):
-            if result := future.result():
-                done[result.step] = result
-                print(f"[{len(done) - reused}/{len(runnable)}] {result.step.name}: {result.word}", file=sys.stderr)
-                update(1)
+            future.result()
     not_run = {step: step.obstacle or "interrupted" for step in steps if step not in done}
     return Run([done[step] for step in steps if step in done], not_run, time.monotonic() - started)
 
 
+def _in_starting_order(steps: Sequence[Step], jobs: int) -> list[Step]:
+    """Put the quickest step first, for an early result. Several jobs then take the longest, to end together."""
+    by_cost = sorted(steps, key=lambda step: step.cpu_budget)
+    if jobs == 1:
+        return by_cost
+    return by_cost[:1] + sorted(by_cost[1:], key=lambda step: -step.cpu_budget)
+
+
 def _reused(step: Step, *, keep: bool) -> Result | None:
-    if not step.reusable or (record := evidence.last_pass(step.name, step.command)) is None:
+    if not step.reusable or (record := evidence.last_pass(step.record_name, step.command)) is None:
         return None
     if keep:
         evidence.write(record, evidence.KEPT)
@@ -125,11 +136,19 @@ def _reused(step: Step, *, keep: bool) -> Result | None:
     return Result(step, ExitStatus.AGREE, record.said, "", 0, 0, 0, killed, record.date)
 
 
-def _store(result: Result, sources: str, text: str, *, keep: bool) -> None:
+def _store(result: Result, before: Mapping[Path, object], *, keep: bool) -> None:
+    """Store a result, given the versions of the files at its start. Finding its inputs is too slow to come first."""
     step = result.step
+    try:
+        sources = evidence.sources_of(step.command)
+        text = evidence.text_of(step.command)
+        if evidence.was_edited(step.command, before):  # then the result is evidence for neither version
+            return
+    except SyntaxError:  # its inputs are unknown; the step has reported the error if it loads that module
+        return
     date = datetime.now(UTC).isoformat(timespec="seconds")
     record = evidence.Record(
-        step.name,
+        step.record_name,
         step.command,
         date,
         sources,

@@ -27,13 +27,21 @@ NEEDS_CHECKOUT: Final = "needs a checkout of the project"
 
 
 class Kind(Enum):
-    """The strength of a step's result. The values are the headings of the summary."""
+    """The strength of a step's result. The values are in the headings of the summary."""
 
     RECORDED = "Compared with recordings of the C code"
     PROVED = "Proved for all inputs"
     EXPLORED = "Checked in every case, on small clusters"
     DEFECTS = "Known defects, reproduced as expected"
     TESTED = "Tested on random or chosen cases"
+
+
+class Subject(Enum):
+    """The code that a step checks. The command line takes the names in lower case, and the summary has the values."""
+
+    ORIGINAL = "the 2015 code"
+    UPSTREAM = "upstream"
+    STORE = "the store"
 
 
 class Step(NamedTuple):
@@ -54,6 +62,15 @@ class Step(NamedTuple):
     """False if it depends on the C compiler or on pages, which the hash of its inputs leaves out."""
     runs_tests: bool = False
     """True if it runs files of tests/ that its command does not name."""
+    subject: Subject | None = None
+    """Its main subject. None if it is equally about several."""
+    is_narrowed: bool = False
+    """Whether this is only one subject's share of the step of that name."""
+
+    @property
+    def record_name(self) -> str:
+        """The name of its stored result. The pass of a share must not count as one of the whole step."""
+        return f"{self.name}.{self.subject.name.lower()}" if self.subject and self.is_narrowed else self.name
 
     @property
     def parts(self) -> list["Step"]:

@@ -2,7 +2,7 @@
 
 ``STEPS`` has the standard steps, and ``DEEP_STEPS`` those that ``--deep`` adds or enlarges. The positional arguments of
 a ``Step`` are its name, its command, its expected CPU seconds, the strength of its result, the statement that a pass
-shows, and the optional packages that it needs. ``joined`` chains several commands.
+shows, and the optional packages that it needs. ``joined`` chains several commands. ``subjects`` selects among them.
 """
 
 from collections.abc import Sequence
@@ -13,7 +13,8 @@ from typing import Final
 import click
 
 from hammer2_oracle.selfcheck.claims.evidence import joined
-from hammer2_oracle.selfcheck.verify.step import Kind, Step
+from hammer2_oracle.selfcheck.verify.step import Kind, Step, Subject
+from hammer2_proofs.support.options import DEFAULT_SEED
 
 PYTEST: Final = ("python", "-m", "pytest", "-q")
 CHECK: Final = ("hammer2-cluster", "check", "--records")
@@ -42,7 +43,17 @@ def _real(count: int, semantics: str, *files: str) -> tuple[str, ...]:
 STEP_3: Final = "+resize,+scan_inodes_only,+avoid_panics"
 CURRENT_RECORDINGS: Final = 172_007
 ORIGINAL_RECORDINGS: Final = 94_112
+SMALL_EQUIVALENCE: Final = "equivalence: resolve uncut"
+"""The proofs for 0 to 3 slots. The induction implies them, but they give the readable counterexamples."""
 STEPS: tuple[Step, ...] = (
+    Step(
+        "quorum",
+        (*PROVE, "--solver", "z3", SMALL_EQUIVALENCE, "properties: hard_access_needs", "properties: a_majority_of"),
+        4,
+        Kind.PROVED,
+        "The repaired vote needs just a sound majority, for up to 3 nodes",
+        subject=Subject.ORIGINAL,
+    ),
     Step(
         "recorded-current",
         _recordings(CURRENT_RECORDINGS, "check", "collect", "sync"),
@@ -50,6 +61,7 @@ STEPS: tuple[Step, ...] = (
         Kind.RECORDED,
         f"The reference agrees with {CURRENT_RECORDINGS:,} recordings of upstream",
         quick=True,
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "recorded-real",
@@ -62,6 +74,7 @@ STEPS: tuple[Step, ...] = (
         Kind.RECORDED,
         "The reference predicts passes and disks of the whole filesystem",
         quick=True,
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "recorded-original",
@@ -70,6 +83,7 @@ STEPS: tuple[Step, ...] = (
         Kind.RECORDED,
         f"The reference agrees with {ORIGINAL_RECORDINGS:,} recordings of the 2015 code",
         quick=True,
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "survival",
@@ -78,6 +92,7 @@ STEPS: tuple[Step, ...] = (
         Kind.PROVED,
         "The protocol keeps acknowledged writes while a majority survives",
         ("cvc5",),
+        subject=Subject.STORE,
     ),
     Step(
         "check-proofs",
@@ -86,6 +101,7 @@ STEPS: tuple[Step, ...] = (
         Kind.PROVED,
         "In the model, the repaired cluster_check has all its properties",
         quick=True,
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "c-example",
@@ -94,28 +110,32 @@ STEPS: tuple[Step, ...] = (
         Kind.PROVED,
         "The example port's C equals the reference, for up to 4 nodes",
         reusable=False,
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "proofs",
-        (*PROVE, "equivalence", "induction", "counting", "sizes", "completeness", "master-count"),
-        80,
+        joined((*PROVE, SMALL_EQUIVALENCE), (*PROVE, "induction", "counting", "sizes", "completeness", "master-count")),
+        55,
         Kind.PROVED,
-        "resolve equals its specification, and any two quorums overlap",
+        "resolve equals its specification with any set of repairs",
         ("cvc5",),
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "properties",
         _module("original.decision.matrix"),
         45,
         Kind.PROVED,
-        "The repaired resolve has all its quorum and focus properties",
+        "The repaired resolve has all its properties, for up to 8 nodes",
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "contracts",
         _module("original.contracts.check", "--confirmed"),
         65,
         Kind.PROVED,
-        "Contracts of resolve, lock, modify and others hold on all paths",
+        "Contracts of lock, modify and others hold on all paths, 2 nodes",
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "interleavings",
@@ -123,6 +143,7 @@ STEPS: tuple[Step, ...] = (
         90,
         Kind.EXPLORED,
         "Fixed points of lock, modify and fail; commit and copy modelled",
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "collect-interleavings",
@@ -130,6 +151,7 @@ STEPS: tuple[Step, ...] = (
         35,
         Kind.EXPLORED,
         "In the model, the repaired xop_collect is right in any order",
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "advice",
@@ -137,6 +159,7 @@ STEPS: tuple[Step, ...] = (
         15,
         Kind.EXPLORED,
         "In the model, neither step makes the vote worse",
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "callers",
@@ -144,6 +167,7 @@ STEPS: tuple[Step, ...] = (
         2,
         Kind.EXPLORED,
         "A model of the vote's callers shows which defects they reach",
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "sync-orders",
@@ -151,6 +175,7 @@ STEPS: tuple[Step, ...] = (
         25,
         Kind.EXPLORED,
         "In the model, an idealized resynchronization is right",
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "every-small-configuration",
@@ -159,6 +184,7 @@ STEPS: tuple[Step, ...] = (
         Kind.EXPLORED,
         "resolve agrees with a naive version, for up to 3 nodes",
         ("numba",),
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "operations",
@@ -166,6 +192,7 @@ STEPS: tuple[Step, ...] = (
         25,
         Kind.EXPLORED,
         "The repaired 2015 operations keep their contracts under faults",
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "protocol",
@@ -174,6 +201,7 @@ STEPS: tuple[Step, ...] = (
         Kind.EXPLORED,
         "The protocol's invariants hold; nodes catch up once faults stop",
         LLVM,
+        subject=Subject.STORE,
     ),
     Step(
         "schedules",
@@ -182,6 +210,7 @@ STEPS: tuple[Step, ...] = (
         Kind.EXPLORED,
         "The store's replication code follows the protocol under faults",
         LLVM,
+        subject=Subject.STORE,
     ),
     Step(
         "locking",
@@ -190,6 +219,7 @@ STEPS: tuple[Step, ...] = (
         Kind.EXPLORED,
         "The node lock keeps two clients from using stale data",
         LLVM,
+        subject=Subject.STORE,
     ),
     Step(
         "findings",
@@ -200,22 +230,39 @@ STEPS: tuple[Step, ...] = (
         quick=True,
     ),
     Step(
+        "interleavings-random",
+        (
+            "hammer2-cluster",
+            "fuzz",
+            "--machine=interleavings",
+            "--rounds=1",
+            f"--seed={DEFAULT_SEED}",
+            "--kept=/dev/null",
+        ),
+        10,
+        about="The reference cluster keeps its invariants in a few random runs",
+        subject=Subject.ORIGINAL,
+    ),
+    Step(
         "state-machine",
         _module("store.stateful", "--depth", "1", "--runs", "10"),
         30,
         about="The simulated store survives faults",
+        subject=Subject.STORE,
     ),
     Step(
         "collect-random",
         _module("upstream.vote", "random"),
         5,
         about="The results for the vote hold on random larger clusters",
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "sync-random",
         _module("upstream.sync", "random"),
         10,
         about="The model's results for the thread hold on random clusters",
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "mutation",
@@ -229,6 +276,7 @@ STEPS: tuple[Step, ...] = (
         5,
         about="The model checker finds the known number of states of a model",
         needs=LLVM,
+        subject=Subject.STORE,
     ),
 )
 
@@ -260,6 +308,7 @@ def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
 
 DEEP_STEPS: tuple[Step, ...] = (
     _extended("survival", 120, _module("store.survival", "--deep")),
+    _extended("proofs", 100, (*PROVE, "equivalence")),
     _larger(
         "contracts",
         430,
@@ -278,6 +327,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         90,
         Kind.EXPLORED,
         "In the model, none of three patches makes the thread worse",
+        subject=Subject.UPSTREAM,
     ),
     _larger("every-small-configuration", 180, _module("original.decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
@@ -289,6 +339,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         60,
         Kind.EXPLORED,
         "In the model, no step of repairs makes the 2015 code worse",
+        subject=Subject.ORIGINAL,
     ),
     _extended(
         "schedules",
@@ -311,6 +362,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         900,
         Kind.EXPLORED,
         "Recovery loses nothing, and the advice in errors helps",
+        subject=Subject.STORE,
     ),
     _larger(
         "mutation",
@@ -328,6 +380,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         60,
         Kind.PROVED,
         "The protocol reports the status of three masters truthfully",
+        subject=Subject.STORE,
     ),
     Step(
         "protocol-deep",
@@ -336,6 +389,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         Kind.EXPLORED,
         "The protocol's invariants and progress hold at larger bounds",
         LLVM,
+        subject=Subject.STORE,
     ),
     Step(
         "needs",
@@ -363,18 +417,21 @@ DEEP_STEPS: tuple[Step, ...] = (
         130,
         about="conform and the C prover reject wrong versions of a port",
         reusable=False,
+        subject=Subject.UPSTREAM,
     ),
     Step(
         "operations-mutation",
         joined(_mutation("operations"), _mutation("replay")),
         720,
         about="Contracts and traces detect most random bugs in the operations",
+        subject=Subject.ORIGINAL,
     ),
     Step(
         "injected-bugs",
         joined(_tool("find_injected_bugs"), _tool("mutate_claims")),
         150,
         about="Fuzzing or a test finds each bug that we inject into the store",
+        subject=Subject.STORE,
     ),
     Step(
         "failures-mutation",
@@ -382,6 +439,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         1100,
         about="The tests detect most random bugs in the failure handling",
         runs_tests=True,
+        subject=Subject.STORE,
     ),
 )
 """A deep run takes each of these in place of the standard step of the same name, if there is one."""
@@ -395,8 +453,9 @@ LEDGER: Final = Step(
     about="Every promise in the 2015 comments has a check",
     quick=True,
     reusable=False,
+    subject=Subject.ORIGINAL,
 )
-"""Part of every run: a claim without a check is a failure."""
+"""A claim without a check is a failure."""
 RELEASED: Final = {
     "recorded-votes": "recorded-current",
     "recorded-syncs": "recorded-current",
@@ -461,7 +520,10 @@ def selected(steps: Sequence[Step], names: Sequence[str]) -> list[Step]:
     found: dict[str, Step] = {}
     for name in names:
         if (step := named(name, steps)) is None:
-            raise click.UsageError(f"no step is called {name!r}; there are: {', '.join(order)}")
+            subjects = ", ".join(subject.name.lower() for subject in Subject)
+            raise click.UsageError(
+                f"no step is called {name!r}; there are: {', '.join(order)}; or the subjects {subjects}"
+            )
         if step.name not in found or step in DEEP_STEPS:
             found[step.name] = step
     return [found[name] for name in order if name in found]

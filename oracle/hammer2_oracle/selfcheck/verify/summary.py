@@ -1,8 +1,8 @@
 """The summary of a verification run, for a terminal.
 
-Steps are grouped by the strength of their result, so that a random test is not mistaken for a proof. The output of the
-first failed step comes first, and the verdict and the commands that reproduce failures come last, where they stay on
-the screen.
+Steps are grouped by their subject, and then by the strength of their result, so that a random test is not mistaken for
+a proof. The output of the first failed step comes first, and the verdict and the commands that reproduce failures come
+last, where they stay on the screen.
 """
 
 from collections import Counter
@@ -12,7 +12,7 @@ from typing import Final
 
 from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
-from hammer2_oracle.selfcheck.verify.step import Kind, Result
+from hammer2_oracle.selfcheck.verify.step import Kind, Result, Subject
 from hammer2_oracle.terminal.restrictions import closing_lines
 from hammer2_oracle.terminal.status import ExitStatus
 
@@ -23,7 +23,7 @@ TITLE_WIDTH: Final = len("passed  ") + NAME_WIDTH
 INDENT: Final = " " * 4
 STYLES: Final = {ExitStatus.AGREE: "", ExitStatus.UNDECIDED: "yellow"}
 FAILURE_LINES: Final = 20
-"""Lines of output that are shown of the first step that did not pass."""
+"""Lines of output that are shown of a step that did not pass."""
 
 
 def duration(seconds: float) -> str:
@@ -49,17 +49,39 @@ def conclusion(run: Run) -> str:
     return f"verify: {counted} in {duration(run.seconds)} ({duration(run.cpu_seconds)} of CPU time)"
 
 
+def announcement(result: Result, count: str) -> list[str]:
+    """Return the lines that a step gets as soon as it ends: its finding, or the reason why it did not pass."""
+    start = f"[{count}] {result.step.name}: {result.word} in {duration(result.seconds)}"
+    if result.status:
+        return [f"{start}: {described(result)}", *_end_of_output(result)]
+    return [f"{start}: {result.step.about or described(result)}"]
+
+
+def _end_of_output(result: Result) -> list[str]:
+    return [INDENT + line for line in result.output.splitlines()[-FAILURE_LINES:]]
+
+
+def groups(run: Run) -> Iterator[tuple[str, list[Result]]]:
+    """Yield each heading with its results."""
+    for subject in (*Subject, None):
+        title = subject.value.capitalize() if subject else "Several subjects"
+        for kind in Kind:
+            if results := [
+                result for result in run.results if (result.step.subject, result.step.kind) == (subject, kind)
+            ]:
+                yield f"{title}: {kind.value[0].lower()}{kind.value[1:]}", results
+
+
 def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
     """Yield each line with its style. ``verbose`` adds the property tables and each step's own summary."""
     failed = [result for result in run.results if result.status]
     for result in failed[:1]:
         yield f"End of the output of {result.step.name}", "bold"
-        yield from ((INDENT + line, "") for line in result.output.splitlines()[-FAILURE_LINES:])
+        yield from ((line, "") for line in _end_of_output(result))
     if verbose and not failed:
         yield from _property_tables(run)
-    for kind in Kind:
-        if results := [result for result in run.results if result.step.kind is kind]:
-            yield kind.value, "bold"
+    for heading, results in groups(run):
+        yield heading, "bold"
         for result in results:
             yield from _step(result, verbose=verbose)
     if not failed:

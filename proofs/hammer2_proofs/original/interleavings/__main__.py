@@ -97,6 +97,12 @@ DEEP: Final[Sequence[Part]] = (
 )
 
 
+def subject_of(part: Part) -> str:
+    """Return the subject of `verify` that a part belongs to. The real engine and soft merges are the store's."""
+    is_about_merges = isinstance(part, Explore) and part.world.merges
+    return "store" if isinstance(part, Replay) or is_about_merges else "original"
+
+
 def summary(totals: Counter[str]) -> str:
     """Return the last line of a run that has passed."""
     results = []
@@ -107,13 +113,14 @@ def summary(totals: Counter[str]) -> str:
     return "; ".join(results) or "passed"
 
 
-def verify(*, deep: bool, only: int | None) -> ExitStatus:
+def verify(*, deep: bool, only: int | None, subject: str | None = None) -> ExitStatus:
     """Run the parts in order, until one fails."""
     parts = dict(enumerate(DEEP if deep else STANDARD, start=1))
     if only is not None and only not in parts:
         raise click.BadParameter(f"the parts are 1 to {len(parts)}", param_hint="--part")
     totals = Counter[str]()
-    for number in parts if only is None else [only]:
+    of_subject = [number for number, part in parts.items() if subject in (None, subject_of(part))]
+    for number in of_subject if only is None else [only]:
         try:
             parts[number].run(totals)
         except (Counterexample, Refuted) as failure:
@@ -127,14 +134,15 @@ def verify(*, deep: bool, only: int | None) -> ExitStatus:
 @click.command(help=__doc__)
 @click.option("--deep", is_flag=True, help="Run the larger searches, and the checks of the search itself, instead.")
 @click.option("--part", type=int, help="Run only the part of this number.")
+@click.option("--subject", type=click.Choice(["original", "store"]), help="Run only the parts of this subject.")
 @click.option("--write-repairs", is_flag=True, help="Store a shortest trace for each missing repair instead.")
-def main(deep: bool, part: int | None, write_repairs: bool) -> None:
+def main(deep: bool, part: int | None, write_repairs: bool, subject: str | None = None) -> None:
     """Exit with status 1 at the first part that fails."""
     try:
         if write_repairs:
             repairs.store()
         else:
-            sys.exit(verify(deep=deep, only=part))
+            sys.exit(verify(deep=deep, only=part, subject=subject))
     except KeyboardInterrupt:
         print("interleavings: interrupted")
         sys.exit(ExitStatus.UNDECIDED)
