@@ -8,14 +8,23 @@ ARGS ?=
 WITH_BYTECODE = PYTHONDONTWRITEBYTECODE=
 PY = $(WITH_BYTECODE) .venv/bin/python
 HAMMER2_CLUSTER = $(WITH_BYTECODE) .venv/bin/hammer2-cluster
+INSTALL = $(WITH_BYTECODE) sh tools/environment.sh
+# Arguments may select any step or test, so they need everything.
+SCOPE_OF_ARGS = set -- $(ARGS); scope=$${1+development}
 
-.PHONY: help environment verify verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz bench lock clean
+.PHONY: help environment verify verify-all verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz bench lock clean
 
 help:
 	@sed -n 's/^## \{0,1\}//p' Makefile
 
-## make verify           run the proofs and model checkers
-verify: environment
+## make verify           prove and check the 2015 code; with ARGS, the same as verify-all
+verify:
+	@$(SCOPE_OF_ARGS); $(INSTALL) $${scope:-original} $(PYTHON)
+	@set -- $(ARGS); [ $$# != 0 ] || set -- original; $(HAMMER2_CLUSTER) verify "$$@"
+
+## make verify-all       also upstream, the store and the second opinions
+verify-all:
+	@$(SCOPE_OF_ARGS); $(INSTALL) $${scope:-commands} $(PYTHON)
 	@$(HAMMER2_CLUSTER) verify $(ARGS)
 
 ## make verify-deep      also larger bounds and more mutation testing
@@ -75,7 +84,8 @@ docs: environment
 	@echo "To read and search it: .venv/bin/python -m http.server --bind 127.0.0.1 --directory build/site"
 
 ## make fuzz             random testing for 10 minutes, starting with earlier failures
-fuzz: environment
+fuzz:
+	@$(SCOPE_OF_ARGS); $(INSTALL) $${scope:-commands} $(PYTHON)
 	@minutes="$(MINUTES)"; $(HAMMER2_CLUSTER) fuzz $${minutes:+--minutes "$$minutes"} $(ARGS)
 
 ## make bench            run the benchmarks
@@ -93,11 +103,11 @@ clean:
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 ##
-## Each target creates or updates .venv first. Examples:
+## Each target first installs its tools in .venv; `make environment` installs all. Examples:
 ##   make verify PYTHON=python3.12
-##   make verify ARGS="--changed --json verify.json"
+##   make verify ARGS="original --changed --json verify.json"
 ##   make test ARGS="-k packaging"
 ##   make fuzz MINUTES=60
 
 environment:
-	@$(WITH_BYTECODE) sh tools/environment.sh $(PYTHON)
+	@$(INSTALL) development $(PYTHON)

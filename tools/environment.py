@@ -1,16 +1,19 @@
 """Create or update `.venv` from the lock file. The Makefile runs this before every target.
 
-A stamp in `.venv` records the Python version, the directory, and a hash of the lock file and `pyproject.toml`. A
-different Python or directory recreates `.venv`. A different hash installs into the existing one.
+The argument names a ``Scope``, so that a target installs no more than it needs. A stamp in `.venv` records the Python
+version, the directory, a hash of the lock file and `pyproject.toml`, and the scope. A different Python or directory
+recreates `.venv`. A different hash or a larger scope installs into the existing one.
 """
 
 import contextlib
 import fcntl
 import hashlib
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from enum import IntEnum
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -18,6 +21,36 @@ ENVIRONMENT = ROOT / ".venv"
 PYTHON = ENVIRONMENT / "bin" / "python"
 STAMP = ENVIRONMENT / "hammer2-cluster.stamp"
 LOCK_FILE = ROOT / "requirements-dev.lock"
+PROJECT = "hammer2-cluster (pyproject.toml)"
+"""The lock file gives this as the reason for a direct dependency."""
+BUILD_TOOLS = frozenset({"hatchling", "editables"})
+NOT_FOR_ORIGINAL = frozenset({"cvc5", "llvmlite", "lz4", "numba", "pycparser", "python-sat"})
+
+
+class Scope(IntEnum):
+    """A set of packages. Each includes those before it."""
+
+    ORIGINAL = 1
+    """For `verify original`."""
+    COMMANDS = 2
+    """For every command of hammer2-cluster."""
+    DEVELOPMENT = 3
+    """Also for the tests, the linters and the manual."""
+
+
+def requirements(scope: Scope) -> str:
+    """Return the entries of the lock file that a scope needs. Their "via" comments say which package needs which."""
+    text = LOCK_FILE.read_text()
+    if scope is Scope.DEVELOPMENT:
+        return text
+    names = {entry: entry.partition("==")[0] for entry in re.split(r"(?m)^(?=\w)", text)}
+    reasons = {entry: set(re.findall(r"(?m)^ +# +(?:via )?(.+)", entry)) for entry in names}
+    wanted = {name for entry, name in names.items() if PROJECT in reasons[entry]} | BUILD_TOOLS
+    if scope is Scope.ORIGINAL:
+        wanted -= NOT_FOR_ORIGINAL
+    while indirect := {name for entry, name in names.items() if reasons[entry] & wanted} - wanted:
+        wanted |= indirect
+    return "".join(entry for entry, name in names.items() if name in wanted)
 
 
 def interpreter() -> str:
@@ -46,34 +79,37 @@ def alone() -> Iterator[None]:
 
 
 def pip_install(*arguments: str) -> None:
-    """Run pip in `.venv`, printing only errors."""
-    command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install", *arguments]
+    """Run pip in `.venv`, printing only errors. Most modules are never imported, so none is compiled in advance."""
+    command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install", "--no-compile", *arguments]
     subprocess.run(command, cwd=ROOT, check=True)
 
 
-def refresh() -> None:
+def refresh(scope: Scope) -> None:
     """Make or update `.venv`, and stamp it once everything is in place."""
     started_with = stamped()
     STAMP.unlink(missing_ok=True)
     if started_with[:1] != [interpreter()]:
-        print(f"Making .venv with {interpreter()} (a minute or two) ...", file=sys.stderr)
+        print(f"Making .venv with {interpreter()} ...", file=sys.stderr)
         base = os.path.realpath(sys.executable)  # .venv must not be made by the Python inside it
         subprocess.run([base, "-m", "venv", "--clear", ENVIRONMENT], check=True)
     else:
         print("Updating .venv from requirements-dev.lock ...", file=sys.stderr)
+    selection = ENVIRONMENT / "requirements.txt"
+    selection.write_text(requirements(scope))
     # pip builds a package that has no wheel for this system or this Python.
-    pip_install("--require-hashes", "--requirement", str(LOCK_FILE))
+    pip_install("--require-hashes", "--requirement", str(selection))
     pip_install("--no-build-isolation", "--no-deps", "--editable", ".")
-    STAMP.write_text(f"{interpreter()}\n{contents()}\n")
+    STAMP.write_text(f"{interpreter()}\n{contents()}\n{scope.name}\n")
 
 
-def main() -> int:
+def main(scope: Scope = Scope.DEVELOPMENT) -> int:
     """Refresh `.venv` if it is not current; return the exit status."""
-    current = [interpreter(), contents()]
     try:
         with alone():
-            if stamped() != current:
-                refresh()
+            # Keep a larger scope, so that an update leaves no package at an old version.
+            scope = max([scope, *(installed for installed in Scope if installed.name in stamped())])
+            if stamped() != [interpreter(), contents(), scope.name]:
+                refresh(scope)
     except subprocess.CalledProcessError as error:
         print(f"Could not make .venv: this command failed: {' '.join(map(str, error.cmd))}", file=sys.stderr)
         return 1
@@ -84,4 +120,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(*(Scope[name.upper()] for name in sys.argv[1:])))

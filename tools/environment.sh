@@ -1,6 +1,8 @@
 #!/bin/sh
 # Choose the interpreter, check its version, and run environment.py with it.
-# The arguments name one. Otherwise it is that of .venv if that works, else python3.
+# The first argument is passed on. The others name the interpreter; by default that of .venv if it works, else python3.
+scope=$1
+shift
 if [ $# = 0 ]; then
     if .venv/bin/python -c '' 2> /dev/null; then set -- .venv/bin/python; else set -- python3; fi
 fi
@@ -9,4 +11,4 @@ if ! "$@" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2> /dev/null; th
     echo "hammer2-cluster needs Python 3.11 or newer, and \"$*\" is $found: try make PYTHON=python3.12, or the path of one" >&2
     exit 2
 fi
-exec "$@" tools/environment.py
+exec "$@" tools/environment.py "$scope"

@@ -36,5 +36,5 @@ jobs:
         python: ["3.11", "3.13", "3.14"]
     steps:
       - uses: actions/checkout@v4
-      - run: make verify
+      - run: make verify-all
       - run: make fuzz ARGS='--rounds=2 --seed=20150330 --kept=/dev/null'

@@ -36,9 +36,28 @@ jobs:
       - run: make environment
       # Go beyond the upper bounds of pyproject.toml. If this job passes, they can be raised.
       - run: .venv/bin/python -m pip install --upgrade crosshair-tool hypothesis icontract pycparser
-      - run: make verify
+      - run: make verify-all
       - if: ${{ !cancelled() }}
         run: make test ARGS='-m ""'
+  oldest:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      # The lower bounds of pyproject.toml.
+      - run: python -m pip install uv
+      - run: uv venv build/oldest
+      - run: uv pip install --python build/oldest --resolution lowest-direct --editable .
+      - run: build/oldest/bin/hammer2-cluster verify
+  first-run:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - run: make verify # with only the packages that it installs itself
   fuzz:
     runs-on: ubuntu-latest
     timeout-minutes: 240

@@ -95,6 +95,7 @@ def run_steps(
     cores_of_a_step = max(1, jobs // max(1, len(runnable)))
     reused = len(done)
     announcing = Lock()
+    storing = Lock()  # or two threads would parse the same sources
 
     def perform(step: Step) -> None:
         if stopper.interrupted:
@@ -109,7 +110,8 @@ def run_steps(
             announce(result, f"{len(done) - reused}/{len(runnable)}")
             update(1)
         if not stopper.interrupted:
-            _store(result, before, keep=keep)
+            with storing:
+                _store(result, before, keep=keep)
 
     click.echo(f"verify: running {len(runnable)} of {len(steps)} steps, {jobs} at a time", err=True)
     with stopper.listening(), progress_display("steps", len(runnable)) as update, ThreadPoolExecutor(jobs) as pool:

@@ -256,6 +256,7 @@ def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
 
     solver = cvc5.Solver(cvc5.TermManager())
     solver.setOption("tlimit-per", str(int(timeout * 1000)))
+    solver.setOption("incremental", "false")  # one query for each solver, so it may simplify more
     solver.setOption("produce-models", "true")
     text = script(conditions)
     if "(forall " not in text and "(exists " not in text:
