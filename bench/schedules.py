@@ -1,4 +1,4 @@
-"""The speed of the schedule explorer on the two largest scenarios of `make verify`, including all its checks."""
+"""The speed of the schedule explorer on the two largest scenarios of `make verify-all`, including all its checks."""
 
 from collections.abc import Iterator
 

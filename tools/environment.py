@@ -79,8 +79,8 @@ def alone() -> Iterator[None]:
 
 
 def pip_install(*arguments: str) -> None:
-    """Run pip in `.venv`, printing only errors. Most modules are never imported, so none is compiled in advance."""
-    command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install", "--no-compile", *arguments]
+    """Run pip in `.venv`, printing only errors."""
+    command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install", *arguments]
     subprocess.run(command, cwd=ROOT, check=True)
 
 
@@ -96,8 +96,10 @@ def refresh(scope: Scope) -> None:
         print("Updating .venv from requirements-dev.lock ...", file=sys.stderr)
     selection = ENVIRONMENT / "requirements.txt"
     selection.write_text(requirements(scope))
+    # Compiling takes most of the time, and the first run compiles the few modules that it imports.
+    compilation = "--no-compile" if scope is Scope.ORIGINAL else "--compile"
     # pip builds a package that has no wheel for this system or this Python.
-    pip_install("--require-hashes", "--requirement", str(selection))
+    pip_install(compilation, "--require-hashes", "--requirement", str(selection))
     pip_install("--no-build-isolation", "--no-deps", "--editable", ".")
     STAMP.write_text(f"{interpreter()}\n{contents()}\n{scope.name}\n")
 

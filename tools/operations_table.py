@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from hammer2_cluster.original.contracts import Kind, descriptions
 from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_proofs.original.contracts import bounds
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_spec.original.findings import FINDINGS
 
@@ -20,10 +21,16 @@ Each function of `hammer2_cluster.c` has one Python function in `hammer2_cluster
 describes them. Lines refer to [the original](../explanation/trusted-base.md#the-original).
 
 The step `operations` of `verify` checks all these contracts on small clusters. CrossHair also confirms the marked ones
-on every path, [within its bounds](reference-cluster.md#contracts). `make pages` writes this page.
+on every path, [within its bounds](#the-bounds-of-crosshair). `make pages` writes this page.
 
 | C function | lines | Python function | contracts | findings |
 |---|---|---|---|---|"""
+BOUNDS_HEAD: Final = """
+## The bounds of CrossHair
+
+`hammer2-cluster verify --verbose contracts` prints these too. Two masters have no minority, so `--deep` also confirms
+`resolve` and `lock` on three.
+"""
 
 
 def lines_in(text: str) -> set[int]:
@@ -53,7 +60,10 @@ def row(operation: Callable[..., Any], contracts: dict[str, Any]) -> str:
 def page() -> str:
     """Return the text of the page."""
     contracts = tomllib.loads((RESULTS / "contracts.toml").read_text(encoding="utf-8"))
-    return "\n".join([HEAD, *(row(operation, contracts) for operation in OPERATIONS)]) + "\n"
+    rows = [row(operation, contracts) for operation in OPERATIONS]
+    confirmed = [name for name, entry in contracts.items() if "checked_by" not in entry]
+    limits = [f"- {statement}" for statement in bounds.statements(confirmed)]
+    return "\n".join([HEAD, *rows, BOUNDS_HEAD, *limits]) + "\n"
 
 
 if __name__ == "__main__":

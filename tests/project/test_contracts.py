@@ -142,15 +142,39 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
         ("locking.lock", "    resolve(on, cluster)\n", "    resolve(on, cluster)\n    cluster.error = 1\n"),
         ("locking.resolve", "nmasters_of(on, cluster), prior", "1, prior"),
         ("locking.unlock", "    forget_decision(on, cluster)\n", ""),
+        ("locking.unlock", "cluster.refs -= 1", "cluster.refs = 0"),
+        ("locking.unlock", "cluster.refs -= 1", "cluster.refs -= 1 + any(c.locks > 3 for _, c in cluster.members())"),
+        ("locking.resolve", " and not item.owes", ""),
+        ("locking.resolve", "max(cluster.pmp.pfs_nmasters, ", "max(0, "),
+        ("accessors.bref", "replace(focus.bref, ", "replace(focus.bref, modify_tid=0, "),
         ("modifying.modify", "return refusal(cluster, granted) if", "return 0 if"),
         ("modifying.modsync", "cluster) if tolerant else 0", "cluster) and 0"),
     ],
 )
 def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):
-    shutil.copytree(ROOT / "impl", tmp_path, dirs_exist_ok=True)
-    file = tmp_path / "hammer2_cluster" / "original" / f"{name.partition('.')[0]}.py"
+    assert f"{name}: refuted: post_fail" in run_edited(tmp_path, name, before, after).stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "before", "after", "reason"),
+    [
+        ("data.wdata", "kkassert(accessors.modified(cluster),", "kkassert(accessors.modified(cluster) > 1,", "L1274"),
+        ("life_cycle.wait", "tsleep(deref(cluster).focus,", "tsleep(None,", "must raise NullDereference"),
+        ("locking.lock", "    cluster.flags |= ClusterFlag.LOCKED\n", "", "unlock requires a locked cluster"),
+    ],
+)
+def test_crosshair_refutes_a_wrong_exception_or_call(tmp_path, name, before, after, reason):
+    done = run_edited(tmp_path, name, before, after)
+    assert done.returncode == 1
+    assert re.search(f"{name}: refuted: .*{reason}", done.stdout)
+
+
+def run_edited(directory, name, before, after):
+    shutil.copytree(ROOT / "impl", directory, dirs_exist_ok=True)
+    file = directory / "hammer2_cluster" / "original" / f"{name.partition('.')[0]}.py"
     file.write_text(file.read_text().replace(before, after))
-    assert f"{name}: refuted: post_fail" in run(f"original.{name}", directory=tmp_path).stdout
+    return run(f"original.{name}", directory=directory)
 
 
 class SamplePackage:
@@ -244,3 +268,29 @@ def test_bad_usage_names_the_argument(arguments: tuple[str, ...]) -> None:
     done = run(*arguments)
     assert done.returncode == 2
     assert arguments[-1] in done.stderr
+
+
+WRONG_CALLEE = """checked(size)
+
+@icontract.ensure(lambda size, result: result == -(-size // 16))
+def checked(size: int) -> int:
+    return -(-size // 16) if size < 100 else 0
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("before", "after", "status", "expected"),
+    [
+        ("-(-size // 16)", WRONG_CALLEE, 1, "zones: refuted"),
+        ('bytes."""', 'bytes. Raises ValueError."""\n    if size > 9: raise ValueError', 1, "no longer confirmed"),
+        ("-(-size // 16)", "__import__('signal').raise_signal(9)", 3, "zones: undecided"),
+        ("import icontract", "import icontract, z3; z3.Solver.check = lambda *_: z3.unknown", 3, "zones: undecided"),
+    ],
+    ids=["a callee breaks its contract", "an exception has no rule", "the worker is killed", "the solver gives up"],
+)
+def test_a_path_that_was_not_checked_is_not_confirmed(sample, before, after, status, expected):
+    sample.change(before, after)
+    found, output = sample.run("zones")
+    assert found == status, output
+    assert expected in output

@@ -17,7 +17,7 @@ from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
 Make = Callable[..., subprocess.CompletedProcess[str]]
-TARGETS = ["verify", "verify-deep", "test", "lint", "format", "pages", "docs", "fuzz", "bench", "lock"]
+TARGETS = ["verify", "verify-all", "verify-deep", "test", "lint", "format", "pages", "docs", "fuzz", "bench", "lock"]
 
 
 @pytest.fixture
@@ -86,6 +86,8 @@ def test_make_enables_bytecode_caching_despite_the_environment(
         (["fuzz", "MINUTES=3"], "<fuzz><--minutes><3>"),
         (["fuzz", "ARGS=--rounds=2"], "<fuzz><--rounds=2>"),
         (["verify", 'ARGS=--json "a b"'], "<verify><--json><a b>"),
+        (["verify"], "<verify><original>"),
+        (["verify-all"], "<verify>"),
     ],
 )
 def test_variables_reach_the_command(make: Make, clone: Path, arguments: list[str], expected: str) -> None:
@@ -190,6 +192,36 @@ def test_a_dependency_change_updates_the_environment(commands: list[str], clone:
     assert kinds(commands) == ["install", "link"]
 
 
+@pytest.mark.parametrize(
+    ("arguments", "scope"),
+    [
+        (["verify"], "original"),
+        (["verify", "ARGS=--deep"], "development"),
+        (["verify-all"], "commands"),
+        (["fuzz"], "commands"),
+        (["fuzz", "ARGS=tests"], "development"),
+        (["test"], "development"),
+    ],
+)
+def test_a_target_asks_for_the_packages_that_it_needs(make, clone, arguments, scope):
+    assert f"tools/environment.py {scope}\n" in make(clone, *arguments, "PYTHON=echo").stdout
+
+
+def test_a_larger_scope_is_added_and_a_smaller_one_changes_nothing(commands, clone):
+    def installed_for(scope):
+        commands.clear()
+        environment.main(scope)
+        return set(re.findall(r"(?m)^(\S+)==", (clone / ".venv" / "requirements.txt").read_text()))
+
+    first = installed_for(environment.Scope.ORIGINAL)
+    assert first >= {"z3-solver", "crosshair-tool", "hatchling", "icontract", "asttokens", "six"}
+    assert first.isdisjoint({"cvc5", "llvmlite", "pytest", "mypy", "babel"})
+    assert installed_for(environment.Scope.COMMANDS) >= first | {"cvc5", "llvmlite"}
+    assert kinds(commands) == ["install", "link"]
+    installed_for(environment.Scope.ORIGINAL)
+    assert commands == []
+
+
 def change_python(_: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "version_info", (3, 99, 0))
 
@@ -259,10 +291,10 @@ def test_ci_runs_lint_and_verify_and_test_and_stops_at_the_first_failure(tmp_pat
     shutil.copy(ROOT / ".ci" / "run", tmp_path / ".ci" / "run")
     bin_directory = script(tmp_path / "bin" / "make", 'echo "$1"; test "$1" != "$BAD"').parent
     for bad, expected in {
-        "": ["lint", "verify", "fuzz", "test"],
+        "": ["lint", "verify-all", "fuzz", "test"],
         "lint": ["lint"],
-        "verify": ["lint", "verify"],
-        "test": ["lint", "verify", "fuzz", "test"],
+        "verify-all": ["lint", "verify-all"],
+        "test": ["lint", "verify-all", "fuzz", "test"],
     }.items():
         finished = subprocess.run(
             [tmp_path / ".ci" / "run"],

@@ -1,4 +1,4 @@
-"""Every step of `make verify` fails when a bug is injected into a copy of the sources that it checks."""
+"""Every step of `make verify-all` fails when a bug is injected into a copy of the sources that it checks."""
 
 import compileall
 import lzma
@@ -29,6 +29,8 @@ SLOW_STEPS = (
     "sync-advice",
     "sync-random",
     "every-small-configuration",
+    "quorum",
+    "interleavings-random",
     "proofs",
     "mutation",
 )

@@ -1,6 +1,6 @@
 """Contracts that are checked at run time only if the environment variable ICONTRACT_SLOW is set.
 
-They are on small, frequently called functions, and `make verify` has CrossHair confirm them for all arguments.
+They are on small, frequently called functions, and `make verify-all` has CrossHair confirm them for all arguments.
 icontract declares them, but its matching of arguments to conditions costs far more than such a function. So that
 matching is done once here, and icontract runs only to report a violation. The contracts of the operations, which are
 always on, use ``compiled`` for the same reason.

@@ -19,7 +19,7 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.standard_streams import make_standard_streams_whole
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_proofs.support.optional import FULL_INSTALL_ONLY
+from hammer2_proofs.support.optional import FULL_INSTALL_ONLY, remedy
 
 COMMANDS: Final = {
     "verify": "Run the proofs and model checkers.",
@@ -128,7 +128,8 @@ def _exceptions_as_exit_status() -> Iterator[None]:
     except Exception as error:  # noqa: BLE001 - a defect must not end with the status that means "differ"
         missing = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
         if package := FULL_INSTALL_ONLY.get(missing):
-            raise Ending(ExitStatus.BAD_INPUT, f"this command needs {package}, which is not installed") from None
+            cause = f"this command needs {package}, which is not installed"
+            raise Ending(ExitStatus.BAD_INPUT, cause + remedy()) from None
         if sys.flags.optimize > 1:
             cause = "PYTHONOPTIMIZE=2 or -OO removes the docstrings that state the properties"
             raise Ending(ExitStatus.BAD_INPUT, f"{cause}; run this command without it") from None

@@ -3,6 +3,8 @@
 from importlib.util import find_spec
 from typing import Final
 
+from hammer2_proofs.support import paths
+
 OPTIONAL: Final = ("numba", "llvmlite", "cvc5")
 """The full install has these only on Linux and macOS."""
 FULL_INSTALL_ONLY: Final = {
@@ -24,3 +26,8 @@ FULL_INSTALL_ONLY: Final = {
 def missing(*packages: str) -> list[str]:
     """Return those of the packages that are not installed."""
     return [name for name in packages if find_spec(name) is None]
+
+
+def remedy() -> str:
+    """Return the end of a message about a missing package. `make verify` installs only some."""
+    return "" if paths.INSTALLED else "; run `make environment`"

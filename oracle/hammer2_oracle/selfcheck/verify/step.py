@@ -15,7 +15,7 @@ from hammer2_cluster.core.program import NAME, from_here, pasted, python, quoted
 from hammer2_oracle.selfcheck.claims.evidence import THEN, parts_of
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
-from hammer2_proofs.support.optional import missing
+from hammer2_proofs.support.optional import missing, remedy
 
 WORDS: Final = {
     ExitStatus.AGREE: "passed",
@@ -89,7 +89,7 @@ class Step(NamedTuple):
         if paths.INSTALLED and self.needs_checkout:
             return NEEDS_CHECKOUT
         absent = missing(*self.needs)
-        return f"needs {' and '.join(absent)}, not installed" if absent else ""
+        return f"needs {' and '.join(absent)}, not installed{remedy()}" if absent else ""
 
     @property
     def directory(self) -> Path | None:

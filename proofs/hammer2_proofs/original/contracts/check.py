@@ -180,8 +180,12 @@ def declared_exceptions(function: Callable[..., Any]) -> frozenset[type[BaseExce
     return frozenset(known for known in exceptions() if known.__name__ in words)
 
 
-def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
-    """Yield a check for each postcondition or, without any, a check that the function returns."""
+def checkables(one: Target, seconds: float, without_rule: list[str] | None = None) -> Iterator[Checkable]:
+    """Yield a check for each postcondition or, without any, a check that the function returns.
+
+    ``without_rule`` collects the documented exceptions that the checks meet, and that no rule accounts for.
+    """
+    without_rule = [] if without_rule is None else without_rule
     options = AnalysisOptionSet(
         analysis_kind=[AnalysisKind.icontract],
         report_all=True,
@@ -198,7 +202,7 @@ def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
             documented = conditions.raises | declared_exceptions(one.function)
             inner.conditions = replace(
                 conditions,
-                fn=with_checked_exceptions(one.name, conditions.fn, documented),
+                fn=with_checked_exceptions(one.name, conditions.fn, documented, without_rule),
                 raises=frozenset({RaisedAsStated}),
                 sig=with_words(conditions.sig),
             )
@@ -214,7 +218,8 @@ def examine(one: Target, seconds: float) -> Finding:
         return Finding(Verdict.NOT_CONFIRMED, "a coroutine function", 0)
     longest = 0.0
     worst = Verdict.CONFIRMED
-    for checkable in checkables(one, seconds):
+    without_rule: list[str] = []
+    for checkable in checkables(one, seconds, without_rule):
         began = time.process_time()
         try:
             messages, solver_gave_up = analyze(checkable)
@@ -236,6 +241,8 @@ def examine(one: Target, seconds: float) -> Finding:
             worst = Verdict.NOT_CONFIRMED
         if worst is not Verdict.CONFIRMED and seconds > SEARCH_SECONDS:
             break
+    if without_rule:
+        return Finding(Verdict.NOT_CONFIRMED, f"no rule in raising.py says when it raises {without_rule[0]}", longest)
     return Finding(worst, "", longest)
 
 
@@ -319,7 +326,7 @@ def judged(name: str, confirmed: bool, finding: Finding) -> tuple[ExitStatus, st
     if confirmed and finding.verdict is Verdict.NOT_CONFIRMED:
         return (
             REFUTED,
-            f"{name}: no longer confirmed: {finding.message or 'a path is unsupported, or raises without a rule'}",
+            f"{name}: no longer confirmed: {finding.message or 'CrossHair cannot follow every path to its end'}",
         )
     if confirmed and finding.verdict is Verdict.OUT_OF_TIME:
         return UNDECIDED, f"{name}: undecided: not confirmed within {finding.seconds:.0f} CPU seconds"

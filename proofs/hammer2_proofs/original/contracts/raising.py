@@ -11,7 +11,6 @@ from functools import wraps
 from typing import Any, Final, TypeAlias
 
 from crosshair.tracers import NoTracing
-from crosshair.util import CrosshairUnsupported
 
 from hammer2_cluster.core.outcomes import KernelAssert, KernelPanic, NullDereference
 from hammer2_cluster.original.modifying import Edited
@@ -22,7 +21,7 @@ Expected: TypeAlias = type[Exception] | None
 
 
 class RaisedAsStated(Exception):
-    """Ends a path on which the function has raised the exception of its rule."""
+    """Ends a path on which the function has raised an exception that its rule or its docstring states."""
 
 
 def _needs_a_chain(chain: Chain | None, **_: object) -> Expected:
@@ -67,9 +66,12 @@ RULES: Final[Mapping[str, Callable[..., Expected]]] = {
 
 
 def with_checked_exceptions(
-    name: str, function: Callable[..., Any], documented: Collection[type[BaseException]]
+    name: str, function: Callable[..., Any], documented: Collection[type[BaseException]], without_rule: list[str]
 ) -> Callable[..., Any]:
-    """Wrap a function so that RaisedAsStated is its only acceptable exception."""
+    """Wrap a function so that RaisedAsStated is its only acceptable exception.
+
+    Documented exceptions that have no rule are added to ``without_rule``, and the search goes on.
+    """
     signature = inspect.signature(function)
     rule = RULES.get(name)
 
@@ -84,7 +86,8 @@ def with_checked_exceptions(
             if type(error) is expected:
                 raise RaisedAsStated from None
             if rule is None and isinstance(error, tuple(documented)):
-                raise CrosshairUnsupported("an exception without a rule") from None  # type: ignore[no-untyped-call] # CrossHair's
+                without_rule.append(type(error).__name__)
+                raise RaisedAsStated from None
             raise
         if expected is not None:
             raise AssertionError(f"it returns, but must raise {expected.__name__}")

@@ -310,3 +310,10 @@ def test_progress_is_shown_on_a_terminal() -> None:
     shown, _ = shown_on_a_terminal([str(PROGRAM), "prove", "equivalence: votes_for, 0"])
     assert "lifting the sources" in shown
     assert "2/2" in shown
+
+
+@pytest.mark.parametrize("repairs", ["seed", "repaired"])
+def test_a_released_name_of_the_induction_selects_the_proof_for_any_repairs(repairs: str) -> None:
+    listed = run("--list", f"induction: quorum, any slots, {repairs}: return")
+    assert listed.exit_code == Status.AGREE
+    assert listed.stdout == run("--list", "induction: quorum, any slots, any repairs: return").stdout

@@ -128,3 +128,34 @@ def test_steps_that_end_together_store_their_own_records(tmp_path):
     with ThreadPoolExecutor(8) as pool:
         [*pool.map(lambda record: evidence.write(record, tmp_path), records)]
     assert [*evidence.read(tmp_path)] == records
+
+
+@pytest.mark.parametrize(
+    ("statement", "helper"),
+    [
+        ("from .helper import value", "inner/helper.py"),
+        ("from . import helper", "inner/helper.py"),
+        ("from ..helper import value", "helper.py"),
+        ("from .. import helper as other", "helper.py"),
+        ("from .plain.helper import value", "inner/plain/helper.py"),
+        ("import hammer2_sample.plain.helper", "plain/helper.py"),
+        ("__all__ = ['helper']", "inner/helper.py"),
+        ("__import__('hammer2_sample.helper')", "helper.py"),
+        ("from importlib import import_module as load; load('hammer2_sample.helper')", "helper.py"),
+        ("import importlib; importlib.import_module('.helper', __package__)", "inner/helper.py"),
+        ("import pkgutil; pkgutil.resolve_name('hammer2_sample.helper:value')", "helper.py"),
+    ],
+)
+def test_every_way_to_import_makes_an_input(tmp_path, monkeypatch, statement, helper):
+    monkeypatch.setattr(evidence, "ROOT", tmp_path)
+    package = tmp_path / "impl" / "hammer2_sample"
+    for name, text in {"__init__.py": "", "inner/__init__.py": statement, helper: "value = 1"}.items():
+        (package / name).parent.mkdir(parents=True, exist_ok=True)
+        (package / name).write_text(text)
+    command = ("python", "-m", "hammer2_sample.inner")
+    text, logic, versions = evidence.text_of(command), evidence.sources_of(command), evidence.file_versions()
+    assert not evidence.was_edited(command, versions)
+    edit(package / helper, "1", "22")
+    assert evidence.was_edited(command, versions)
+    assert evidence.text_of(command) != text
+    assert evidence.sources_of(command) != logic

@@ -49,6 +49,7 @@ def evidence_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(evidence, "KEPT", tmp_path / "kept")
     monkeypatch.setattr(evidence, "sources_of", lambda _: "these")
     monkeypatch.setattr(evidence, "text_of", lambda _: "this text")
+    monkeypatch.setattr(evidence, "file_versions", dict)
     return tmp_path
 
 
@@ -113,8 +114,8 @@ def test_step_results_are_stored_with_the_hash_of_their_sources(
         "holds": ("those of python", "passed", "3 of 3 proved"),
         "gave up": ("those of python", "undecided", ""),
     }
-    texts = iter(["before", "after"])
-    monkeypatch.setattr(evidence, "text_of", lambda _: next(texts))
+    versions = iter(["before", "after"])
+    monkeypatch.setattr(evidence, "file_versions", lambda: {Path(runner.__file__): next(versions)})
     run(REFUTED)
     assert not (evidence_directory / "last" / "refuted.json").exists(), "the sources have changed in between"
     assert not (evidence_directory / "kept").exists()
@@ -246,8 +247,8 @@ def test_interrupt_summarizes_partial_results_and_steps_not_run(number: signal.S
 def test_interrupt_between_steps_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     run_one = process.run
 
-    def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
-        result = run_one(step, stopper, say)
+    def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object], cores: int) -> Result:
+        result = run_one(step, stopper, say, cores)
         os.kill(os.getpid(), signal.SIGINT)
         wait_until(lambda: stopper.interrupted)
         return result
@@ -587,3 +588,27 @@ def test_keep_refuses_an_install_of_another_version(monkeypatch):
     refused = command("--keep", "claims")
     assert refused.exit_code == 2
     assert "--keep: 0.0.1 is installed, but pyproject.toml has" in refused.stderr
+
+
+def test_the_quickest_step_comes_first_and_is_announced_before_the_next_one_starts():
+    events = []
+    runner.run_steps(
+        [HOLDS, REFUTED._replace(cpu_budget=1)],
+        say=lambda step, _: events.append(step.name),
+        announce=lambda result, count: events.append("\n".join(summary.announcement(result, count))),
+    )
+    announcement = events[events.index("holds") - 1]
+    assert "F01 [found]" in announcement
+    assert "Reproduce with: x" in announcement
+    assert "3 of 3 proved" in events[-1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("steps", "jobs", "cores"), [(1, 1, 1), (2, 2, 1), (3, 2, 1), (1, 2, 2), (2, 5, 2)])
+def test_the_steps_share_the_jobs(steps, jobs, cores):
+    program = (
+        "import os; os.sched_getaffinity = lambda _: range(64); "
+        "from hammer2_proofs.support.options import usable_cores; print(usable_cores())"
+    )
+    done = runner.run_steps([Step(f"step {n}", ("python", "-c", program), 60) for n in range(steps)], jobs)
+    assert [int(result.summary) for result in done.results] == [cores] * steps

@@ -1,6 +1,7 @@
 """A time budget ends a mutation run, and a mutant that times out or crashes is not killed."""
 
 import itertools
+import signal
 from dataclasses import replace
 
 import pytest
@@ -54,3 +55,23 @@ def test_only_a_failed_test_kills_a_mutant_of_the_store(body, outcome, tmp_path,
     monkeypatch.setattr(mutate_store, "ROOT", tmp_path)
     monkeypatch.setattr(mutate_store, "TEST_SECONDS", 0.2 if outcome is Outcome.TIMED_OUT else 100)
     assert mutate_store.judge(UNCHANGED, ["test_it.py"]).outcome is outcome
+
+
+def killed_at_one(number):
+    if number == 1:
+        signal.raise_signal(signal.SIGKILL)
+    return number
+
+
+@pytest.mark.parametrize("processes", [1, 2])
+def test_a_killed_worker_loses_only_its_own_result(processes):
+    assert list(in_workers(killed_at_one, range(4), processes, lambda _: "lost")) == [0, "lost", 2, 3]
+
+
+def test_a_killed_worker_leaves_a_mutation_run_incomplete():
+    assert runner.run_mutants(in_workers(killed_at_one, range(4), 1), 4) == [0]
+
+
+def test_the_error_of_a_worker_reaches_the_caller():
+    with pytest.raises(ValueError, match="invalid literal"):
+        list(in_workers(int, ["1", "x"], 2))

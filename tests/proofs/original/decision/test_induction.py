@@ -27,6 +27,7 @@ from hammer2_proofs.original.decision.induction import (
 from hammer2_proofs.original.decision.induction.instance import few_slots
 from hammer2_proofs.original.decision.induction.invariants import in_choose
 from hammer2_proofs.original.decision.induction.rule import Claim, by_induction, written_out
+from hammer2_proofs.original.decision.inputs import any_switches
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
 
 both = pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=describe)
@@ -48,9 +49,8 @@ def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluste
 
 
 @pytest.mark.slow
-@both
-def test_decision_is_right_for_any_number_of_slots(semantics: Semantics) -> None:
-    assert not_proved(any_number_of_slots(semantics)) == {}
+def test_decision_is_right_for_any_number_of_slots_and_any_repairs() -> None:
+    assert not_proved(any_number_of_slots(any_switches())) == {}
 
 
 @pytest.mark.slow
@@ -123,6 +123,23 @@ def changed(path: Path, before: str, after: str) -> ModuleType:
             "choose: loop 1, base: focus",
             id="start",
         ),
+        pytest.param(
+            any_switches(), "count += 1", "count += 2", "configured_masters: loop 1, step: count", id="masters"
+        ),
+        pytest.param(
+            any_switches(),
+            "(slots) // 2 + 1",
+            "(slots) // 2",
+            "quorum: return: reached",
+            id="half of the counted masters",
+        ),
+        pytest.param(
+            any_switches(),
+            "not semantics.sound_votes",
+            "not semantics.fresh_focus",
+            "votes_for: loop 1, step: nmasters",
+            id="right with all repairs and with none",
+        ),
         pytest.param(SEED, "nslaves == ttlslaves", "nslaves <= ttlslaves", "choose: return: SSYNCED", id="tail"),
         pytest.param(SEED, "flags & ~CLUSTER_ZFLAGS", "flags", "choose: return: WRSOFT", id="old flags"),
         pytest.param(
@@ -156,10 +173,9 @@ def test_none_used_as_a_number_is_refuted(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@both
-@pytest.mark.parametrize("function", ["votes_for", "quorum", "choose"])
-def test_every_part_of_an_invariant_is_needed(semantics: Semantics, function: str) -> None:
-    claim = of(function, semantics)
+@pytest.mark.parametrize("function", ["configured_masters", "votes_for", "quorum", "choose"])
+def test_every_part_of_an_invariant_is_needed(function: str) -> None:
+    claim = of(function, any_switches())
     steps = [x.name.split(", step: ") for x in by_induction(claim) if ", step: " in x.name]
     parts = [(int(loop.removeprefix("loop ")) - 1, part) for loop, part in steps if "no other flag" not in part]
     assert parts

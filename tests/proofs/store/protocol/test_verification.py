@@ -1,4 +1,4 @@
-"""Every kind of wrong exploration result fails `make verify`."""
+"""Every kind of wrong exploration result fails `make verify-all`."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,0 +1,91 @@
+"""A subject runs its share of the checks, names the rest, and never passes for more than it ran."""
+
+import json
+import tomllib
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_oracle.cli import main
+from hammer2_oracle.selfcheck.claims import evidence, ledger
+from hammer2_oracle.selfcheck.verify import process
+from hammer2_oracle.selfcheck.verify.step import Result
+from hammer2_oracle.selfcheck.verify.steps import level
+from hammer2_oracle.selfcheck.verify.subjects import SUBJECTS, steps_for
+from hammer2_oracle.terminal.status import ExitStatus
+
+FULL = level(deep=False, nightly=False)
+
+
+@pytest.fixture
+def verify(tmp_path, monkeypatch):
+    """Return the command, with steps that pass without running."""
+    monkeypatch.setattr(evidence, "LAST", tmp_path / "last")
+    monkeypatch.setattr(evidence, "KEPT", tmp_path / "kept")
+    monkeypatch.setattr(evidence, "sources_of_each", lambda commands: ["these"] * len(commands))
+    monkeypatch.setattr(evidence, "text_of", lambda _: "this text")
+    monkeypatch.setattr(evidence, "file_versions", dict)
+    monkeypatch.setattr(process, "run", lambda step, *_: Result(step, ExitStatus.AGREE, "", "", 1, 1, 1, {}))
+
+    def run(*arguments):
+        result = CliRunner().invoke(main, ["verify", *arguments])
+        assert result.exit_code == 0, result.output
+        return result.stdout
+
+    return run
+
+
+def test_every_step_but_the_second_opinions_has_a_subject():
+    covered = {step.name for subject in SUBJECTS for step in steps_for([subject], FULL, deep=False)}
+    assert {step.name for step in FULL} - covered == {"every-small-configuration", "findings"}
+    assert {step for subject in SUBJECTS for step in steps_for([subject], level(), deep=True)} == set(level())
+
+
+def test_every_contract_has_a_subject():
+    assert {name.partition(".")[0] for name in tomllib.loads(ledger.CONTRACTS.read_text())} == set(SUBJECTS)
+
+
+def test_original_has_each_kind_of_check_and_needs_no_optional_package():
+    steps = steps_for(["original"], FULL, deep=False)
+    expected = {"proofs", "properties", "contracts", "interleavings", "interleavings-random", "recorded-original"}
+    assert {step.name for step in steps} >= expected
+    assert not any(step.needs for step in steps)
+
+
+@pytest.mark.parametrize("names", [["contracts"], ["original", "contracts"], ["original", "store"]])
+def test_a_name_or_two_subjects_select_the_whole_step_once(names):
+    [contracts] = (step for step in steps_for(names, FULL, deep=False) if step.name == "contracts")
+    assert contracts in FULL
+
+
+@pytest.mark.parametrize("subject", SUBJECTS)
+def test_a_subject_runs_nothing_of_another(verify, subject):
+    assert {step["subject"] for step in json.loads(verify("--json", subject))["steps"]} == {subject}
+
+
+def test_the_last_line_names_all_that_was_left_out(verify):
+    last = verify("original").splitlines()[-1]
+    for omitted in ("upstream", "store", "cvc5", "minimal repairs", "every-small-configuration", "findings"):
+        assert omitted in last
+    assert "cvc5" not in verify("original", "proofs").splitlines()[-1]
+    assert json.loads(verify("--json"))["restrictions"] == []
+
+
+def test_the_table_of_properties_needs_the_whole_step(verify):
+    assert "cluster_resolve" not in verify("original", "--verbose")
+    assert "cluster_resolve" in verify("properties")
+
+
+def test_the_pass_of_a_share_is_not_reused_for_the_whole_step(verify):
+    verify("original")
+    reused = {step["name"] for step in json.loads(verify("--changed", "--json"))["steps"] if step["reused"]}
+    assert "operations" in reused
+    assert reused.isdisjoint({"proofs", "properties", "contracts", "interleavings"})
+
+
+@pytest.mark.parametrize(
+    ("subject", "outcome"), [("original", ledger.Outcome.PASSED), ("store", ledger.Outcome.NOT_RUN)]
+)
+def test_a_claim_counts_only_the_share_that_checks_it(verify, subject, outcome):
+    verify(subject)
+    assert ledger.Evidence().of(ledger.Check(ledger.Means.PATHS, "locking.lock", "", "contracts")) is outcome
