@@ -124,7 +124,8 @@ class _Walk:
                 self.source.tree, "fewer loops than invariants, or a path that ends without return"
             )
         for name, called in _called(self.claim).items():
-            yield self._obligation(name, [], called)
+            # Not under self.known, which leaves out the paths that have returned early.
+            yield Obligation(name, tuple(self.claim.given), called, None, SOLVERS, self.instance)
 
     def _obligation(self, name: str, more: Sequence[Truth], goal: Truth) -> Obligation:
         return Obligation(name, (*self.known, *more), goal, None, SOLVERS, self.instance)
@@ -186,11 +187,14 @@ class _Walk:
 
     def _length(self, node: ast.For) -> Number:
         """Return a loop's number of iterations. It must run over the slots, optionally enumerated."""
-        match node.iter:
-            case ast.Name(id=name) | ast.Call(func=ast.Name(id="enumerate"), args=[ast.Name(id=name)], keywords=[]):
-                slots: object = self.names.get(name)
-                if isinstance(slots, Slots):
-                    return slots.length
+        sequence = node.iter
+        match sequence:
+            case ast.Call(func=ast.Name(id="enumerate") as function, args=[argument], keywords=[]):
+                if self.source.constant(function) is enumerate:
+                    sequence = argument
+        slots: object = self.names.get(sequence.id) if isinstance(sequence, ast.Name) else None
+        if isinstance(slots, Slots):
+            return slots.length
         raise self.source.refuse(node.iter, "a loop over something else than the slots")
 
     def _parts(self, loop: Loop, seen: Number, names: Names, node: ast.For) -> Fields:
@@ -199,7 +203,7 @@ class _Walk:
         found: dict[str, Value] = {}
         for name, shape in loop.changes.items():
             x = names.get(name)
-            if isinstance(x, Partial | FunctionType) or not _fits(x, shape):
+            if name not in names or isinstance(x, Partial | FunctionType) or not _fits(x, shape):
                 raise self.source.refuse(node, f"{name!r} is not {shape.value}")
             found[name] = x
             if shape is Shape.ACCESS:
