@@ -11,6 +11,7 @@ first operand is true.
 
 import ast
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from enum import IntEnum
 from types import FunctionType
 from typing import NamedTuple, TypeAlias, TypeVar
@@ -44,6 +45,14 @@ class Partial(NamedTuple):
     """A variable that is bound on only some paths."""
 
     bound: Truth
+    value: Value
+
+
+class Provided(NamedTuple):
+    """The result of a stub that is exact only under a condition, which the lifter then demands."""
+
+    condition: Truth
+    otherwise: str
     value: Value
 
 
@@ -83,7 +92,9 @@ BINARY: Mapping[type[ast.operator], Callable[[Value, Value, values.Demand], Valu
 class Expressions:
     """The expression evaluator. ``demanded`` collects the conditions under which CPython would raise."""
 
-    def __init__(self, call: Callable[[FunctionType, Mapping[str, Value | FunctionType], Here], Value]) -> None:
+    def __init__(
+        self, call: Callable[[FunctionType, Mapping[str, Value | FunctionType], Here], Value | Provided]
+    ) -> None:
         """Use ``call`` to evaluate calls of other dialect functions."""
         self._call_of = call
         self.demanded: list[Demanded] = []
@@ -181,13 +192,19 @@ class Expressions:
         return constant if callable(constant) else values.lifted_constant(constant)
 
     def _attribute(self, node: ast.Attribute, here: Here) -> Value:
-        if isinstance(node.value, ast.Name):
-            resolved = self.look_up(node.value, here)
-            if isinstance(resolved, type) and issubclass(resolved, IntEnum):
-                if node.attr not in resolved.__members__:
-                    raise Unliftable(f"{resolved.__name__} has no member {node.attr!r}")
-                return int(resolved.__members__[node.attr])
-        return self._field(self.value(node.value, here), node, here)
+        member = self._enumeration_member(node, here)
+        return self._field(self.value(node.value, here), node, here) if member is None else member
+
+    def _enumeration_member(self, node: ast.Attribute, here: Here) -> int | None:
+        """Return the value of ``Enumeration.MEMBER``, or None for an attribute of anything else."""
+        if not isinstance(node.value, ast.Name) or node.value.id in here.names or node.value.id in here.source.locals:
+            return None
+        owner = here.source.constant(node.value)
+        if not (isinstance(owner, type) and issubclass(owner, IntEnum)):
+            return None
+        if node.attr not in owner.__members__:
+            raise Unliftable(f"{owner.__name__} has no member {node.attr!r}")
+        return int(owner.__members__[node.attr])
 
     def _field(self, owner: Value, node: ast.Attribute, here: Here) -> Value:
         record = values.optional(owner)
@@ -210,7 +227,7 @@ class Expressions:
         found: list[Value] = []
         for element in elements:
             if isinstance(element, ast.Starred):
-                found += [member for _, member in self.items(element.value, here, ordered=True)]
+                found += self.sequence(element.value, here)
             else:
                 found.append(self.value(element, here))
         return tuple(found)
@@ -289,10 +306,20 @@ class Expressions:
 
     # ------------------------------------------------------------ collections
 
+    def sequence(self, node: ast.expr, here: Here) -> tuple[Value, ...]:
+        """Return the elements of an iterable in order. Refuse it if the presence of one depends on a condition."""
+        members = []
+        for is_present, member in self.items(node, here, ordered=True):
+            if is_present is not True:
+                raise Unliftable("a tuple whose length depends on a condition")
+            members.append(member)
+        return tuple(members)
+
     def items(self, node: ast.expr, here: Here, *, ordered: bool = False) -> list[tuple[Truth, Value]]:
         """Return the elements of an iterable, each with the condition under which it is present.
 
         ``enumerate``, ``range`` and ``zip`` are supported only here. With ``ordered``, sets are refused.
+        A caller that has no use for the conditions must call ``sequence`` instead.
         """
         if isinstance(node, ast.GeneratorExp):
             return list(self.elements(node, here, self.value, ordered=ordered))
@@ -317,9 +344,10 @@ class Expressions:
         if function is enumerate and len(tuples) == len(found) == 1 and not options:
             return list(enumerate(tuples[0]))
         if function is range and len(numbers) == len(found) and not options:
-            return range(*numbers)
-        if function is zip and len(tuples) == len(found) and options == {"strict": True}:
-            if len({len(value) for value in tuples}) == 1:
+            with suppress(TypeError, ValueError):  # too few or too many arguments, or a step of 0
+                return range(*numbers)
+        if function is zip and len(tuples) == len(found) and options.keys() == {"strict"}:
+            if options["strict"] is True and len({len(value) for value in tuples}) == 1:
                 return list(zip(*tuples, strict=True))
         raise here.source.refuse(
             node, "not enumerate(tuple), range(constants), or zip(tuples, strict=True) of one length"
@@ -379,7 +407,11 @@ class Expressions:
         function = self.look_up(node.func, here)
         if isinstance(function, FunctionType):
             code = function.__code__
-            return self._call_of(function, self._arguments(node, code.co_varnames[: code.co_argcount], here), here)
+            result = self._call_of(function, self._arguments(node, code.co_varnames[: code.co_argcount], here), here)
+            if isinstance(result, Provided):
+                self.demand(node, here)(result.condition, result.otherwise)
+                return result.value
+            return result
         if isinstance(function, type) and hasattr(function, "_fields") and hasattr(function, "_field_defaults"):
             defaults = [name for name, default in function._field_defaults.items() if is_constant(default)]
             absent = {name: values.lifted_constant(function._field_defaults[name]) for name in defaults}
@@ -418,7 +450,7 @@ class Expressions:
         """Evaluate ``record._replace(field=...)``."""
         fields = {keyword.arg: self.value(keyword.value, here) for keyword in node.keywords}
         known = getattr(record, "_fields", ())
-        if node.args or not set(fields) <= set(known) or not isinstance(record, tuple):
+        if node.args or not known or not set(fields) <= set(known) or not isinstance(record, tuple):
             raise Unliftable(f"_replace of {values.kind(record)} with {', '.join(map(str, fields))}")
         return values.rebuilt(record, [fields.get(name, value) for name, value in zip(known, record, strict=True)])
 
@@ -441,10 +473,7 @@ class Expressions:
         if function is sum:
             return self._sum(argument, here)
         if function is tuple:
-            items = self.items(argument, here, ordered=True)
-            if not all(is_present is True for is_present, _ in items):
-                raise Unliftable("a tuple whose length depends on a condition")
-            return tuple(member for _, member in items)
+            return self.sequence(argument, here)
         raise Unliftable("not in the dialect")
 
     def _conditions(self, node: ast.expr, here: Here) -> list[tuple[Truth, Truth]]:
@@ -463,12 +492,8 @@ class Expressions:
         demand = self.demand(node, here)
         has_any: Truth = False
         best: Value = None
-        for is_present, item in items:
-            candidate = (
-                item
-                if isinstance(item, values.Bits)
-                else values.number(item, self.demand(node, here.under(is_present)))
-            )
+        for is_present, item in self._numbers(items, node, here):
+            candidate = item
             if has_any is not False:
                 better = values.less(best, candidate, demand) if is_max else values.less(candidate, best, demand)
                 candidate = choose(conjunction(is_present, disjunction(negation(has_any), better)), candidate, best)
@@ -484,10 +509,20 @@ class Expressions:
 
     def _sum(self, node: ast.expr, here: Here) -> Value:
         total: Value = 0
-        for is_present, item in self.items(node, here):
-            value = values.number(item, self.demand(node, here.under(is_present)))
-            total = values.add(total, choose(is_present, value, 0), self.demand(node, here))
+        demand = self.demand(node, here)
+        for is_present, item in self._numbers(self.items(node, here), node, here):
+            total = values.add(total, choose(is_present, values.number(item, demand), 0), demand)
         return total
+
+    def _numbers(self, items: list[tuple[Truth, Value]], node: ast.expr, here: Here) -> Iterator[tuple[Truth, Value]]:
+        """Yield the items, and require that each is a number where it is present."""
+        for is_present, item in items:
+            demand = self.demand(node, here.under(is_present))
+            try:
+                number = item if isinstance(item, values.Bits) else values.number(item, demand)
+            except Undefined:  # already recorded; the others still count where this one is absent
+                continue
+            yield is_present, number
 
 
 def _members(items: list[tuple[Truth, Value]]) -> Members:

@@ -17,11 +17,12 @@ from dataclasses import dataclass, field
 from types import FunctionType
 from typing import NamedTuple, TypeAlias
 
-from hammer2_proofs.engines.smt.expressions import BINARY, Demanded, Expressions, Here, Names, Partial
-from hammer2_proofs.engines.smt.source import Place, Refused, Source, source_of
+from hammer2_proofs.engines.smt.expressions import BINARY, Demanded, Expressions, Here, Names, Partial, Provided
+from hammer2_proofs.engines.smt.source import Place, Refused, Source, class_with_own_operators, source_of
 from hammer2_proofs.engines.smt.values import (
     Members,
     Truth,
+    Unbounded,
     Undefined,
     Unliftable,
     Value,
@@ -35,7 +36,7 @@ from hammer2_proofs.engines.smt.values import (
 
 __all__ = ["Demanded", "Flow", "Lifter", "Place", "Refused", "loops"]
 
-Stand: TypeAlias = Callable[..., Value]
+Stand: TypeAlias = Callable[..., Value | Provided]
 """A stub: Python code that builds the value of a call instead of lifting the function."""
 
 
@@ -87,6 +88,8 @@ class Lifter(Expressions):
         if sorted(given) != sorted(source.parameters) or len(given) != len(arguments) + len(named):
             names = ", ".join(source.parameters)
             raise source.refuse(source.tree, f"{len(arguments) + len(named)} arguments, not just ({names})")
+        if kind := class_with_own_operators(tuple(given.values())):
+            raise source.refuse(source.tree, f"an argument holds a {kind.__name__}, which is no plain int or tuple")
         return self._run(source, given)
 
     def statements(
@@ -97,11 +100,15 @@ class Lifter(Expressions):
 
     # ------------------------------------------------------------ calls
 
-    def _follow(self, function: FunctionType, arguments: Mapping[str, Value | FunctionType], here: Here) -> Value:
+    def _follow(
+        self, function: FunctionType, arguments: Mapping[str, Value | FunctionType], here: Here
+    ) -> Value | Provided:
         if function in self._stubs:
             return self._stubs[function](**arguments)
         if function in self._call_stack:
             raise Unliftable(f"recursion: {function.__name__} calls itself")
+        if self._source(function).function is not function:
+            raise Unliftable(f"a call of {function.__name__}, whose contracts may raise")
         key = (function, *((name, id(value)) for name, value in arguments.items()))
         if key not in self._call_cache:
             self._call_cache[key] = self._lift_without_path(function, arguments)
@@ -183,7 +190,7 @@ class Lifter(Expressions):
                 return Flow(True, here.binding({name: self.value(expression, here)}).names)
             case ast.AugAssign(target=ast.Name(id=name) as target, op=op, value=expression) if type(op) in BINARY:
                 before = self.value(ast.copy_location(ast.Name(name, ast.Load()), target), here)
-                if isinstance(before, Members):
+                if isinstance(before, Members | Unbounded):
                     raise Unliftable(f"changes a set in place: write {name} = {name} ...")
                 after = BINARY[type(op)](before, self.value(expression, here), self.demand(node, here))
                 return Flow(True, here.binding({name: after}).names)
@@ -234,6 +241,8 @@ class Lifter(Expressions):
             case ast.MatchOr(patterns=patterns):
                 return disjunction(*(self._matches(subject, alternative, here) for alternative in patterns))
             case ast.MatchValue(value=expression):
+                if isinstance(expression, ast.Attribute) and self._enumeration_member(expression, here) is None:
+                    raise here.source.refuse(pattern, "a pattern that is no number and no member of an enumeration")
                 try:
                     return equal(subject, self.value(expression, here))
                 except Unliftable as reason:
@@ -243,7 +252,7 @@ class Lifter(Expressions):
     def _for(self, node: ast.For, here: Here) -> Flow:
         """Unroll a loop. Each round starts from the merge of the previous round's normal end and its continues."""
         flow = Flow(True, here.names)
-        for _, element in self.items(node.iter, here, ordered=True):
+        for element in self.sequence(node.iter, here):
             if flow.onward is False:
                 break
             names = {**flow.names, **self.bind(node.target, element, here.source)}

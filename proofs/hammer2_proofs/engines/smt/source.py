@@ -1,7 +1,7 @@
 """Reading a function's source for the lifter and the explorer, and checking it against the lifter's dialect.
 
 The source comes from the file that the code object names. It is recompiled and must give the same code, so what is
-lifted is what CPython runs. This module also defines the dialect's syntax and the allowed globals.
+lifted is what CPython runs. This module also defines the allowed globals and classes.
 """
 
 import ast
@@ -17,19 +17,10 @@ from typing import NamedTuple
 
 import icontract
 
+from hammer2_proofs.engines.smt.syntax import outside_dialect
 from hammer2_proofs.support.dialect_error import DialectError
 
 BUILTINS = (all, any, bool, enumerate, frozenset, len, max, min, range, set, sum, tuple, zip)
-
-STATEMENTS = (
-    ast.Return, ast.Assign, ast.AnnAssign, ast.AugAssign, ast.For, ast.If, ast.Match, ast.match_case, ast.MatchValue,
-    ast.MatchOr, ast.MatchAs, ast.Expr, ast.Pass, ast.Continue,
-)  # fmt: skip
-EXPRESSIONS = (
-    ast.Constant, ast.Name, ast.Attribute, ast.Subscript, ast.Slice, ast.Tuple, ast.Set, ast.Starred, ast.UnaryOp,
-    ast.BinOp, ast.BoolOp, ast.Compare, ast.IfExp, ast.Call, ast.keyword, ast.GeneratorExp, ast.SetComp,
-    ast.comprehension, ast.expr_context, ast.operator, ast.unaryop, ast.boolop, ast.cmpop,
-)  # fmt: skip
 
 
 class Place(NamedTuple):
@@ -95,14 +86,14 @@ class Source:
         return value
 
 
-SPECIAL = {"__eq__", "__ne__", "__lt__", "__le__", "__gt__", "__ge__", "__hash__", "__bool__", "__int__", "__index__",
-           "__len__", "__iter__", "__getitem__", "__contains__", "__getattr__", "__getattribute__"}  # fmt: skip
-"""The methods that a class must not override if its instances are to behave as plain tuples or ints."""
+HARMLESS_METHODS = {"__new__", "__getnewargs__", "__replace__", "__reduce_ex__", "__repr__", "__str__", "__format__",
+                    "__dir__", "__annotate__", "__annotate_func__", "__class_getitem__"}  # fmt: skip
+"""The special methods that a class may define while its instances still behave as plain tuples or ints."""
 
 
 def is_record(thing: object) -> bool:
     """Return whether this is a NamedTuple class whose instances behave as plain tuples."""
-    return isinstance(thing, type) and thing.__bases__ == (tuple,) and hasattr(thing, "_fields") and _plain(thing)
+    return isinstance(thing, type) and thing.__bases__ == (tuple,) and hasattr(thing, "_make") and _plain(thing)
 
 
 def is_enumeration(thing: object) -> bool:
@@ -110,15 +101,37 @@ def is_enumeration(thing: object) -> bool:
     return isinstance(thing, type) and thing.__bases__ == (IntEnum,) and _plain(thing)
 
 
+@cache
 def _plain(thing: type) -> bool:
-    return not SPECIAL & vars(thing).keys()
+    for name, attribute in vars(thing).items():
+        is_method = callable(attribute) or inspect.ismethoddescriptor(attribute)
+        if is_method and (name.startswith("__") or name == "bit_count") and name not in HARMLESS_METHODS:
+            return False
+    return True
+
+
+def class_with_own_operators(thing: object) -> type | None:
+    """Return the class of an int or tuple within a value that may not behave as a plain one, or None."""
+    kind = type(thing)
+    if isinstance(thing, int):
+        return None if kind in (int, bool) or is_enumeration(kind) else kind
+    if isinstance(thing, tuple):
+        if kind is not tuple and not is_record(kind):
+            return kind
+        for part in thing:
+            if found := class_with_own_operators(part):
+                return found
+    return None
 
 
 def is_constant(thing: object) -> bool:
-    """Return whether this is None, a bool, an int, an empty frozenset, or a tuple of such values."""
-    if isinstance(thing, frozenset):
+    """Return whether this is None, a bool, a plain int, an empty frozenset, or a plain tuple of such values."""
+    kind = type(thing)
+    if kind is frozenset:
         return not thing
-    return thing is None or isinstance(thing, int) or (isinstance(thing, tuple) and all(map(is_constant, thing)))
+    if isinstance(thing, tuple):
+        return (kind is tuple or is_record(kind)) and all(map(is_constant, thing))
+    return thing is None or kind in (int, bool) or is_enumeration(kind)
 
 
 @cache
@@ -187,16 +200,17 @@ def read_source(function: Callable[..., object]) -> Source:
         bindings,
     )
     if function is not inner:
-        _check_decorators(source)
+        _check_decorators(source, function)
     return source
 
 
 def source_of(function: Callable[..., object]) -> Source:
     """Return a function's source, after also checking its syntax against the lifter's dialect. Raises Refused."""
     source = read_source(function)
-    _check_definition(source)
-    for node in _body(source.tree):
-        _check_syntax(source, node)
+    if source.function.__closure__:
+        raise source.refuse(source.tree, "a closure: what it captured may change")
+    if refusal := _first_refusal(source.tree):
+        raise source.refuse(*refusal)
     _check_shadowing(source)
     return source
 
@@ -218,29 +232,12 @@ def load(text: str, file: str) -> dict[str, object]:
     return module
 
 
-def _body(definition: ast.FunctionDef) -> Iterator[ast.AST]:
-    """Yield all nodes of a function's body except annotations."""
-    stack: list[ast.AST] = list(reversed(definition.body))
-    while stack:
-        node = stack.pop()
-        yield node
-        skip = node.annotation if isinstance(node, ast.AnnAssign) else None
-        stack += [child for child in ast.iter_child_nodes(node) if child is not skip]
+@cache
+def _first_refusal(definition: ast.FunctionDef) -> tuple[ast.AST, str] | None:
+    return next(outside_dialect(definition), None)
 
 
-def _check_definition(source: Source) -> None:
-    arguments = source.tree.args
-    if source.function.__closure__:
-        raise source.refuse(source.tree, "a closure: what it captured may change")
-    if arguments.vararg or arguments.kwarg:
-        raise source.refuse(source.tree, "a variable number of arguments")
-    if arguments.defaults or any(arguments.kw_defaults):
-        raise source.refuse(source.tree, "default arguments")
-    if arguments.posonlyargs or arguments.kwonlyargs:
-        raise source.refuse(source.tree, "arguments that may be given in one way only")
-
-
-def _check_decorators(source: Source) -> None:
+def _check_decorators(source: Source, decorated: Callable[..., object]) -> None:
     """Allow only icontract's decorators, which do not change the result."""
     for node in source.tree.decorator_list:
         match node.func if isinstance(node, ast.Call) else node:
@@ -250,29 +247,14 @@ def _check_decorators(source: Source) -> None:
                 known = False
         if not known:
             raise source.refuse(node, f"decorator {ast.unparse(node)}, where only icontract's are known")
-    if not source.tree.decorator_list:
+    unwrapped = inspect.unwrap(decorated, stop=lambda wrapper: not _is_from_icontract(wrapper))
+    if not source.tree.decorator_list or unwrapped is not source.function:
         raise source.refuse(source.tree, "wrapped by something that is no decorator in its source")
 
 
-def _check_syntax(source: Source, node: ast.AST) -> None:
-    if not isinstance(node, (*STATEMENTS, *EXPRESSIONS)):
-        raise source.refuse(node, "not in the dialect")
-    if isinstance(node, ast.MatchAs) and (node.pattern or node.name):
-        raise source.refuse(node, "a pattern that captures")
-    if isinstance(node, ast.match_case) and node.guard:
-        raise source.refuse(node.guard, "a guard on a case")
-    if isinstance(node, ast.For) and node.orelse:
-        raise source.refuse(node, "else on a for loop")
-    if isinstance(node, ast.Compare) and len(node.ops) > 1:
-        raise source.refuse(node, "a chained comparison")
-    if isinstance(node, ast.comprehension) and node.is_async:
-        raise source.refuse(node.iter, "an asynchronous comprehension")
-    if isinstance(node, ast.Assign) and len(node.targets) > 1:
-        raise source.refuse(node, "more than one target")
-    if isinstance(node, ast.Expr) and node is not source.tree.body[0]:
-        raise source.refuse(node, "an expression whose value is dropped")
-    if isinstance(node, ast.Expr) and not (isinstance(node.value, ast.Constant) and isinstance(node.value.value, str)):
-        raise source.refuse(node, "an expression whose value is dropped")
+def _is_from_icontract(wrapper: object) -> bool:
+    """Go by a wrapper's globals, because its name and module are copied from what it wraps."""
+    return isinstance(wrapper, FunctionType) and wrapper.__globals__.get("__package__") == icontract.__name__
 
 
 @cache

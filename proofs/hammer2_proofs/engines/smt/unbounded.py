@@ -13,7 +13,7 @@ from typing import Any
 import z3
 
 from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.expressions import Here
+from hammer2_proofs.engines.smt.expressions import Here, Provided
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.values import (
     Members,
@@ -156,9 +156,11 @@ class Table(Unbounded):
     domain: Domain
     compute: Callable[[Element], Value]
     computed: dict[int, tuple[Element, Value]] = field(default_factory=dict)
+    is_mapping: bool = False
+    """Whether it stands for a mapping. Iteration is then refused, since it would give the keys."""
 
     def __repr__(self) -> str:
-        return f"a tuple indexed by {self.domain.name}"
+        return f"a {'mapping' if self.is_mapping else 'tuple'} indexed by {self.domain.name}"
 
     def at(self, index: Value) -> Any:  # noqa: ANN401 - a record, whose fields the caller knows
         """Return the value at an index."""
@@ -175,18 +177,27 @@ class Table(Unbounded):
         """Choose between two tuples."""
         if not (isinstance(x, Table) and isinstance(y, Table) and x.domain is y.domain):
             raise Unliftable(f"{values.kind(x)} on one path, {values.kind(y)} on another")
-        return Table(self.domain, lambda member: values.choose(condition, x.at(member), y.at(member)))
-
-
-def replaced(records: Value, index: Value, record: Value) -> Value:
-    """Stand in for ``transition_system.replaced``, with a symbolic index that is in range."""
-    if isinstance(records, Table):
         return Table(
-            records.domain, lambda position: values.choose(values.equal(position, index), record, records.at(position))
+            self.domain,
+            lambda member: values.choose(condition, x.at(member), y.at(member)),
+            is_mapping=x.is_mapping or y.is_mapping,
+        )
+
+
+def replaced(records: Value, index: Value, record: Value) -> Value | Provided:
+    """Stand in for ``transition_system.replaced``, with a symbolic index that must be in range."""
+    if isinstance(records, Table):
+        changed = Element(records.domain, records.domain.term(index))
+        return Table(
+            records.domain,
+            lambda position: values.choose(values.equal(position, changed), record, records.at(position)),
+            is_mapping=records.is_mapping,
         )
     if not isinstance(records, tuple):
         raise Unliftable(f"a replacement in {values.kind(records)}")
-    return tuple(values.choose(values.equal(index, position), record, old) for position, old in enumerate(records))
+    is_at = [values.equal(index, position) for position in range(len(records))]
+    result = tuple(values.choose(is_here, record, old) for is_here, old in zip(is_at, records, strict=True))
+    return Provided(disjunction(*is_at), f"an index outside 0..{len(records) - 1}", result)
 
 
 class UnboundedLifter(Lifter):
@@ -206,7 +217,9 @@ class UnboundedLifter(Lifter):
 
     def _set(self, elements: list[Value]) -> Value:
         if isinstance(elements[0], Element):
-            return Subset(elements[0].domain, lambda member: values.contains(tuple(elements), member))
+            domain = elements[0].domain
+            members = tuple(Element(domain, domain.term(element)) for element in elements)
+            return Subset(domain, lambda member: values.contains(members, member))
         return super()._set(elements)
 
     def _value(self, node: ast.expr, here: Here) -> Value:
@@ -223,9 +236,11 @@ class UnboundedLifter(Lifter):
         if not isinstance(argument, ast.GeneratorExp) or function not in (any, all, tuple):
             return super()._aggregate(function, argument, here)
         if function is tuple:
-            domain, enter = self._range(argument.generators[0], here)
-            if len(argument.generators) > 1 or enter(domain.fresh())[0] is not True:
+            domain, enter = self._range(argument.generators[0], here, ordered=True)
+            is_present, inside = enter(domain.fresh())
+            if len(argument.generators) > 1 or is_present is not True:
                 raise Unliftable("a tuple whose length depends on a condition")
+            self.value(argument.elt, inside)  # a Table is lazy, but CPython raises even for an element nobody reads
             return Table(domain, lambda member: self.value(argument.elt, enter(member)[1]))
         variables = []
         guards = []
@@ -239,7 +254,9 @@ class UnboundedLifter(Lifter):
             return exists(variables, conjunction(*guards, body))
         return for_all(variables, disjunction(negation(conjunction(*guards)), body))
 
-    def _range(self, loop: ast.comprehension, here: Here) -> tuple[Domain, Callable[[Element], tuple[Truth, Here]]]:
+    def _range(
+        self, loop: ast.comprehension, here: Here, *, ordered: bool = False
+    ) -> tuple[Domain, Callable[[Element], tuple[Truth, Here]]]:
         """Return a generator's domain, and a function that gives a member's condition and variables."""
         match loop.iter:
             case ast.Call(func=ast.Name(id="enumerate") as name, args=[inner], keywords=[]):
@@ -252,6 +269,10 @@ class UnboundedLifter(Lifter):
                 collection = self.value(loop.iter, here)
         if not isinstance(collection, Table | Subset):
             raise Unliftable(f"a generator over {values.kind(collection)}, whose domain is unknown")
+        if isinstance(collection, Table) and collection.is_mapping:
+            raise Unliftable(f"iteration over {collection}")
+        if isinstance(collection, Subset) and ordered:
+            raise Unliftable(f"iteration over {collection} where order matters")
 
         def enter(member: Element) -> tuple[Truth, Here]:
             is_present, item = (

@@ -428,6 +428,8 @@ def _shifted_by_bits(shift: Callable[[Value, Value, Demand], Value], x: Value, y
     if max(y.bit, default=0) > MAX_SHIFT_BIT:
         raise Unliftable("a shift by a number of that many bits")
     demand(negation(y.sign), SHIFT_BELOW_0)
+    if not is_number(x):  # y may have no bits, and then no shift would check x
+        x = number(x, demand)
     for k, bit in sorted(y.bit.items()):
         x = choose(bit, shift(x, 2**k, demand), x)
     return x
@@ -541,6 +543,8 @@ def contains(container: Value, x: Value) -> Truth:
     if isinstance(container, Unbounded):
         return container.operate("in", x, container)
     if isinstance(container, Members):
+        if isinstance(optional(x).value, tuple):  # even an empty set raises if the tuple cannot be hashed
+            raise Unliftable(f"{kind(x)} looked up in a set of numbers")
         return disjunction(*(conjunction(is_member, equal(x, k)) for k, is_member in sorted(container.holds.items())))
     if isinstance(container, tuple):
         return disjunction(*(equal(x, y) for y in container))

@@ -94,7 +94,7 @@ def symbolic(name: str, kind: Any, *indices: Element) -> Any:  # noqa: ANN401 - 
     if get_origin(kind) in (tuple, Mapping):
         first, second = get_args(kind)
         domain, entry = (INDEXED_BY[first], first) if second is ... else (DOMAINS[first], second)
-        return Table(domain, lambda element: symbolic(name, entry, *indices, element))
+        return Table(domain, lambda element: symbolic(name, entry, *indices, element), is_mapping=second is not ...)
     return kind(*(symbolic(f"{name}.{field}", field_type, *indices) for field, field_type in parameters(kind).items()))
 
 

@@ -1,5 +1,7 @@
 """Code outside the dialect is refused with its location and a reason."""
 
+import ast
+import copy
 import functools
 import textwrap
 from collections.abc import Callable
@@ -10,6 +12,7 @@ import z3
 
 from hammer2_proofs.engines.smt.lift import Lifter, Refused
 from hammer2_proofs.engines.smt.source import load
+from hammer2_proofs.engines.smt.syntax import outside_dialect
 from hammer2_proofs.engines.smt.values import Optional, Value
 
 NUMBER = count()
@@ -230,7 +233,7 @@ WRAPPER = "import functools\ndef d(g):\n    @functools.wraps(g)\n    def h(n): r
     ("text", "reason"),
     [
         ("def f(n, k=1): return n", "default arguments"),
-        ("def f(n, *, k=1): return n", "default arguments"),
+        ("def f(n, *, k=1): return n", "given in one way only"),
         ("def f(*n): return 1", "a variable number of arguments"),
         ("def f(n, /): return n", "given in one way only"),
         ("def f(*, n): return n", "given in one way only"),
@@ -250,6 +253,8 @@ WRAPPER = "import functools\ndef d(g):\n    @functools.wraps(g)\n    def h(n): r
             WRAPPER + "def g(n): return n\nf = d(g)",
             "no decorator in its source",
         ),
+        (WRAPPER + "@icontract.require(lambda: True)\ndef g(n): return n\nf = d(g)", "no decorator in its source"),
+        ("@icontract.require(lambda: False)\ndef g(): return 1\ndef f(n): return g()", "whose contracts may raise"),
         ("def d(g):\n    def h(n): return g(n)\n    return h\n@d\ndef f(n): return n", "a closure"),
     ],
 )
@@ -303,3 +308,22 @@ def test_unreachable_code_must_also_be_in_the_dialect() -> None:
     text = "def f(n):\n    if False:\n        while n:\n            pass\n    return n"
     with pytest.raises(Refused, match="While: not in the dialect"):
         lifted(text, N)
+
+
+def test_argument_with_its_own_equality_is_refused() -> None:
+    record = load(PRELUDE, "<classes>")["Equal"]
+    assert callable(record)
+    with pytest.raises(Refused, match="no plain int or tuple"):
+        lifted("def f(pair): return pair[0] == pair[1]", (record(N), record(M)))
+
+
+@pytest.mark.parametrize("kind", [ast.FunctionDef, ast.arguments, ast.For, ast.comprehension, ast.Call, ast.Add])
+def test_field_of_a_later_python_is_refused_if_it_is_used(kind: type[ast.AST]) -> None:
+    [definition] = ast.parse("def f(t):\n    for x in t:\n        return sum(x + y for y in t)").body
+    assert isinstance(definition, ast.FunctionDef)
+    definition = copy.deepcopy(definition)  # all parsed trees share their operators
+    [node] = [node for node in ast.walk(definition) if isinstance(node, kind)]
+    vars(node).update(_fields=(*kind._fields, "novelty"), novelty=None)
+    assert list(outside_dialect(definition)) == []
+    vars(node).update(novelty=ast.Constant(0))
+    assert [reason for _, reason in outside_dialect(definition)] == ["its novelty is not in the dialect"]

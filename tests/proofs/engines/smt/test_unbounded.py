@@ -3,6 +3,8 @@
 tests/proofs/store/survival compares values.
 """
 
+from collections.abc import Mapping
+
 import pytest
 import z3
 
@@ -10,6 +12,9 @@ from hammer2_proofs.engines.smt.fragment import Finite, outside_fragment
 from hammer2_proofs.engines.smt.obligations import find_model
 from hammer2_proofs.engines.smt.source import Refused, load
 from hammer2_proofs.engines.smt.unbounded import Domain, Subset, Table, UnboundedLifter
+from hammer2_proofs.engines.smt.values import Optional
+from hammer2_proofs.store.survival import logic
+from hammer2_spec.store.survival import Tid
 
 NODE, TID = Domain("Node"), Domain("Stamp", 0)
 STAMP = z3.Function("stamp", NODE.sort, TID.sort)
@@ -37,6 +42,8 @@ N, M, T = NODE.named("n").term, NODE.named("m").term, TID.named("t").term
         "{stamps[x] for x in some}",
         "tuple(x for x in some)",
         "any(x for x in (True, False))",
+        "{n, None} == {n}",
+        "tuple(x + 1 for x in stamps)",
     ],
 )
 def test_inexact_constructs_are_refused(expression):
@@ -44,6 +51,43 @@ def test_inexact_constructs_are_refused(expression):
     stamps, some = Table(NODE, lambda _: TID.named("u")), Subset(NODE, lambda n: HOLDS(n.term, T))
     with pytest.raises(Refused):
         UnboundedLifter().lift(function, stamps, some, NODE.named("n"), TID.named("t"))
+
+
+def function_of(body):
+    text = f"from hammer2_spec.transition_system import replaced\ndef f(given, other):\n    {body}\n"
+    return load(text, f"<{body}>")["f"]
+
+
+EVERY_NODE, STAMPS = Subset(NODE, lambda _: True), Table(NODE, lambda _: TID.named("u"))
+MAPPING = logic.symbolic("successor", Mapping[Tid, Tid])
+
+
+@pytest.mark.parametrize(
+    ("body", "given", "other", "reason"),
+    [
+        ("alias = given; alias &= {other}; return given", EVERY_NODE, NODE.named("n"), "in place"),
+        ("return tuple(x for x in given)", EVERY_NODE, None, "where order matters"),
+        ("return any(x == other for x in given)", MAPPING, logic.TID.named("t"), "iteration over a mapping"),
+        ("return replaced(given, None, other)", STAMPS, TID.named("t"), "None where an element"),
+    ],
+)
+def test_inexact_uses_of_collections_are_refused(body, given, other, reason):
+    with pytest.raises(Refused, match=reason):
+        logic.lifter().lift(function_of(body), given, other)
+
+
+def test_element_that_nobody_reads_may_raise():
+    lifter = UnboundedLifter()
+    lifter.lift(function_of("return tuple(other + 1 for x in given)"), STAMPS, Optional(z3.Bool("none"), 1))
+    assert [str(demanded.when) for demanded in lifter.demanded] == ["none"]
+
+
+@pytest.mark.parametrize("index", [-1, 0, 1, 2])
+def test_stub_of_replaced_is_exact_unless_it_demands(index):
+    lifter = logic.lifter()
+    function = function_of("return replaced(given, other, 7)")
+    is_exact = lifter.lift(function, (1, 2), index) == function((1, 2), index)
+    assert is_exact == (not lifter.demanded) == (index in (0, 1))
 
 
 FUNCTION = z3.ForAll([N], HOLDS(N, STAMP(N)))
