@@ -8,8 +8,15 @@ import ast
 import re
 from functools import lru_cache
 
-from hammer2_proofs.engines.explorer.machine_code.language import DECLARATIONS, NotCompiled, Signature, signature_of
+from hammer2_proofs.engines.explorer.machine_code.language import (
+    DECLARATIONS,
+    SYNTAX,
+    NotCompiled,
+    Signature,
+    signature_of,
+)
 from hammer2_proofs.engines.explorer.machine_code.statements import Function
+from hammer2_proofs.support.syntax_fields import unhandled
 
 
 @lru_cache(maxsize=1)
@@ -22,7 +29,10 @@ def compiled(text: str) -> str:
     signatures: dict[str, Signature] = {}
     globals_: set[str] = set()
     parts = [DECLARATIONS]
-    for node in ast.parse(text).body:
+    module = ast.parse(text)
+    for place, construct in unhandled(module, SYNTAX):
+        raise NotCompiled(f"line {getattr(place, 'lineno', 1)}: {construct} is outside the language")
+    for node in module.body:
         match node:
             case ast.FunctionDef():
                 parts.append(Function(node, signatures, globals_).text())

@@ -34,15 +34,19 @@ SIGNS = 0x8000_8000_8000_8000
 # The layout of a worker's log. It is one vector because each argument of a kernel costs time.
 LOG_OVERFLOW, LOG_CULPRIT, LOG_OUTSIDE = 0, 1, 2
 """The state and action of a field overflow; the number of successors beyond the bounds."""
-LOG_STEPS = 3
+LOG_FAILED = 3
+"""The number of the first false assertion in the model's functions."""
+LOG_STEPS = 4
 """For each step invariant, the first state from which a step violates it."""
-LOG_ROWS = 35
+LOG_ROWS = 36
 """For each successor, the action and its index in the fair domain."""
 MAX_STEP_INVARIANTS = LOG_ROWS - LOG_STEPS
 
 MAX_CLAIMS = 256
 """Table entries that a thread claims before it publishes them."""
 
+FIRST_ARGUMENTS = f"log[{LOG_FAILED}:], m"
+"""What the search passes to a function of the model, before the state."""
 ACT_PARAMETERS = "m: ints, s: values, w: values, rows: words, log: ints, symmetry: int, me: int"
 
 
@@ -277,8 +281,9 @@ class Kernels:
         self._machine: Machine | None = None
         self._unoptimised: Machine | None = None
         self._loading = threading.Lock()
-        self._steps = Translator(model, self.layout, "f_", variants)
-        self._predicates = Translator(model, self.layout, "s_")
+        self._failures: list[Exception] = []
+        self._steps = Translator(model, self.layout, "f_", variants, self._failures)
+        self._predicates = Translator(model, self.layout, "s_", failures=self._failures)
         words = self.layout.words
         own = [
             pack_text(self.layout, self.alike),
@@ -299,6 +304,11 @@ class Kernels:
     def functions(self) -> Sequence[Callable[..., object]]:
         """The functions that the actions call."""
         return self._steps.functions
+
+    def raise_failure(self, number: int) -> None:
+        """Raise the error of the false assertion that a log has at LOG_FAILED, if there is one."""
+        if number >= 0:
+            raise self._failures[number]
 
     def load(self, *, keep: bool = True) -> "Machine":
         """Return the optimised machine code. Without ``keep``, the disk cache is not used."""
@@ -334,7 +344,7 @@ class Kernels:
 
     def _act(self, number: int, action: Action[Any, Any]) -> str:
         """Return the kernel that applies an action at every index, and writes each successor to its own vector."""
-        step = self._steps.function(action.step).name
+        step = self._steps.entry(action.step, "state", *(int for _ in action.over))
         lines = ["@apart", f"def act{number}({ACT_PARAMETERS}, n: int) -> int:"]
         pad = "    "
         after = f"w[n * {vector_size(self.layout)}:]"
@@ -343,12 +353,12 @@ class Kernels:
             names.append(f"i{len(names)}")
             lines.append(f"{pad}for {names[-1]} in range({self._model.sizes[domain]}):")
             pad += "    "
-        lines.append(f"{pad}if {step}(m, {after}{''.join(f', {name}' for name in names)}):")
+        lines.append(f"{pad}if {step}({FIRST_ARGUMENTS}, {after}{''.join(f', {name}' for name in names)}):")
         inner = pad + "    "
         for index, invariant in enumerate(self._model.step_invariants):
             if invariant.covers(action.name):
-                holds = self._predicates.function(invariant.holds).name
-                lines.append(f"{inner}if log[{LOG_STEPS + index}] < 0 and not {holds}(m, s, {after}):")
+                holds = self._predicates.entry(invariant.holds, "bool", self.layout.state_class)
+                lines.append(f"{inner}if log[{LOG_STEPS + index}] < 0 and not {holds}({FIRST_ARGUMENTS}, s, {after}):")
                 lines.append(f"{inner}    log[{LOG_STEPS + index}] = me")
         lane = f"i{action.over.index(action.fair_over)}" if action.fair_over else "0"
         lines += [
@@ -361,14 +371,14 @@ class Kernels:
 
     def _check_state(self) -> str:
         """Return the kernel that checks the invariants and witnesses of one state."""
-        lines = ["def judge(m: ints, s: values, broken: ints, reached: ints, me: int):"]
+        lines = ["def judge(m: ints, s: values, log: ints, broken: ints, reached: ints, me: int):"]
         for array, predicates, negation in (
             ("broken", self._model.invariants, "not "),
             ("reached", self._model.witnesses, ""),
         ):
             for number, function in enumerate(predicates):
-                name = self._predicates.function(function).name
-                lines.append(f"    if {array}[{number}] < 0 and {negation}{name}(m, s):")
+                name = self._predicates.entry(function, "bool")
+                lines.append(f"    if {array}[{number}] < 0 and {negation}{name}({FIRST_ARGUMENTS}, s):")
                 lines.append(f"        {array}[{number}] = me")
         return "\n".join([*lines, "    return"])
 
@@ -380,7 +390,9 @@ class Kernels:
         acts = (f"n = act{index}(m, s, w, rows, log, symmetry, me, n)" for index in range(len(self._model.actions)))
         after = f"w[j * {vector_size(self.layout)}:]"
         normalize = self._model.normalize
-        within_bounds = "True" if normalize is None else f"{self._predicates.function(normalize).name}(m, {after})"
+        within_bounds = "True"
+        if normalize is not None:
+            within_bounds = f"{self._predicates.entry(normalize, 'state')}({FIRST_ARGUMENTS}, {after})"
         return f"""def successors({ACT_PARAMETERS}) -> int:
     reset(s, w)
     n = 0
@@ -412,7 +424,7 @@ def expand(m: ints, store: words, first: int, last: int, stride: int, worker: in
             break
         unpack(store, k * {words}, s)
         me = k * stride + worker
-        judge(m, s, broken, reached, me)
+        judge(m, s, log, broken, reached, me)
         n = successors(m, s, w, rows, log, symmetry, me)
         for j in range(n):
             counts[log[{LOG_ROWS} + 2 * j]] += 1
@@ -428,7 +440,9 @@ def expand(m: ints, store: words, first: int, last: int, stride: int, worker: in
     def _edges(self) -> str:
         """Return the kernel that records the graph of fault-free actions, for the liveness check."""
         words = self.layout.words
-        goal = "False" if self._model.goal is None else f"{self._predicates.function(self._model.goal).name}(m, s)"
+        goal = "False"
+        if self._model.goal is not None:
+            goal = f"{self._predicates.entry(self._model.goal, 'bool')}({FIRST_ARGUMENTS}, s)"
         return f'''@entry
 def edges(m: ints, table: links, size: int, store: words, first: int, last: int, symmetry: int, s: values, w: values,
           rows: words, log: ints, starts: ints, targets: links, labels: marks, label_of: ints, goals: marks,

@@ -13,7 +13,7 @@ from hammer2_spec.transition_system import Model
 
 KEY_BITS = 63
 MOST = 2**15 - 2
-"""The largest value of any field. Kernels saturate at 2**15 - 1, which is outside every range."""
+"""The largest value of any field. Kernels hold a field in 16 signed bits."""
 WORD_BITS = 64
 WORD_MASK = 2**WORD_BITS - 1
 

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from hammer2_proofs.engines.explorer.generate import LOG_FAILED
 from hammer2_proofs.engines.explorer.graph import LABELS, Graph
 from hammer2_proofs.engines.explorer.pool import Notes, scratch
 from hammer2_proofs.engines.explorer.report import steps_of, violation
@@ -128,6 +129,7 @@ def edges(found: Found) -> tuple[Any, Any, Any, Any]:
             *scratch(found.layout, pool.instances), notes.log,
             starts, targets, labels, numbers, goals, len(targets),
         )  # fmt: skip
+        found.kernels.raise_failure(notes.log[LOG_FAILED])
         if done < found.states:
             targets = np.resize(targets, 2 * len(targets))
             labels = np.resize(labels, 2 * len(labels))

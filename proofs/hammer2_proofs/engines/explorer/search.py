@@ -16,6 +16,7 @@ from hammer2_proofs.engines.explorer import pool
 from hammer2_proofs.engines.explorer.dialect.signatures import setup_vector
 from hammer2_proofs.engines.explorer.generate import (
     LOG_CULPRIT,
+    LOG_FAILED,
     LOG_OUTSIDE,
     LOG_OVERFLOW,
     Kernels,
@@ -153,7 +154,7 @@ def search(  # noqa: PLR0913 - keyword options
     Raises:
         ValueError: the memory cannot be allocated, or workers is not positive.
         FieldOverflow: a field left its declared range.
-        NotInDialect: the model cannot be compiled.
+        NotInDialect: the model cannot be compiled, or in some state it would raise or exceed 64 bits.
     """
     if workers < 1:
         raise ValueError(f"workers is {workers}: expected a positive number")
@@ -219,6 +220,7 @@ class _Run:
         found = self.found
         self.tallies: Sequence[Tally] = deref(found.group).step(next_level)
         for worker, tally in enumerate(self.tallies):
+            found.kernels.raise_failure(tally.notes.log[LOG_FAILED])
             if tally.notes.log[LOG_OVERFLOW] >= 0:
                 raise FieldOverflow(_overflow(found, worker, tally.notes))
             if tally.full:

@@ -1,7 +1,8 @@
 """Translate models, written in a dialect of Python, into kernel source.
 
 A state becomes a flat vector of integers, and a record one local variable per field. Anything outside the dialect
-raises NotInDialect with its file and line; nothing is approximated. The modules in ``dialect`` build on each other:
+raises NotInDialect with its file and line; nothing is approximated. What depends on values, such as an index or an
+overflow, is asserted in the kernel, and ends the search. The modules in ``dialect`` build on each other:
 signatures, expressions, loops, updates, statements.
 
 The dialect: ints, bools, NamedTuples, module constants and enumerations; if, match on constants, for over range, over
@@ -10,15 +11,17 @@ the records of a state or an enumerate of them, continue, break, return; any, al
 """
 
 import ast
+import copy
 import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, get_type_hints
 
 from hammer2_proofs.engines.explorer.dialect.signatures import attribute_uses
 from hammer2_proofs.engines.explorer.dialect.statements import Statements
+from hammer2_proofs.engines.explorer.dialect.syntax import bound_names, check_syntax
 from hammer2_proofs.engines.explorer.dialect.terms import NotInDialect, Result, Scope, Translated
 from hammer2_proofs.engines.explorer.layout import Layout
-from hammer2_proofs.engines.smt.source import read_source
+from hammer2_proofs.engines.smt.source import is_record, read_source
 from hammer2_spec.transition_system import Model
 
 CHOICE = "CHOICE"
@@ -31,22 +34,12 @@ def with_variants(tree: ast.FunctionDef, variants: Mapping[int, ast.FunctionDef]
     for number, variant in variants.items():
         chosen = ast.Compare(ast.Name(CHOICE, ast.Load()), [ast.Eq()], [ast.Constant(number)])
         # A variant that falls off its end returns None, as in Python, instead of running the next one.
-        end = [] if ends(variant.body) else [ast.Return(ast.Constant(None))]
-        choices.append(ast.If(chosen, [*variant.body, *end], []))
+        choices.append(ast.If(chosen, [*variant.body, ast.Return(ast.Constant(None))], []))
     if not choices:
         return tree
-    whole = ast.FunctionDef(tree.name, tree.args, [*choices, *tree.body], [], tree.returns)
-    return ast.fix_missing_locations(ast.copy_location(whole, tree))
-
-
-def ends(body: list[ast.stmt]) -> bool:
-    """Return whether statements always end in a return."""
-    match body[-1:]:
-        case [ast.Return()]:
-            return True
-        case [ast.If(body=then, orelse=[_, *_] as orelse)]:
-            return ends(then) and ends(orelse)
-    return False
+    whole = copy.copy(tree)
+    whole.body = [*choices, *tree.body]
+    return ast.fix_missing_locations(whole)
 
 
 class Translator(Statements):
@@ -57,6 +50,7 @@ class Translator(Statements):
         layout: the layout of its states.
         prefix: the prefix of generated names.
         variants: alternative definitions of functions by number, selected at run time by CHOICE.
+        failures: the list that collects the error for each assertion.
     """
 
     def __init__(
@@ -65,12 +59,18 @@ class Translator(Statements):
         layout: Layout,
         prefix: str = "f_",
         variants: Mapping[Callable[..., object], Mapping[int, ast.FunctionDef]] | None = None,
+        failures: list[Exception] | None = None,
     ) -> None:
         super().__init__(model, layout, prefix, frozenset({CHOICE} if variants else ()))
         self.variants = variants or {}
+        self.failures = [] if failures is None else failures
         self.texts: list[str] = []
         """The translated functions, callees first."""
         self._done: dict[Callable[..., object], Translated] = {}
+        self._begun: set[Callable[..., object]] = set()
+        for kind in (self.state_class, self.setup_class, *self.record_classes):
+            if not is_record(kind):
+                raise NotInDialect(f"{kind.__name__} is not a plain NamedTuple")
 
     @property
     def functions(self) -> list[Callable[..., object]]:
@@ -84,6 +84,18 @@ class Translator(Statements):
         source = read_source(function)
         return self.parsed(function, with_variants(source.tree, self.variants.get(function, {})), source.file, 1)
 
+    def entry(self, function: Callable[..., object], result: str, *more: type) -> str:
+        """Translate a function that the search calls with the setup, a state and more arguments. Return its name."""
+        translated = self.function(function)
+        wanted = [self.setup_class, self.state_class, *more]
+        if [kind for _, kind, _ in translated.parameters] != wanted or translated.result.kind != result:
+            code = function.__code__
+            types = ", ".join(kind.__name__ for kind in wanted)
+            raise NotInDialect(
+                f"{code.co_filename}:{code.co_firstlineno}: {code.co_name} must take ({types}) and return a {result}"
+            )
+        return translated.name
+
     def parsed(self, function: Callable[..., object], tree: ast.FunctionDef, path: str, line: int) -> Translated:
         """Translate a parsed function. ``line`` is the line of the file at which the tree's line 1 stands."""
         hints = get_type_hints(function)
@@ -92,7 +104,14 @@ class Translator(Statements):
             raise NotInDialect(
                 f"{path}:{line + tree.lineno - 1}: {function.__name__} captures {sorted(constants.nonlocals)}"
             )
-        scope = Scope(function, line, path, getattr(function, "__globals__", {}), Result("int"))
+        # A variable hides a global in the whole function, even before its first assignment.
+        variables = bound_names(tree)
+        visible = {name: value for name, value in function.__globals__.items() if name not in variables}
+        scope = Scope(function, line, path, visible, Result("int"), self.failures)
+        check_syntax(scope, tree)
+        if function in self._begun:
+            raise scope.refusal(tree, "recursion")
+        self._begun.add(function)
         scope.result = self._result(scope, tree, hints.get("return"))
         scope.uses = attribute_uses(tree)
         parameters = []
@@ -103,8 +122,10 @@ class Translator(Statements):
             parameters.append(self._parameter(scope, argument, name, hints[name]))
         name = self._name(function.__name__)
         done = Translated(name, tuple(parameters), scope.result)
-        self._done[function] = done
         head = self._head(scope, name, [name for name, _, _ in parameters], self._given(done.result))
         self._body(scope, tree.body)
+        if scope.flow.reachable:
+            raise scope.refusal(tree, "a path ends without return")
+        self._done[function] = done
         self.texts += [*scope.helpers, "\n".join([head, *scope.lines])]
         return done

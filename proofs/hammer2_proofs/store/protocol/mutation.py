@@ -241,6 +241,8 @@ def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
     each = 8 * base.layout.words + 4 + 20  # bytes, with the table just doubled
     try:
         found = bounds.found(kernels, MAX_STATES * base.states * each + MEBIBYTE)
+    except NotInDialect as reason:
+        return f"{REFUSED}: {reason}"
     except FieldOverflow:
         return "overflow: a field left its range"
     for name in (*found.broken, *found.stepped):

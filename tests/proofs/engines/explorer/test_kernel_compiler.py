@@ -1,6 +1,5 @@
 """Kernels compute the same as CPython on the same source, and source outside their language is refused."""
 
-from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -26,7 +25,7 @@ EXPRESSIONS = (
     "(a << (b & 15)) + (c >> (a & 63)) + (b >> 2)",
     "max(a, b) - min(b, c)",
     "popcount(a & 1023) + popcount(b & 65535)",
-    "int(a < b < c) + 2 * int(a == b or not b != c) + 4 * int(a >= b and (b > c or a <= c))",
+    "int((a < b) < (b < c)) + 2 * int(a == b or not b != c) + 4 * int(a >= b and (b > c or a <= c))",
     "-a - -b",
 )
 
@@ -112,23 +111,17 @@ def test_loops_branches_and_vectors_match_python(walk: Machine, numbers: list[in
     assert int(vectors[3][0]) == kept[3][0] % WORD
 
 
-def test_oversized_vector_element_saturates() -> None:
-    made = Machine("@entry\ndef put(v: values, x: int):\n    v[0] = x\n", keep=False)
-    v = np.zeros(1, dtype=np.int16)
-    for number, kept in ((2**16, 2**15 - 1), (-(2**16), -(2**15)), (2**40 + 5, 2**15 - 1), (17, 17)):
-        made.put(v, number)
-        assert v[0] == kept
-
-
-def test_shift_beyond_the_word_size_discards_all_bits() -> None:
-    made = Machine(
-        "@entry\ndef left(a: int, b: int) -> int:\n    return a << b\n"
-        "@entry\ndef right(a: int, b: int) -> int:\n    return a >> b\n",
-        keep=False,
-    )
-    for a, b in product((5, -5), (0, 3, 40, 64, 1000)):
-        assert made.left(a, b) == (a << b if b < 64 else 0)
-        assert made.right(a, b) == a >> b
+def test_false_assertion_returns_zero_and_the_first_one_is_kept() -> None:
+    text = """@entry
+def square(_failed: ints, x: int) -> int:
+    assert x > 0, 4
+    assert fits(x * x), 5
+    return x * x
+"""
+    made = Machine(text, keep=False)
+    failed = np.array([-1], dtype=np.int64)
+    for number, result, noted in ((3, 9, -1), (2**32 + 1, 0, 5), (-3, 0, 5)):
+        assert (made.square(failed, number), failed[0]) == (result, noted)
 
 
 @pytest.mark.parametrize("instructions", sorted({False, language.MOVES_BITS}))
@@ -158,8 +151,11 @@ def test_bits_in_a_mask_are_gathered_and_spread(mask: int, instructions: bool, m
         ("return u64(x) + x", "u64 and int"),
         ("return v[0] + both(v, v)", "a vector given twice"),
         ("for i in range(0, 9, x):\n        pass\n    return x", "a step is a number in the text"),
-        ("return x ** 2", "an operator outside the language"),
-        ("del x\n    return 1", "a statement outside the language"),
+        ("return x ** 2", "Pow is outside the language"),
+        ("del x\n    return 1", "Delete is outside the language"),
+        ("return max(x, 1, key=x)", "Call.keywords is outside the language"),
+        ("return int(0 < x < 9 // x)", "an expression outside the language"),
+        ("for i in range(0, 9, 2, 1):\n        pass\n    return x", "a statement outside the language"),
     ],
 )
 def test_code_outside_the_language_is_refused(body: str, why: str) -> None:

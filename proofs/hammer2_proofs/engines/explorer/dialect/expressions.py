@@ -3,17 +3,22 @@
 The result is source text over integers and flat vectors. The state is a vector with a slot for each field. A record
 exists only during translation, as one expression for each of its fields, so the generated code allocates nothing.
 ``Scalar.flag`` marks a bool; bools and ints are never mixed implicitly.
+
+Translating an expression may emit statements, such as assertions. They run exactly when CPython would evaluate it.
 """
 
 import ast
 import inspect
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from enum import IntEnum
 from typing import Any
 
+from hammer2_proofs.engines.explorer.dialect.arithmetic import INTEGERS, OPERATORS, operation, require_below
 from hammer2_proofs.engines.explorer.dialect.signatures import Signatures
 from hammer2_proofs.engines.explorer.dialect.terms import (
+    FAILED,
+    INDENT,
     NumberTuple,
     RecordTuple,
     RecordValue,
@@ -24,22 +29,11 @@ from hammer2_proofs.engines.explorer.dialect.terms import (
     Translated,
     Value,
 )
-from hammer2_proofs.engines.explorer.layout import fields_of, is_flag
+from hammer2_proofs.engines.explorer.layout import fields_of
+from hammer2_proofs.engines.smt.source import is_enumeration
 
 POPCOUNT = "popcount"
 REDUCTIONS = ("any", "all", "sum", "max", "min")
-OPERATORS: dict[type, str] = {
-    ast.Add: "+",
-    ast.Sub: "-",
-    ast.Mult: "*",
-    ast.FloorDiv: "//",
-    ast.Mod: "%",
-    ast.BitAnd: "&",
-    ast.BitOr: "|",
-    ast.BitXor: "^",
-    ast.LShift: "<<",
-    ast.RShift: ">>",
-}
 COMPARISONS: dict[type, str] = {
     ast.Eq: "==",
     ast.NotEq: "!=",
@@ -87,33 +81,35 @@ class Expressions(Signatures, ABC):
 
     def _expression(self, scope: Scope, node: ast.expr) -> Value:
         match node:
-            case ast.Constant(value=bool() as flag):
-                return Scalar(str(flag), True)
-            case ast.Constant(value=int() as number):
-                return Scalar(str(number), False)
+            case ast.Constant(value=constant):
+                return self._constant(scope, node, constant)
             case ast.Name(id=name):
-                if name in scope.locals:
+                if name in scope.flow.assigned:
                     return scope.locals[name]
+                if name in scope.locals:
+                    raise scope.refusal(node, "a variable that may be unassigned")
                 if name in self.global_numbers:
+                    if name in scope.constants:
+                        raise scope.refusal(node, f"a global cannot be called {name}")
                     return Scalar(name, False)
                 return self._constant(scope, node, scope.constants.get(name))
             case ast.Attribute():
                 return self._attribute(scope, node)
             case ast.Subscript(value=inner, slice=index):
                 return self._subscript(scope, node, self._expression(scope, inner), index)
-            case ast.BinOp(left=left, op=op, right=right) if type(op) in OPERATORS:
-                return Scalar(
-                    f"({self._integer(scope, left)} {OPERATORS[type(op)]} {self._integer(scope, right)})", False
-                )
+            case ast.BinOp(left=left, op=op, right=right):
+                first = self._integer(scope, left)
+                return Scalar(operation(scope, node, first, OPERATORS[type(op)], self._integer(scope, right)), False)
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 return Scalar(f"(not {self._condition(scope, operand)})", True)
             case ast.UnaryOp(op=ast.USub(), operand=operand):
-                return Scalar(f"(-{self._integer(scope, operand)})", False)
+                text = self._integer(scope, operand)
+                return Scalar(f"(-{text})" if text.isdigit() else operation(scope, node, "0", "-", text), False)
             case ast.UnaryOp(op=ast.Invert(), operand=operand):
                 return Scalar(f"(~{self._integer(scope, operand)})", False)
             case ast.BoolOp(op=op, values=values):
-                word = " and " if isinstance(op, ast.And) else " or "
-                return Scalar(f"({word.join(self._condition(scope, value) for value in values)})", True)
+                conditions = (self._condition(scope, value) for value in values)
+                return self._short_circuit(scope, "and" if isinstance(op, ast.And) else "or", conditions)
             case ast.Compare():
                 return self._compare(scope, node)
             case ast.Call():
@@ -121,12 +117,34 @@ class Expressions(Signatures, ABC):
             case _:
                 raise scope.refusal(node, "an expression outside the dialect")
 
+    @staticmethod
+    def _short_circuit(scope: Scope, word: str, conditions: Iterator[str]) -> Scalar:
+        """Join conditions with and or or. The iterator translates them, so their statements can be put under an if."""
+        text = next(conditions)
+        while True:
+            start = len(scope.lines)
+            condition = next(conditions, None)
+            if condition is None:
+                return Scalar(f"({text})", True)
+            statements = scope.lines[start:]
+            if not statements:
+                text += f" {word} {condition}"
+                continue
+            del scope.lines[start:]
+            result = scope.temporary()
+            scope.emit(f"{result} = {text}")
+            scope.emit(f"if {result}:" if word == "and" else f"if not {result}:")
+            scope.lines += [INDENT + statement for statement in statements]
+            scope.emit(f"{INDENT}{result} = {condition}")
+            text = result
+
     def _constant(self, scope: Scope, node: ast.expr, value: object) -> Scalar:
         if isinstance(value, bool):
             return Scalar(str(value), True)
-        if isinstance(value, int):
+        # Other subclasses of int, such as IntFlag, have operators of their own.
+        if isinstance(value, int) and (type(value) is int or is_enumeration(type(value))) and int(value) in INTEGERS:
             return Scalar(str(int(value)), False)
-        raise scope.refusal(node, "neither a local name nor a constant number")
+        raise scope.refusal(node, "neither an assigned variable nor a bool or 64-bit int")
 
     def _attribute(self, scope: Scope, node: ast.Attribute) -> Value:
         if isinstance(node.value, ast.Name) and node.value.id not in scope.locals:
@@ -149,14 +167,15 @@ class Expressions(Signatures, ABC):
                 flag = (self.state_class, node.attr) in self.layout.flags
                 return Scalar(f"({text} != 0)" if flag else text, flag)
             case SetupValue(vector=vector):
-                if node.attr not in self.setup_hints:
+                if node.attr not in fields_of(self.setup_class):
                     raise scope.refusal(node, f"the setup has no field {node.attr}")
+                setting = getattr(self.setup, node.attr)
                 if node.attr in self.setup_places:
-                    return NumberTuple(vector, self.setup_places[node.attr], len(getattr(self.setup, node.attr)))
+                    if any(self._constant(scope, node, member).flag for member in setting):
+                        raise scope.refusal(node, "a tuple of the setup holds only ints")
+                    return NumberTuple(vector, self.setup_places[node.attr], len(setting))
                 # Bounds and switches become constants, so that disabled code costs nothing.
-                value = getattr(self.setup, node.attr)
-                flag = is_flag(self.setup_hints[node.attr])
-                return Scalar(str(bool(value) if flag else int(value)), flag)
+                return self._constant(scope, node, setting)
             case _:
                 raise scope.refusal(node, "no attribute of the dialect")
 
@@ -164,47 +183,41 @@ class Expressions(Signatures, ABC):
         match value:
             case RecordTuple():
                 position = self._index(scope, index, len(self.layout.tuples[value.name]))
-                return self._element(
-                    value, position if position.isidentifier() or position.isdigit() else f"({position})"
-                )
+                return self._element(value, position)
             case NumberTuple(vector=vector, first=first):
                 return Scalar(f"{vector}[{first} + {self._index(scope, index, value.many)}]", False)
             case _:
                 raise scope.refusal(node, "no index of the dialect")
 
     def _index(self, scope: Scope, node: ast.expr, length: int) -> str:
-        """Translate an index. A constant one is refused if it is negative or too large."""
+        """Translate an index to a name or literal. It must not be negative or too large."""
         text = self._integer(scope, node)
         constant = text.strip("()")
         if constant.removeprefix("-").isdigit() and int(constant) not in range(length):
             raise scope.refusal(node, f"no index of a tuple of {length}")
-        return text
+        position = scope.hoisted(text)
+        require_below(scope, node, position, length, f"no index of a tuple of {length}")
+        return position
 
     def _compare(self, scope: Scope, node: ast.Compare) -> Scalar:
-        if len(node.ops) == 1 and isinstance(node.ops[0], ast.In | ast.NotIn):
-            choices = node.comparators[0]
-            if not isinstance(choices, ast.Tuple):
-                raise scope.refusal(node, "in takes a tuple of constants")
-            left = self._integer(scope, node.left)
-            text = " or ".join(f"{left} == {self._integer(scope, choice)}" for choice in choices.elts)
-            return Scalar(f"(not ({text}))" if isinstance(node.ops[0], ast.NotIn) else f"({text})", True)
-        operands = [self._scalar(scope, part) for part in (node.left, *node.comparators)]
-        if len({operand.flag for operand in operands}) != 1:
-            raise scope.refusal(node, "an int compared with a bool")
-        text = operands[0].text
-        for op, operand in zip(node.ops, operands[1:], strict=True):
-            if type(op) not in COMPARISONS:
-                raise scope.refusal(node, "a comparison outside the dialect")
-            text += f" {COMPARISONS[type(op)]} {operand.text}"
-        return Scalar(f"({text})", True)
+        match node:
+            case ast.Compare(ops=[ast.In() | ast.NotIn() as op], comparators=[ast.Tuple(elts=[_, *_] as choices)]):
+                left, *others = (scope.hoisted(self._integer(scope, part)) for part in (node.left, *choices))
+                text = " or ".join(f"{left} == {other}" for other in others)
+                return Scalar(f"(not ({text}))" if isinstance(op, ast.NotIn) else f"({text})", True)
+        return self._short_circuit(scope, "and", self._comparisons(scope, node))
 
-    def _hoisted(self, scope: Scope, value: Scalar) -> str:
-        """Return a name or literal for a value, and assign it to a temporary first if it is neither."""
-        if value.text.isidentifier() or value.text.isdigit():
-            return value.text
-        name = scope.temporary()
-        scope.emit(f"{name} = {value.text}")
-        return name
+    def _comparisons(self, scope: Scope, node: ast.Compare) -> Iterator[str]:
+        """Translate the links of a chain such as ``a < b < c``."""
+        left = self._scalar(scope, node.left)
+        for op, comparator in zip(node.ops, node.comparators, strict=True):
+            if type(op) not in COMPARISONS:
+                raise scope.refusal(node, "in takes a tuple of numbers, and is not chained")
+            right = self._scalar(scope, comparator)
+            if left.flag != right.flag:
+                raise scope.refusal(node, "an int compared with a bool")
+            yield f"{left.text} {COMPARISONS[type(op)]} {right.text}"
+            left = right
 
     # ------------------------------------------------------------------ records
 
@@ -235,12 +248,12 @@ class Expressions(Signatures, ABC):
             value = self._scalar(scope, keyword.value)
             if value.flag != ((record, keyword.arg) in self.layout.flags):
                 raise scope.refusal(keyword.value, f"{keyword.arg} is an int here and a bool there")
-            fields[keyword.arg] = value.text
+            fields[keyword.arg] = scope.hoisted(value.text)  # it may raise, even if nothing reads the field
         if set(fields) != set(names):
             raise scope.refusal(node, f"{record.__name__} without {sorted(set(names) - set(fields))}")
         return RecordValue(record, {field_name: fields[field_name] for field_name in names})
 
-    def _bind_record(self, scope: Scope, name: str, value: RecordValue) -> None:
+    def _bind_record(self, scope: Scope, node: ast.AST, name: str, value: RecordValue) -> None:
         """Assign a record to one variable for each used field. They change at once, as one may read another."""
         fields = self._used(scope, name, value.record)
         names = {field_name: f"{name}__{field_name}" for field_name in fields}
@@ -251,7 +264,7 @@ class Expressions(Signatures, ABC):
             left = ", ".join(names[field_name] for field_name in changed)
             right = ", ".join(value.fields[field_name] for field_name in changed)
             scope.emit(f"{left} = {right}")
-        scope.locals[name] = RecordValue(value.record, names)
+        scope.bind(node, name, RecordValue(value.record, names))
 
     # ------------------------------------------------------------------ calls
 
@@ -261,7 +274,8 @@ class Expressions(Signatures, ABC):
                 value = self._record(scope, inner)
                 return self._changed_record(scope, node, value.record, dict(value.fields), keywords)
             case ast.Call(func=ast.Attribute(value=inner, attr="bit_count"), args=[], keywords=[]):
-                return Scalar(f"{POPCOUNT}({self._integer(scope, inner)})", False)
+                number = scope.hoisted(self._integer(scope, inner))
+                return Scalar(f"{POPCOUNT}(max({number}, -{number}))", False)  # bit_count ignores the sign
             case ast.Call(func=ast.Name(id="int"), args=[inner], keywords=[]):
                 return Scalar(f"int({self._scalar(scope, inner).text})", False)
             case ast.Call(func=ast.Name(id=name), args=[ast.GeneratorExp() as generator]) if name in REDUCTIONS:
@@ -272,10 +286,12 @@ class Expressions(Signatures, ABC):
                 scope.constants.get(name)
             ):
                 record: Any = scope.constants[name]
-                defaults = {
-                    field_name: str(bool(value) if (record, field_name) in self.layout.flags else int(value))
-                    for field_name, value in record._field_defaults.items()
-                }
+                defaults = {}
+                for field_name, default in record._field_defaults.items():
+                    constant = self._constant(scope, node, default)
+                    if constant.flag != ((record, field_name) in self.layout.flags):
+                        raise scope.refusal(node, f"the default of {field_name} is not of its type")
+                    defaults[field_name] = constant.text
                 return self._changed_record(scope, node, record, defaults, keywords)
             case ast.Call(func=ast.Name()):
                 text = self._call(scope, node)
@@ -287,27 +303,27 @@ class Expressions(Signatures, ABC):
         if not isinstance(node.func, ast.Name):
             raise scope.refusal(node, "a call outside the dialect")
         function = scope.constants.get(node.func.id)
-        if node.func.id in scope.locals or not inspect.isfunction(function):
+        if not inspect.isfunction(function):
             raise scope.refusal(node, "a call of something that is no function of the dialect")
         return self.function(function)
 
     def _call(self, scope: Scope, node: ast.Call) -> str:
         callee = self._callee(scope, node)
-        if node.keywords or len(node.args) != len(callee.parameters):
+        if len(node.args) != len(callee.parameters):
             raise scope.refusal(node, "arguments are given by position, all of them")
-        texts: list[str] = []
+        texts = [FAILED]
         for argument, (_, kind, fields) in zip(node.args, callee.parameters, strict=True):
             value = self._expression(scope, argument)
             match value:
-                case Scalar(text=text, flag=flag) if kind == ("bool" if flag else "int"):
+                case Scalar(text=text, flag=flag) if kind is (bool if flag else int):
                     texts.append(text)
-                case RecordValue() if kind == "record":
+                case RecordValue() if kind is value.record:
                     texts.extend(value.fields[field_name] for field_name in fields)
-                case StateValue(vector=vector) if kind == "state":
+                case StateValue(vector=vector) if kind is self.state_class and vector not in texts:
                     if callee.result.kind == "state" and vector != scope.state:
                         raise scope.refusal(node, "only the state that is being changed can be passed on to be changed")
                     texts.append(vector)
-                case SetupValue(vector=vector) if kind == "setup":
+                case SetupValue(vector=vector) if kind is self.setup_class and vector not in texts:
                     texts.append(vector)
                 case _:
                     raise scope.refusal(argument, f"the argument is not what {callee.name} takes")

@@ -7,58 +7,62 @@ their indices. A generator becomes a helper function that takes the local variab
 
 import ast
 
+from hammer2_proofs.engines.explorer.dialect.arithmetic import operation
 from hammer2_proofs.engines.explorer.dialect.expressions import Expressions
-from hammer2_proofs.engines.explorer.dialect.terms import INDENT, RecordTuple, Result, Scalar, Scope
+from hammer2_proofs.engines.explorer.dialect.syntax import bound_names
+from hammer2_proofs.engines.explorer.dialect.terms import FAILED, INDENT, Flow, RecordTuple, Result, Scalar, Scope
 
 
 class Loops(Expressions):
     """Translates loop headers and generators."""
 
-    def _loop(self, scope: Scope, target: ast.expr, source: ast.expr) -> bool:
-        """Emit a loop header and bind its variables. Return whether it iterates over the records of a state."""
-        match source:
-            case ast.Call(func=ast.Name(id="range"), args=arguments) if isinstance(target, ast.Name):
-                bounds = ", ".join(self._integer(scope, argument) for argument in arguments)
-                scope.emit(f"for {target.id} in range({bounds}):")
-                scope.locals[target.id] = Scalar(target.id, False)
-                return False
-            case ast.Call(func=ast.Name(id="enumerate"), args=[inner]):
-                match target:
-                    case ast.Tuple(elts=[ast.Name(id=index), ast.Name(id=name)]):
-                        pass
-                    case _:
-                        raise scope.refusal(target, "a loop target outside the dialect")
+    def _loop(self, scope: Scope, target: ast.expr, source: ast.expr) -> str | None:
+        """Emit a loop header and bind its variables. For a loop over records, return the name of their index."""
+        match target, source:
+            case ast.Name(id=name), ast.Call(func=ast.Name(id="range")) as call:
+                scope.emit(f"for {name} in range({self._bounds(scope, call)}):")
+                scope.bind(target, name, Scalar(name, False))
+                return None
+            case ast.Tuple([ast.Name(id=index), ast.Name(id=name)]), ast.Call(ast.Name(id="enumerate"), [inner]):
                 records = self._expression(scope, inner)
-            case _:
-                if not isinstance(target, ast.Name):
-                    raise scope.refusal(target, "a loop target outside the dialect")
-                index = scope.temporary()
-                name = target.id
+                scope.bind(target, index, Scalar(index, False))
+            case ast.Name(id=name), _:
                 records = self._expression(scope, source)
+                index = scope.temporary()
+            case _:
+                raise scope.refusal(target, "a loop target outside the dialect")
         if not isinstance(records, RecordTuple):
             raise scope.refusal(source, "a loop over something else than range or records")
         scope.emit(f"for {index} in range({len(self.layout.tuples[records.name])}):")
-        scope.locals[index] = Scalar(index, False)
-        value = self._element(records, index)
         scope.depth += 1
-        self._bind_record(scope, name, value)
+        self._bind_record(scope, target, name, self._element(records, index))
         scope.depth -= 1
-        return True
+        return index
+
+    def _bounds(self, scope: Scope, call: ast.Call) -> str:
+        """Translate the arguments of range."""
+        bounds = [self._integer(scope, argument) for argument in call.args]
+        match bounds:
+            case [_] | [_, _]:
+                pass
+            case [_, stop, step] if step.isdigit() and step != "0":
+                operation(scope, call, stop, "+", step)  # the counter passes the stop, and must not overflow there
+            case _:
+                raise scope.refusal(call, "range takes one or two bounds, and a positive constant as its step")
+        return ", ".join(bounds)
 
     def _reduction(self, scope: Scope, name: str, generator: ast.GeneratorExp, keywords: list[ast.keyword]) -> Scalar:
         """Translate a generator into its own function, so that it runs only where Python would run it."""
         default = next((keyword.value for keyword in keywords if keyword.arg == "default"), None)
-        # The only keyword allowed is `default`. With it, max and min cannot raise on an empty generator.
-        if len(keywords) != (default is not None) or (name in ("max", "min")) != (default is not None):
-            raise scope.refusal(generator, "max and min over a generator take a default, nothing else does")
-        inner = Scope(scope.function, scope.line, scope.path, scope.constants, Result("int"), uses=scope.uses)
+        if name in ("max", "min") and default is None:
+            raise scope.refusal(generator, "max and min over a generator take a default")
+        captured = self._captured(scope, generator)
+        inner = Scope(scope.function, scope.line, scope.path, scope.constants, Result("int"), scope.failures)
+        inner.uses = scope.uses
         inner.helpers = scope.helpers
-        inner.locals = dict(scope.locals)
-        bound = {
-            node.id for loop in generator.generators for node in ast.walk(loop.target) if isinstance(node, ast.Name)
-        }
-        captured = self._captured(scope, generator, bound)
-        arguments = [part.partition(":")[0] for local in captured for part in self._typed(scope, local)]
+        inner.locals = {local: scope.locals[local] for local in captured}
+        inner.flow = Flow(frozenset(captured))
+        arguments = [FAILED, *(part.partition(":")[0] for local in captured for part in self._typed(scope, local))]
         initial = {"any": "False", "all": "True", "sum": "0"}.get(name, "_default")
         if default is not None:
             inner.locals["_default"] = Scalar("_default", False)
@@ -88,15 +92,20 @@ class Loops(Expressions):
             inner.emit(f"if {condition if name == 'any' else f'not {condition}'}:")
             inner.emit(INDENT + f"return {name == 'any'}")
         elif name == "sum":
-            inner.emit(f"_result += {self._integer(inner, element)}")
+            term = self._integer(inner, element)
+            # No loop runs long enough for a count to overflow.
+            total = "_result + 1" if term == "1" else operation(inner, element, "_result", "+", term)
+            inner.emit(f"_result = {total}")
         else:
-            text = self._hoisted(inner, Scalar(self._integer(inner, element), False))
+            text = inner.hoisted(self._integer(inner, element))
             inner.emit(f"if not _some or {text} {'>' if name == 'max' else '<'} _result:")
             inner.emit(INDENT + f"_result = {text}")
             inner.emit("_some = True")
 
     @staticmethod
-    def _captured(scope: Scope, generator: ast.GeneratorExp, bound: set[str]) -> list[str]:
-        """Return the local names that a generator reads."""
-        names = {node.id for node in ast.walk(generator) if isinstance(node, ast.Name) and node.id not in bound}
-        return sorted(name for name in names if name in scope.locals)
+    def _captured(scope: Scope, generator: ast.GeneratorExp) -> list[str]:
+        """Return the assigned variables that a generator reads, and does not hide with its own."""
+        names = {node.id for node in ast.walk(generator) if isinstance(node, ast.Name)}
+        for loop in generator.generators:
+            names -= bound_names(loop.target)
+        return sorted(names & scope.flow.assigned)

@@ -11,8 +11,17 @@ from collections.abc import Iterable
 from types import UnionType
 from typing import Any, TypeGuard, Union, get_args, get_origin, get_type_hints
 
-from hammer2_proofs.engines.explorer.dialect.terms import RecordValue, Result, Scalar, Scope, SetupValue, StateValue
+from hammer2_proofs.engines.explorer.dialect.terms import (
+    FAILED,
+    RecordValue,
+    Result,
+    Scalar,
+    Scope,
+    SetupValue,
+    StateValue,
+)
 from hammer2_proofs.engines.explorer.layout import Layout, fields_of
+from hammer2_proofs.engines.smt.source import is_record
 from hammer2_spec.transition_system import Model
 
 
@@ -65,20 +74,19 @@ class Signatures:
         self.state_class = layout.state_class
         self.setup_class = type(model.setup)
         self.record_classes = set(layout.records.values())
-        self.setup_hints = get_type_hints(self.setup_class)
         self.setup_places, _ = setup_vector(model.setup)
         self._names: set[str] = set()
 
     def _is_record(self, thing: object) -> TypeGuard[type]:
         """Return whether this is a record of the state, or another NamedTuple of plain ints."""
-        if not (isinstance(thing, type) and issubclass(thing, tuple)) or thing in (self.state_class, self.setup_class):
+        if not (isinstance(thing, type) and is_record(thing)) or thing in (self.state_class, self.setup_class):
             return False
         return thing in self.record_classes or {*get_type_hints(thing).values()} == {int}
 
     def _head(self, scope: Scope, name: str, parameters: Iterable[str], result: str) -> str:
         """Return the first line of a generated function."""
         typed = [part for parameter in parameters for part in self._typed(scope, parameter)]
-        return f"def {name}({', '.join(typed)}) -> {result}:"
+        return f"def {name}({', '.join([f'{FAILED}: ints', *typed])}) -> {result}:"
 
     def _given(self, result: Result) -> str:
         """Return the kernel type of a result."""
@@ -125,27 +133,27 @@ class Signatures:
 
     def _parameter(
         self, scope: Scope, node: ast.arg, name: str, annotation: object
-    ) -> tuple[str, str, tuple[str, ...]]:
+    ) -> tuple[str, type, tuple[str, ...]]:
         if annotation is self.setup_class:
-            scope.locals[name] = SetupValue(name)
-            return name, "setup", ()
+            scope.bind(node, name, SetupValue(name))
+            return name, self.setup_class, ()
         if annotation is self.state_class:
-            scope.locals[name] = StateValue(name)
+            scope.bind(node, name, StateValue(name))
             if scope.result.kind == "state":
                 if scope.state:
                     raise scope.refusal(node, "a function that changes a state takes one state")
                 scope.state = name
-            return name, "state", ()
+            return name, self.state_class, ()
         if annotation is bool:
-            scope.locals[name] = Scalar(name, True)
-            return name, "bool", ()
+            scope.bind(node, name, Scalar(name, True))
+            return name, bool, ()
         if isinstance(annotation, type) and issubclass(annotation, int):
-            scope.locals[name] = Scalar(name, False)
-            return name, "int", ()
+            scope.bind(node, name, Scalar(name, False))
+            return name, int, ()
         if self._is_record(annotation):
             fields = self._used(scope, name, annotation)
-            scope.locals[name] = RecordValue(annotation, {f: f"{name}__{f}" for f in fields})
-            return name, "record", fields
+            scope.bind(node, name, RecordValue(annotation, {f: f"{name}__{f}" for f in fields}))
+            return name, annotation, fields
         raise scope.refusal(node, f"an argument of type {annotation} is not of the dialect")
 
     @staticmethod

@@ -7,11 +7,13 @@ node, and the *setup* holds the model's fixed parameters.
 
 import ast
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from hammer2_proofs.support.dialect_error import DialectError
 
 INDENT = "    "
+FAILED = "_failed"
+"""The first parameter of every translated function: the vector that takes the number of a false assertion."""
 
 
 class NotInDialect(DialectError):
@@ -81,11 +83,33 @@ class Result:
 
 @dataclass(frozen=True)
 class Translated:
-    """A translated function: its name, and (name, kind, record fields) for each parameter."""
+    """A translated function: its name, and (name, type, record fields) for each parameter."""
 
     name: str
-    parameters: tuple[tuple[str, str, tuple[str, ...]], ...]
+    parameters: tuple[tuple[str, type, tuple[str, ...]], ...]
     result: Result
+
+
+@dataclass(frozen=True)
+class Flow:
+    """What is known about the paths that lead to a point of a function."""
+
+    assigned: frozenset[str] = frozenset()
+    """The variables that have a value on every path."""
+    updated: bool = False
+    """Whether some path may have changed the state's vector."""
+    reachable: bool = True
+
+    def joined(self, other: "Flow") -> "Flow":
+        """Return what is known where two branches meet."""
+        if not other.reachable:
+            return self
+        if not self.reachable:
+            return other
+        return Flow(self.assigned & other.assigned, self.updated or other.updated)
+
+
+UNREACHABLE = Flow(reachable=False)
 
 
 @dataclass
@@ -97,14 +121,15 @@ class Scope:
     path: str
     constants: dict[str, object]
     result: Result
+    failures: list[Exception]
+    """The error for each assertion in the model's kernels, by its number."""
     state: str = ""
     uses: dict[str, set[str] | None] = field(default_factory=dict)
     locals: dict[str, Value] = field(default_factory=dict)
     lines: list[str] = field(default_factory=list)
     depth: int = 1
     temporaries: int = 0
-    updated: bool = False
-    """Whether the code so far may have changed the state's vector."""
+    flow: Flow = field(default_factory=Flow)
     over_records: int = 0
     """The number of enclosing loops over the state's records."""
     helpers: list[str] = field(default_factory=list)
@@ -118,6 +143,25 @@ class Scope:
         """Return a fresh local name."""
         self.temporaries += 1
         return f"_t{self.temporaries}"
+
+    def hoisted(self, text: str) -> str:
+        """Return a name or literal for a value, and assign it to a temporary first if it is neither."""
+        if text.isidentifier() or text.isdigit():
+            return text
+        name = self.temporary()
+        self.emit(f"{name} = {text}")
+        return name
+
+    def bind(self, node: ast.AST, name: str, value: Value) -> None:
+        """Note that a variable has been assigned. It has one type in the whole function."""
+        if self.locals.setdefault(name, value) != value:
+            raise self.refusal(node, f"{name} changes its type")
+        self.flow = replace(self.flow, assigned=self.flow.assigned | {name})
+
+    def require(self, condition: str, error: Exception) -> None:
+        """Emit an assertion. If it is ever false, the search ends with the error."""
+        self.emit(f"assert {condition}, {len(self.failures)}")
+        self.failures.append(error)
 
     def refusal(self, node: ast.AST, why: str) -> NotInDialect:
         """Return the error for a construct outside the dialect, with its location."""

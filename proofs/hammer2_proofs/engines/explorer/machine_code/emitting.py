@@ -35,6 +35,9 @@ class Emitting:
     """The instructions that allocate the stack slots."""
     lines: list[str] = field(default_factory=list)
     loops: list[Loop] = field(default_factory=list)
+    assertions: dict[str, int] = field(default_factory=dict)
+    """The number of each assertion, by the label of the block that it ends."""
+    block: str = "start"
     numbers: int = 0
     dead: bool = False
     """Whether the current position is unreachable."""
@@ -59,6 +62,7 @@ class Emitting:
 
     def _begin(self, label: str) -> None:
         self.lines.append(f"{label}:")
+        self.block = label
         self.dead = False
 
     def _refusal(self, node: ast.AST, why: str) -> NotCompiled:

@@ -1,9 +1,7 @@
 """Compile expressions, conditions, calls and vector elements.
 
-Each method emits LLVM instructions, and an ``Operand`` names the result. Numbers have 64 bits. Two operators need extra
-instructions: LLVM leaves a shift by 64 or more undefined, and its signed division rounds towards zero where Python's
-rounds down. A computed value that is stored in a signed vector saturates at 16 bits, so that an overflow cannot wrap
-around to a plausible value.
+Each method emits LLVM instructions, and an ``Operand`` names the result. Numbers have 64 bits. Division needs extra
+instructions, because LLVM's rounds towards zero where Python's rounds down.
 """
 
 import ast
@@ -45,8 +43,8 @@ class Expressions(Emitting):
                 return Operand("bool", self._new(f"xor i1 {value.text}, true"))
             case ast.BoolOp():
                 return self._truth(node)
-            case ast.Compare(left=left, ops=ops, comparators=others):
-                return self._compare(node, [left, *others], ops)
+            case ast.Compare(left=left, ops=[order], comparators=[right]):
+                return self._compare(node, self._value(left), ORDERS[type(order)], self._value(right))
             case ast.Call():
                 results = self._call(node)
                 if len(results) != 1:
@@ -84,17 +82,12 @@ class Expressions(Emitting):
                 self._emit(f"br i1 {flag.text}, label %{then}, label %{otherwise}")
                 self.dead = True
 
-    def _compare(self, node: ast.expr, parts: list[ast.expr], ops: list[ast.cmpop]) -> Operand:
-        values = [self._value(part) for part in parts]
-        result = ""
-        for left, op, right in zip(values, ops, values[1:], strict=False):
-            kind = self._common(node, left, right)
-            order = ORDERS[type(op)]
-            if order not in ("eq", "ne"):
-                order = ("u" if kind == "u64" else "s") + order
-            comparison = self._new(f"icmp {order} {MACHINE[kind]} {left.text}, {right.text}")
-            result = self._new(f"and i1 {result}, {comparison}") if result else comparison
-        return Operand("bool", result)
+    def _compare(self, node: ast.expr, left: Operand, order: str, right: Operand) -> Operand:
+        kind = self._common(node, left, right)
+        if order not in ("eq", "ne"):
+            order = ("s" if kind == "int" else "u") + order  # as a signed bit, True would be -1
+        operands = f"{self._as(left, kind).text}, {self._as(right, kind).text}"
+        return Operand("bool", self._new(f"icmp {order} {MACHINE[kind]} {operands}"))
 
     def _common(self, node: ast.AST, left: Operand, right: Operand) -> str:
         kinds = {left.type, right.type} - {NUMBER}
@@ -111,17 +104,8 @@ class Expressions(Emitting):
         match op:
             case ast.LShift():
                 text = self._new(f"shl i64 {left_text}, {right_text}")
-                if right.type != NUMBER:
-                    text = self._new(f"select i1 {self._new(f'icmp ult i64 {right_text}, 64')}, i64 {text}, i64 0")
-            case ast.RShift() if kind == "u64":
-                text = self._new(f"lshr i64 {left_text}, {right_text}")
-                if right.type != NUMBER:
-                    text = self._new(f"select i1 {self._new(f'icmp ult i64 {right_text}, 64')}, i64 {text}, i64 0")
             case ast.RShift():
-                if right.type != NUMBER:
-                    inside = self._new(f"icmp ult i64 {right_text}, 64")
-                    right_text = self._new(f"select i1 {inside}, i64 {right_text}, i64 63")
-                text = self._new(f"ashr i64 {left_text}, {right_text}")
+                text = self._new(f"{'lshr' if kind == 'u64' else 'ashr'} i64 {left_text}, {right_text}")
             case ast.FloorDiv() | ast.Mod():
                 text = self._divided(isinstance(op, ast.Mod), kind, left_text, right_text)
             case _ if type(op) in SIMPLE:
@@ -157,6 +141,11 @@ class Expressions(Emitting):
                 return [Operand("int", value.text)]
             case ast.Call(func=ast.Name(id="u64"), args=[inner]):
                 return [Operand("u64", self._value(inner).text)]
+            case ast.Call(ast.Name(id="fits"), [ast.BinOp(left, ast.Add() | ast.Sub() | ast.Mult() as op, right)]):
+                operands = ", ".join(f"i64 {self._as(self._value(part), 'int').text}" for part in (left, right))
+                pair = self._new(f"call {{i64, i1}} @llvm.s{SIMPLE[type(op)]}.with.overflow.i64({operands})")
+                overflow = self._new(f"extractvalue {{i64, i1}} {pair}, 1")
+                return [Operand("bool", self._new(f"xor i1 {overflow}, true"))]
             case ast.Call(func=ast.Name(id="popcount"), args=[inner]):
                 return [Operand("int", self._new(f"call i64 @llvm.ctpop.i64(i64 {self._value(inner).text})"))]
             case ast.Call(func=ast.Name(id=("max" | "min") as name), args=[_, _] as both):
@@ -283,7 +272,4 @@ class Expressions(Emitting):
         if value.type == "bool":
             value = Operand("int", self._new(f"zext i1 {value.text} to i64"))
         text = self._as(value, read).text
-        if kind in SIGNED and value.type != NUMBER:
-            text = self._new(f"call i64 @llvm.smax.i64(i64 {text}, i64 {-(2**15)})")
-            text = self._new(f"call i64 @llvm.smin.i64(i64 {text}, i64 {2**15 - 1})")
         self._emit(f"store {element} {self._narrowed(kind, text)}, ptr {place}")

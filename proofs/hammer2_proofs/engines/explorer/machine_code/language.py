@@ -4,9 +4,11 @@ Scalars are int (signed, 64 bits), u64 and bool. Vectors are ``values`` (signed,
 ``links`` (unsigned, 32 bits) and ``marks`` (bytes); narrow elements are read and written as int. ``values`` may be
 passed as ``words``, four to a word. A local variable has the type of its first value.
 
-Statements and operators mean the same as in Python while 64 bits suffice; // and % round down. A shift by 64 or more
-gives 0 or -1. A store to ``values`` saturates, so that an overflow stays outside every field's range.
+Statements and operators mean the same as in Python while 64 bits suffice; // and % round down. A divisor must not be
+0, a shift must be by 0 to 63, and a store keeps the low bits. The translator of models asserts what it needs of this.
 
+- A false ``assert condition, 7`` stores 7 in the function's vector ``_failed[0]``, if that is still negative, and
+  returns zeros. ``fits(a + b)`` says whether a sum, difference or product has no overflow.
 - ``NAME = 7`` at the top level is a global int, which a function may change after ``global NAME``.
 - ``gather(x, mask)`` packs the bits of x under a mask together; ``spread(x, mask)`` is its inverse.
 - An argument ``v[start:]`` is a view, not a copy.
@@ -21,6 +23,39 @@ import ast
 from dataclasses import dataclass
 
 import llvmlite.binding as llvm
+
+from hammer2_proofs.support.syntax_fields import Fields
+
+SYNTAX: Fields = {
+    ast.Module: ("body",),
+    ast.FunctionDef: ("name", "args", "body", "decorator_list", "returns"),
+    ast.arguments: ("args",),
+    ast.arg: ("arg", "annotation"),
+    ast.Global: ("names",),
+    ast.Expr: ("value",),
+    ast.Assign: ("targets", "value"),
+    ast.AugAssign: ("target", "op", "value"),
+    ast.Assert: ("test", "msg"),
+    ast.If: ("test", "body", "orelse"),
+    ast.While: ("test", "body"),
+    ast.For: ("target", "iter", "body"),
+    ast.Return: ("value",),
+    ast.Constant: ("value",),
+    ast.Name: ("id", "ctx"),
+    ast.Tuple: ("elts", "ctx"),
+    ast.Subscript: ("value", "slice", "ctx"),
+    ast.Slice: ("lower",),
+    ast.UnaryOp: ("op", "operand"),
+    ast.BinOp: ("left", "op", "right"),
+    ast.BoolOp: ("op", "values"),
+    ast.Compare: ("left", "ops", "comparators"),
+    ast.Call: ("func", "args"),
+    **dict.fromkeys((ast.Pass, ast.Continue, ast.Break, ast.Load, ast.Store), ()),
+    **dict.fromkeys((ast.Not, ast.And, ast.Or, ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE), ()),
+    **dict.fromkeys((ast.USub, ast.Add, ast.Sub, ast.Mult, ast.FloorDiv, ast.Mod), ()),
+    **dict.fromkeys((ast.Invert, ast.BitAnd, ast.BitOr, ast.BitXor, ast.LShift, ast.RShift), ()),
+}
+MARKS = {"entry", "apart", "shared"}
 
 MACHINE = {"int": "i64", "u64": "i64", "bool": "i1"}
 ELEMENTS = {
@@ -37,6 +72,9 @@ declare i64 @llvm.smax.i64(i64, i64)
 declare i64 @llvm.smin.i64(i64, i64)
 declare i64 @llvm.x86.bmi.pext.64(i64, i64)
 declare i64 @llvm.x86.bmi.pdep.64(i64, i64)
+declare {i64, i1} @llvm.sadd.with.overflow.i64(i64, i64)
+declare {i64, i1} @llvm.ssub.with.overflow.i64(i64, i64)
+declare {i64, i1} @llvm.smul.with.overflow.i64(i64, i64)
 declare void @llvm.prefetch.p0(ptr, i32, i32, i32)
 """
 MOVES_BITS = bool(llvm.get_host_cpu_features().get("bmi2")) and llvm.get_host_cpu_name() not in ("znver1", "znver2")
@@ -73,7 +111,7 @@ class Signature:
 
 def marks_of(node: ast.FunctionDef) -> set[str]:
     """Return the names of a function's decorators."""
-    return {mark.id for mark in node.decorator_list if isinstance(mark, ast.Name)}
+    return {ast.unparse(mark) for mark in node.decorator_list}
 
 
 def signature_of(node: ast.FunctionDef) -> Signature:
@@ -94,7 +132,9 @@ def signature_of(node: ast.FunctionDef) -> Signature:
         case ast.Name(id=name):
             results = (name,)
         case ast.Tuple(elts=names):
-            results = tuple(name.id for name in names if isinstance(name, ast.Name))
+            results = tuple(ast.unparse(name) for name in names)
         case _:
             raise NotCompiled(f"{node.name}: what does it give?")
+    if not MACHINE.keys() >= set(results):
+        raise NotCompiled(f"{node.name}: a result is an int, a u64 or a bool")
     return Signature(tuple(parameters), results)

@@ -11,6 +11,7 @@ from hammer2_proofs.engines.explorer.machine_code.expressions import Expressions
 from hammer2_proofs.engines.explorer.machine_code.language import (
     ELEMENTS,
     MACHINE,
+    MARKS,
     Operand,
     marks_of,
     signature_of,
@@ -24,6 +25,8 @@ class Function(Expressions):
         """Return the function in LLVM IR."""
         self.signature = signature_of(self.node)
         marks = marks_of(self.node)
+        if marks - MARKS:
+            raise self._refusal(self.node, "an unknown decorator")
         if "entry" in marks and "bool" in (*(kind for _, kind in self.signature.parameters), *self.signature.results):
             raise self._refusal(self.node, "no bools between Python and the machine")
         parameters = []
@@ -39,13 +42,15 @@ class Function(Expressions):
             if self.signature.results:
                 raise self._refusal(self.node, "it ends without a result")
             self._emit("ret void")
+        if self.assertions:
+            self._failure()
         self.signatures[self.node.name] = self.signature
         linkage = "" if "entry" in marks else "internal "
         noinline = " noinline" if marks & {"apart", "entry"} else ""
         head = (
             f"define {linkage}{self.signature.machine} @{self.node.name}({', '.join(parameters)}) nounwind{noinline} {{"
         )
-        return "\n".join([head, *self.places, *self.lines, "}", ""])
+        return "\n".join([head, "start:", *self.places, *self.lines, "}", ""])
 
     def _body(self, statements: list[ast.stmt]) -> None:
         for statement in statements:
@@ -57,8 +62,12 @@ class Function(Expressions):
         match node:
             case ast.Pass() | ast.Expr(value=ast.Constant()):
                 return
-            case ast.Global(names=names):
-                self.changed.update(name for name in names if name in self.globals)
+            case ast.Global(names=names) if self.globals.issuperset(names):
+                self.changed.update(names)
+            case ast.Assert(test=test, msg=ast.Constant(value=int() as number)) if (
+                self.vectors.get("_failed") == "ints"
+            ):
+                self._assert(test, number)
             case ast.Expr(value=ast.Call() as call):
                 self._call(call)
             case ast.Assign(targets=[ast.Name(id=name)], value=value):
@@ -78,9 +87,11 @@ class Function(Expressions):
                 self._store_element(place, self._binary(node, op, left, self._value(value)))
             case ast.If(test=test, body=body, orelse=orelse):
                 self._if(test, body, orelse)
-            case ast.While(test=test, body=body, orelse=[]):
+            case ast.While(test=test, body=body):
                 self._while(test, body)
-            case ast.For(target=ast.Name(id=name), iter=ast.Call(func=ast.Name(id="range"), args=bounds), orelse=[]):
+            case ast.For(target=ast.Name(id=name), iter=ast.Call(func=ast.Name(id="range"), args=bounds)) if (
+                1 <= len(bounds) <= 3
+            ):
                 self._for(name, bounds, node.body)
             case ast.Continue():
                 self._jump(self.loops[-1].again)
@@ -90,6 +101,24 @@ class Function(Expressions):
                 self._return(node, value)
             case _:
                 raise self._refusal(node, "a statement outside the language")
+
+    def _assert(self, test: ast.expr, number: int) -> None:
+        holds = self._as(self._value(test), "bool")
+        after = self._label()
+        self._emit(f'br i1 {holds.text}, label %{after}, label %failure, !prof !{{!"branch_weights", i32 2000, i32 1}}')
+        self.assertions[self.block] = number
+        self._begin(after)
+
+    def _failure(self) -> None:
+        """Emit the block for false assertions. It keeps the first number, since later ones may be consequences."""
+        self._begin("failure")
+        sources = ", ".join(f"[ {number}, %{block} ]" for block, number in self.assertions.items())
+        latest = self._new(f"phi i64 {sources}")
+        earlier = self._new("load i64, ptr %p._failed")
+        is_first = self._new(f"icmp slt i64 {earlier}, 0")
+        first = self._new(f"select i1 {is_first}, i64 {latest}, i64 {earlier}")
+        self._emit(f"store i64 {first}, ptr %p._failed")
+        self._emit(f"ret {self.signature.machine} zeroinitializer" if self.signature.results else "ret void")
 
     def _store_all(self, node: ast.stmt, targets: list[ast.expr], values: list[Operand]) -> None:
         names = [target.id for target in targets if isinstance(target, ast.Name)]
