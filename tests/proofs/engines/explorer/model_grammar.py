@@ -133,7 +133,7 @@ OUTSIDE = {
         *("max((<int> <clauses>), default=0, key=abs)", "sum([<int> <clauses>])", f"sum({2**62} <clauses>)"),
     ],
     "clauses": ["for <loop><filters>", "for x in range(y % 3) for y in range(2)", "for _result in range(3)"],
-    "bool": ["<int>", "(<int> is y)", "(<bool> == <int>)", "(x in ())", "(x in (x, 1 // y))", "(item == <item>)"],
+    "bool": ["<int>", "(x is y)", "(<bool> == <int>)", "(x in ())", "(x in (x, 1 // y))", "(item == <item>)"],
     "item": ["Item(1, True)", "grown(amount=1, item=item)", "Item(value=<int> * 65536)"],
     "statement": [
         *("x, y = y, x", "x = y = 1", "x, (y, z) = 1,", "x = LIMIT\nLIMIT = 1", "max = 1", "item__value = 7"),
