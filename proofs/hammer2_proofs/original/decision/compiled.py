@@ -2,6 +2,9 @@
 
 numba's own cache watches only a function's own file, so it would miss a change to a callee or constant elsewhere. The
 cache directory is therefore named after a digest of everything that is compiled.
+
+numba reads bytecode, so it overlooks no syntax. It differs from CPython in two ways that are not detected here: ints
+wrap at 64 bits, and an unassigned variable may be read as 0.
 """
 
 import builtins
@@ -31,9 +34,9 @@ T = TypeVar("T")
 
 NUMBA_SETTINGS: Final[Any] = numba.core.config
 
-OUTER: Final[dict[str, Any]] = {"error_model": "numpy"}
-"""Options for functions that Python calls. No divisor is ever 0, so the check is not needed."""
-INNER: Final[dict[str, Any]] = {"error_model": "numpy", "forceinline": True, "no_cpython_wrapper": True}
+OUTER: Final[dict[str, Any]] = {"error_model": "python", "boundscheck": True}
+"""Options for functions that Python calls. A division by zero or an index out of range raises, as in CPython."""
+INNER: Final[dict[str, Any]] = {**OUTER, "forceinline": True, "no_cpython_wrapper": True}
 """Options for functions that only compiled code calls. Inlining makes them three times faster."""
 
 KEPT_DAYS: Final = 30
@@ -56,7 +59,7 @@ def compiled(
         substitutes: replacement values for global names in ``function``, such as another decision.
 
     Raises:
-        NotCompilable: a global is not a number, NamedTuple, IntEnum, dtype, function or module.
+        NotCompilable: a global is not a number, NamedTuple, IntEnum, dtype, function or numpy.
     """
     bare = _Reader(substitutes).copy(cast(FunctionType, function), substitutes)
     plain = numba.njit(bare, **OUTER)
@@ -153,7 +156,7 @@ class _Reader:
 def digest(function: Callable[..., object], *arguments: type, **substitutes: object) -> str:
     """Hash everything that is compiled with a function: its code, constants, callees and argument types."""
     versions = (sys.version, np.__version__, numba.__version__, version("llvmlite"))
-    content = hashlib.sha256(repr((versions, [_content("argument", one) for one in arguments])).encode())
+    content = hashlib.sha256(repr((versions, INNER, [_content("argument", one) for one in arguments])).encode())
     seen: set[object] = set()
 
     def add(name: str, value: object) -> None:
@@ -171,17 +174,17 @@ def _content(name: str, value: object) -> str:
     """Describe a global value for the digest, without following its references."""
     if isinstance(value, FunctionType):
         return repr([_code_content(code) for code in _codes(value.__code__)] + [value.__defaults__])
-    if isinstance(value, ModuleType):
-        return value.__name__
+    if value is np:  # the digest has its version, but would miss a change in any other module
+        return np.__name__
     if isinstance(value, type) and issubclass(value, IntEnum):
         return repr([(name, int(member)) for name, member in value.__members__.items()])
     if isinstance(value, type) and issubclass(value, tuple) and hasattr(value, "_fields"):
-        return repr((value.__name__, value._fields))
+        return repr((value.__name__, value._fields, getattr(value, "_field_defaults", None)))
     if isinstance(value, np.dtype):
         return repr(value.descr)
     if isinstance(value, bool | int | str) or value is None:
         return repr(value)
-    raise NotCompilable(f"{name} is {value!r}, expected a number, NamedTuple, IntEnum, dtype, function or module")
+    raise NotCompilable(f"{name} is {value!r}, expected a number, NamedTuple, IntEnum, dtype, function or numpy")
 
 
 def _code_content(code: CodeType) -> tuple[object, ...]:

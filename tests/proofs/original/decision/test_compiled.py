@@ -7,8 +7,9 @@ import time
 from enum import IntEnum
 from pathlib import Path
 from types import FunctionType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+import numpy as np
 import pytest
 
 from hammer2_cluster.original.resolve import resolve
@@ -174,6 +175,36 @@ def uses_something_unknown(number: int) -> bool:
 def test_global_that_cannot_be_hashed_is_refused() -> None:
     with pytest.raises(NotCompilable, match="UNKNOWN is <object"):
         compiled(uses_something_unknown)
+
+
+def test_module_whose_constants_could_change_is_refused() -> None:
+    with pytest.raises(NotCompilable, match="Level is <module"):
+        compiled(recompiled("LOW", "KEPT_DAYS", Level=module))
+
+
+def test_digest_covers_the_defaults_of_a_record(monkeypatch: pytest.MonkeyPatch) -> None:
+    before = digest(calls, Pair)
+    monkeypatch.setattr(Pair, "_field_defaults", {"right": True})
+    assert digest(calls, Pair) != before
+
+
+def quotient(numbers: Any, index: int) -> Any:
+    return 6 // numbers[index]
+
+
+def calls_quotient(numbers: Any, index: int) -> Any:
+    return quotient(numbers, index)
+
+
+@pytest.mark.slow
+def test_bad_divisor_or_index_raises() -> None:
+    function = compiled(calls_quotient, cache=False)
+    numbers = np.arange(3)
+    assert function(numbers, -1) == 3
+    with pytest.raises(ZeroDivisionError):
+        function(numbers, 0)
+    with pytest.raises(IndexError):
+        function(numbers, 3)
 
 
 def test_old_cache_entries_are_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
