@@ -34,12 +34,23 @@ def with_variants(tree: ast.FunctionDef, variants: Mapping[int, ast.FunctionDef]
     for number, variant in variants.items():
         chosen = ast.Compare(ast.Name(CHOICE, ast.Load()), [ast.Eq()], [ast.Constant(number)])
         # A variant that falls off its end returns None, as in Python, instead of running the next one.
-        choices.append(ast.If(chosen, [*variant.body, ast.Return(ast.Constant(None))], []))
+        end = [] if ends(variant.body) else [ast.Return(ast.Constant(None))]
+        choices.append(ast.If(chosen, [*variant.body, *end], []))
     if not choices:
         return tree
     whole = copy.copy(tree)
     whole.body = [*choices, *tree.body]
     return ast.fix_missing_locations(whole)
+
+
+def ends(body: list[ast.stmt]) -> bool:
+    """Return whether statements always end in a return."""
+    match body[-1:]:
+        case [ast.Return()]:
+            return True
+        case [ast.If(body=then, orelse=[_, *_] as orelse)]:
+            return ends(then) and ends(orelse)
+    return False
 
 
 class Translator(Statements):
@@ -107,7 +118,7 @@ class Translator(Statements):
         # A variable hides a global in the whole function, even before its first assignment.
         variables = bound_names(tree)
         visible = {name: value for name, value in function.__globals__.items() if name not in variables}
-        scope = Scope(function, line, path, visible, Result("int"), self.failures)
+        scope = Scope(function, line, path, visible, Result("int"), failures=self.failures)
         check_syntax(scope, tree)
         if function in self._begun:
             raise scope.refusal(tree, "recursion")
@@ -124,7 +135,7 @@ class Translator(Statements):
         done = Translated(name, tuple(parameters), scope.result)
         head = self._head(scope, name, [name for name, _, _ in parameters], self._given(done.result))
         self._body(scope, tree.body)
-        if scope.flow.reachable:
+        if scope.reachable:
             raise scope.refusal(tree, "a path ends without return")
         self._done[function] = done
         self.texts += [*scope.helpers, "\n".join([head, *scope.lines])]

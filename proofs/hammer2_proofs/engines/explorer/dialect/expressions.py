@@ -84,7 +84,7 @@ class Expressions(Signatures, ABC):
             case ast.Constant(value=constant):
                 return self._constant(scope, node, constant)
             case ast.Name(id=name):
-                if name in scope.flow.assigned:
+                if name in scope.assigned:
                     return scope.locals[name]
                 if name in scope.locals:
                     raise scope.refusal(node, "a variable that may be unassigned")

@@ -10,7 +10,7 @@ import ast
 from hammer2_proofs.engines.explorer.dialect.arithmetic import operation
 from hammer2_proofs.engines.explorer.dialect.expressions import Expressions
 from hammer2_proofs.engines.explorer.dialect.syntax import bound_names
-from hammer2_proofs.engines.explorer.dialect.terms import FAILED, INDENT, Flow, RecordTuple, Result, Scalar, Scope
+from hammer2_proofs.engines.explorer.dialect.terms import FAILED, INDENT, RecordTuple, Result, Scalar, Scope
 
 
 class Loops(Expressions):
@@ -57,11 +57,11 @@ class Loops(Expressions):
         if name in ("max", "min") and default is None:
             raise scope.refusal(generator, "max and min over a generator take a default")
         captured = self._captured(scope, generator)
-        inner = Scope(scope.function, scope.line, scope.path, scope.constants, Result("int"), scope.failures)
+        inner = Scope(scope.function, scope.line, scope.path, scope.constants, Result("int"), failures=scope.failures)
         inner.uses = scope.uses
         inner.helpers = scope.helpers
         inner.locals = {local: scope.locals[local] for local in captured}
-        inner.flow = Flow(frozenset(captured))
+        inner.assigned = frozenset(captured)
         arguments = [FAILED, *(part.partition(":")[0] for local in captured for part in self._typed(scope, local))]
         initial = {"any": "False", "all": "True", "sum": "0"}.get(name, "_default")
         if default is not None:
@@ -108,4 +108,4 @@ class Loops(Expressions):
         names = {node.id for node in ast.walk(generator) if isinstance(node, ast.Name)}
         for loop in generator.generators:
             names -= bound_names(loop.target)
-        return sorted(names & scope.flow.assigned)
+        return sorted(names & scope.assigned)

@@ -7,7 +7,6 @@ old ones.
 """
 
 import ast
-from dataclasses import replace
 
 from hammer2_proofs.engines.explorer.dialect.syntax import bound_names
 from hammer2_proofs.engines.explorer.dialect.terms import UNREACHABLE, Flow, RecordValue, Scalar, Scope, StateValue
@@ -21,7 +20,7 @@ class Statements(Updates):
     def _body(self, scope: Scope, statements: list[ast.stmt]) -> None:
         before = len(scope.lines)
         for statement in statements:
-            if scope.flow.reachable:
+            if scope.reachable:
                 self._statement(scope, statement)
         if len(scope.lines) == before:
             scope.emit("pass")
@@ -100,7 +99,7 @@ class Statements(Updates):
 
     def _for(self, scope: Scope, node: ast.For) -> None:
         if scope.state in bound_names(node):  # then the body may also start after a change
-            scope.flow = replace(scope.flow, updated=True)
+            scope.updated = True
         before = scope.flow
         over_records = self._loop(scope, node.target, node.iter) is not None
         scope.over_records += over_records
@@ -116,7 +115,7 @@ class Statements(Updates):
             if scope.over_records:
                 raise scope.refusal(node, "a change of the state while looping over its records")
             self._update(scope, value)
-            scope.flow = replace(scope.flow, updated=True)
+            scope.updated = True
             return
         result = self._expression(scope, value)
         match result:
@@ -144,7 +143,7 @@ class Statements(Updates):
             raise scope.refusal(node, "return without a value")
         if scope.result.kind == "state":
             if isinstance(value, ast.Constant) and value.value is None:
-                if scope.flow.updated:
+                if scope.updated:
                     raise scope.refusal(node, "a guard after a change of the state")
                 if not scope.result.guarded:
                     raise scope.refusal(node, "the result is not what the annotation says")
@@ -155,7 +154,7 @@ class Statements(Updates):
                 and isinstance(value.func, ast.Name)
                 and self._callee(scope, value).result.guarded
             ):
-                if scope.flow.updated or not scope.result.guarded:
+                if scope.updated or not scope.result.guarded:
                     raise scope.refusal(node, "a guard after a change of the state")
                 scope.emit(f"return {self._call(scope, value)}")
                 return

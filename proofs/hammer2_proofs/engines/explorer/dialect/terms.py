@@ -7,7 +7,7 @@ node, and the *setup* holds the model's fixed parameters.
 
 import ast
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from hammer2_proofs.support.dialect_error import DialectError
 
@@ -121,19 +121,32 @@ class Scope:
     path: str
     constants: dict[str, object]
     result: Result
-    failures: list[Exception]
-    """The error for each assertion in the model's kernels, by its number."""
     state: str = ""
     uses: dict[str, set[str] | None] = field(default_factory=dict)
     locals: dict[str, Value] = field(default_factory=dict)
     lines: list[str] = field(default_factory=list)
     depth: int = 1
     temporaries: int = 0
-    flow: Flow = field(default_factory=Flow)
+    updated: bool = False
     over_records: int = 0
     """The number of enclosing loops over the state's records."""
     helpers: list[str] = field(default_factory=list)
     """The source of the functions that were generated for its generator expressions."""
+    failures: list[Exception] = field(default_factory=list)
+    """The error for each assertion in the model's kernels, by its number."""
+    assigned: frozenset[str] = frozenset()
+    reachable: bool = True
+
+    @property
+    def flow(self) -> Flow:
+        """The fields that depend on the path, as one value that a branch saves and restores."""
+        return Flow(self.assigned, self.updated, self.reachable)
+
+    @flow.setter
+    def flow(self, flow: Flow) -> None:
+        self.assigned = flow.assigned
+        self.updated = flow.updated
+        self.reachable = flow.reachable
 
     def emit(self, text: str) -> None:
         """Add a line at the current depth."""
@@ -156,7 +169,7 @@ class Scope:
         """Note that a variable has been assigned. It has one type in the whole function."""
         if self.locals.setdefault(name, value) != value:
             raise self.refusal(node, f"{name} changes its type")
-        self.flow = replace(self.flow, assigned=self.flow.assigned | {name})
+        self.assigned |= {name}
 
     def require(self, condition: str, error: Exception) -> None:
         """Emit an assertion. If it is ever false, the search ends with the error."""

@@ -139,7 +139,7 @@ class Updates(Loops):
             whole = isinstance(part, ast.Name) and part.id == scope.state and id(part) not in scalars
             if whole or (isinstance(part, ast.Attribute) and self._own(scope, name, part)):
                 raise scope.refusal(element, "a record's new value may depend on itself and on scalars only")
-        if bound_names(loop.target) & scope.flow.assigned:
+        if bound_names(loop.target) & scope.assigned:
             raise scope.refusal(loop.target, "a generator's variable hides another variable")
         # The loop can be emitted now: it reads only its own record, and scalars are stored after it.
         before = scope.flow

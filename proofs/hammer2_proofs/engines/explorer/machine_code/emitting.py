@@ -35,12 +35,12 @@ class Emitting:
     """The instructions that allocate the stack slots."""
     lines: list[str] = field(default_factory=list)
     loops: list[Loop] = field(default_factory=list)
-    assertions: dict[str, int] = field(default_factory=dict)
-    """The number of each assertion, by the label of the block that it ends."""
-    block: str = "start"
     numbers: int = 0
     dead: bool = False
     """Whether the current position is unreachable."""
+    block: str = "start"
+    assertions: dict[str, int] = field(default_factory=dict)
+    """The number of each assertion, by the label of the block that it ends."""
 
     def _emit(self, line: str) -> None:
         self.lines.append("  " + line)
