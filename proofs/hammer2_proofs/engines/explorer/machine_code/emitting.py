@@ -38,6 +38,9 @@ class Emitting:
     numbers: int = 0
     dead: bool = False
     """Whether the current position is unreachable."""
+    block: str = "start"
+    assertions: dict[str, int] = field(default_factory=dict)
+    """The number of each assertion, by the label of the block that it ends."""
 
     def _emit(self, line: str) -> None:
         self.lines.append("  " + line)
@@ -59,6 +62,7 @@ class Emitting:
 
     def _begin(self, label: str) -> None:
         self.lines.append(f"{label}:")
+        self.block = label
         self.dead = False
 
     def _refusal(self, node: ast.AST, why: str) -> NotCompiled:
