@@ -9,25 +9,28 @@ from collections.abc import Iterator, Mapping
 
 Fields = Mapping[type[ast.AST], tuple[str, ...]]
 
-ANNOTATIONS = ("annotation", "returns")
+NOT_EVALUATED = ("annotation", "returns", "decorator_list")
 """Fields whose content a call does not evaluate."""
 
 
 def unhandled(node: ast.AST, handled: Fields) -> Iterator[tuple[ast.AST, str]]:
     """Yield each construct that the table lacks: the nearest node that has a location, and the construct's name."""
-    waiting = [(node, node)]
-    while waiting:
-        current, located = waiting.pop()
-        if hasattr(current, "lineno"):
-            located = current
-        kind = type(current)
-        if kind not in handled:
-            yield located, kind.__name__
-            continue
-        for name, value in ast.iter_fields(current):
-            if name not in handled[kind]:
-                if value:
-                    yield located, f"{kind.__name__}.{name}"
-            elif name not in ANNOTATIONS:
-                children = value if isinstance(value, list) else [value]
-                waiting += [(child, located) for child in children if isinstance(child, ast.AST)]
+    return _unhandled(node, handled, node)
+
+
+def _unhandled(node: ast.AST, handled: Fields, enclosing: ast.AST) -> Iterator[tuple[ast.AST, str]]:
+    located = node if hasattr(node, "lineno") else enclosing
+    if isinstance(node, ast.match_case):
+        located = node.guard or node.pattern
+    kind = type(node)
+    if kind not in handled:
+        yield located, kind.__name__
+        return
+    for name, value in ast.iter_fields(node):
+        if name not in handled[kind]:
+            if value:
+                yield located, f"{kind.__name__}.{name}"
+        elif name not in NOT_EVALUATED:
+            for child in value if isinstance(value, list) else [value]:
+                if isinstance(child, ast.AST):
+                    yield from _unhandled(child, handled, located)

@@ -1,21 +1,24 @@
 """The syntax that the lifter translates, field by field.
 
-A node that is not listed is refused, and so is one with anything in a field that is not listed. So syntax that the
-lifter's author overlooked, or that a later Python adds, cannot be dropped from a translation.
+Any other node or field is refused; see ``syntax_fields``.
 """
 
 import ast
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-TRANSLATED: Final[Mapping[type[ast.AST], tuple[str, ...]]] = {
+from hammer2_proofs.support.syntax_fields import Fields, unhandled
+
+TRANSLATED: Final[Fields] = {
+    ast.FunctionDef: ("name", "args", "body", "returns", "decorator_list"),  # read_source checks the decorators
     ast.arguments: ("args",),
-    ast.arg: ("arg",),
+    ast.arg: ("arg", "annotation"),
     # Statements
-    ast.AnnAssign: ("target", "value"),
+    ast.AnnAssign: ("target", "annotation", "value", "simple"),
     ast.Assign: ("targets", "value"),
     ast.AugAssign: ("target", "op", "value"),
     ast.Continue: (),
+    ast.Expr: ("value",),
     ast.For: ("target", "iter", "body"),
     ast.If: ("test", "body", "orelse"),
     ast.Match: ("subject", "cases"),
@@ -53,52 +56,31 @@ TOKENS: Final = frozenset({
 })  # fmt: skip
 """The operators and contexts, which have no fields."""
 
-WITHOUT_EFFECT: Final[Mapping[type[ast.AST], tuple[str, ...]]] = {
-    ast.FunctionDef: ("name", "returns", "decorator_list"),  # read_source checks what the decorators have made
-    ast.arg: ("annotation",),
-    ast.AnnAssign: ("annotation", "simple"),
-}
-"""The fields that a call does not evaluate."""
-
-REASONS: Final[Mapping[tuple[type[ast.AST], str], str]] = {
-    (ast.arguments, "vararg"): "a variable number of arguments",
-    (ast.arguments, "kwarg"): "a variable number of arguments",
-    (ast.arguments, "defaults"): "default arguments",
-    (ast.arguments, "posonlyargs"): "arguments that may be given in one way only",
-    (ast.arguments, "kwonlyargs"): "arguments that may be given in one way only",
-    (ast.For, "orelse"): "else on a for loop",
-    (ast.match_case, "guard"): "a guard on a case",
-    (ast.MatchAs, "pattern"): "a pattern that captures",
-    (ast.MatchAs, "name"): "a pattern that captures",
-    (ast.comprehension, "is_async"): "an asynchronous comprehension",
+REASONS: Final[Mapping[str, str]] = {
+    "arguments.vararg": "a variable number of arguments",
+    "arguments.kwarg": "a variable number of arguments",
+    "arguments.defaults": "default arguments",
+    "arguments.posonlyargs": "arguments that may be given in one way only",
+    "arguments.kwonlyargs": "arguments that may be given in one way only",
+    "For.orelse": "else on a for loop",
+    "match_case.guard": "a guard on a case",
+    "MatchAs.pattern": "a pattern that captures",
+    "MatchAs.name": "a pattern that captures",
+    "comprehension.is_async": "an asynchronous comprehension",
 }
 """Plainer messages for some of the refused fields."""
 
 
 def outside_dialect(definition: ast.FunctionDef) -> Iterator[tuple[ast.AST, str]]:
     """Yield the nodes of a function that the lifter must refuse, even if no path reaches them, with the reasons."""
-    for reason in _untranslated_fields(definition, ("args", "body")):
-        yield definition, reason
     statements = definition.body if ast.get_docstring(definition) is None else definition.body[1:]
-    for node in (definition.args, *statements):
-        yield from _refusals(node, definition)
-
-
-def _refusals(node: ast.AST, enclosing: ast.AST) -> Iterator[tuple[ast.AST, str]]:
-    """Yield the refusals in a subtree. A node without a location is reported as a nearby one."""
-    located = node if hasattr(node, "lineno") else enclosing
-    if isinstance(node, ast.match_case):
-        located = node.guard or node.pattern
-    if reason := _refused_form(node):
-        yield located, reason
-    fields = TRANSLATED.get(type(node), ())
-    for reason in _untranslated_fields(node, fields):
-        yield located, reason
-    for name in fields:
-        content = getattr(node, name)
-        for child in content if isinstance(content, list) else [content]:
-            if isinstance(child, ast.AST):
-                yield from _refusals(child, located)
+    for statement in statements:
+        for node in ast.walk(statement):
+            if reason := _refused_form(node):
+                yield node, reason
+    for node, construct in unhandled(definition, {**TRANSLATED, **dict.fromkeys(TOKENS, ())}):
+        field = construct.partition(".")[2]
+        yield node, REASONS.get(construct, f"its {field} is not in the dialect" if field else "not in the dialect")
 
 
 def _refused_form(node: ast.AST) -> str | None:
@@ -112,10 +94,4 @@ def _refused_form(node: ast.AST) -> str | None:
         case ast.For(iter=ast.GeneratorExp()):
             # CPython runs the generator between the rounds, where it sees what the body has assigned.
             return "a loop over a generator: loop over its tuple, and skip elements with continue"
-    return None if type(node) in TRANSLATED or type(node) in TOKENS else "not in the dialect"
-
-
-def _untranslated_fields(node: ast.AST, translated: tuple[str, ...]) -> Iterator[str]:
-    for name, content in ast.iter_fields(node):
-        if content and name not in translated and name not in WITHOUT_EFFECT.get(type(node), ()):
-            yield REASONS.get((type(node), name), f"its {name} is not in the dialect")
+    return None

@@ -13,7 +13,8 @@ from unittest.mock import patch
 
 import icontract
 from crosshair import core, statespace
-from crosshair.enforce import EnforcedConditions, NoEnforce, PreconditionFailed
+from crosshair.condition_parser import NoEnforce
+from crosshair.enforce import EnforcedConditions, PreconditionFailed
 from crosshair.statespace import AnalysisMessage
 from crosshair.tracers import NoTracing
 from crosshair.util import UnknownSatisfiability
@@ -55,7 +56,7 @@ def first_broken(contracts: Iterable[Any], values: Mapping[str, object]) -> str:
     return ""
 
 
-class _Calls(EnforcedConditions):
+class _Calls(EnforcedConditions):  # type: ignore[no-untyped-call] # CrossHair's
     """CrossHair asks this tracer at each call for a function to run in place of the called one."""
 
     def trace_call(self, _frame: object, fn: Callable[..., Any], _receiver: object) -> Callable[..., Any] | None:

@@ -216,6 +216,8 @@ def _require_only_folds(folds: Sequence[Fold]) -> None:
     """Raise NotAFold unless these folds are the decision's only way to tell the slots apart."""
     folded = {fold.function.__name__ for fold in folds}
     for function in {resolve.resolve, *(fold.function for fold in folds)}:
+        if redefined := {"enumerate", "len"} & {*function.__globals__, *source_of(function).locals}:
+            raise NotAFold(f"{min(redefined)} is not the builtin in {function.__name__}")
         known_loops = [loops(function)[fold.number] for fold in folds if fold.function is function]
         nodes = list(ast.walk(source_of(function).tree))
         harmless: list[ast.AST] = []
