@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 import icontract
-from crosshair import core, statespace
+from crosshair import core
 from crosshair.condition_parser import NoEnforce
 from crosshair.enforce import EnforcedConditions, PreconditionFailed
 from crosshair.statespace import AnalysisMessage
@@ -31,19 +31,16 @@ class Analysis(NamedTuple):
 def analyze(checkable: core.Checkable) -> Analysis:
     """Explore the paths of a function."""
     solver_gave_up = False
-    is_satisfiable = statespace.solver_is_sat
 
-    def watched(*arguments: object) -> bool:
+    def note_giving_up(*_: object) -> None:
         nonlocal solver_gave_up
-        try:
-            return is_satisfiable(*arguments)
-        except UnknownSatisfiability:
-            solver_gave_up = True
-            raise
+        solver_gave_up = True
 
     # icontract makes this set at its first check. If CrossHair traced that, the set would be a slow, symbolic one.
     icontract._checkers._IN_PROGRESS.set(set())  # noqa: SLF001 - icontract has no other way to make it
-    with patch.object(core, "EnforcedConditions", _Calls), patch.object(statespace, "solver_is_sat", watched):
+    # CrossHair catches this exception itself, and then reports the path like one that it does not support.
+    watching = patch.object(UnknownSatisfiability, "__init__", note_giving_up)
+    with patch.object(core, "EnforcedConditions", _Calls), watching:
         messages = list(checkable.analyze())
     return Analysis(messages, solver_gave_up)
 

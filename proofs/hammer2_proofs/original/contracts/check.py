@@ -221,13 +221,15 @@ def examine(one: Target, seconds: float) -> Finding:
     without_rule: list[str] = []
     for checkable in checkables(one, seconds, without_rule):
         began = time.process_time()
+        deadline = time.monotonic() + seconds  # older versions of CrossHair go by the clock
         try:
             messages, solver_gave_up = analyze(checkable)
         except (RecursionError, ctypes.ArgumentError):  # z3's bindings wrap the first in the second
             return Finding(Verdict.NOT_CONFIRMED, "CrossHair has run out of stack", longest)
         took = time.process_time() - began
         longest = max(longest, took)
-        unfinished = Verdict.OUT_OF_TIME if solver_gave_up or took >= seconds else Verdict.NOT_CONFIRMED
+        is_out_of_time = solver_gave_up or took >= seconds or time.monotonic() >= deadline
+        unfinished = Verdict.OUT_OF_TIME if is_out_of_time else Verdict.NOT_CONFIRMED
         for message in messages:
             if message.state == MessageType.PRE_UNSAT:  # CrossHair built no valid argument: that refutes nothing
                 return Finding(unfinished, f"{message.state.value}: {message.message}", longest)
