@@ -7,12 +7,12 @@ MEMBERS members without parents, a lone chain has up to ANCESTORS ancestors, and
 
 from collections.abc import Callable, Sequence
 from functools import cache
-from inspect import Signature
+from inspect import Parameter, Signature
 from typing import Any
 
 import z3
 from crosshair.core import SymbolicFactory, realize, register_type
-from crosshair.libimpl.builtinslib import SymbolicInt
+from crosshair.libimpl.builtinslib import ModelingDirector, PreciseIeeeSymbolicFloat, SymbolicInt
 from crosshair.tracers import NoTracing
 from crosshair.util import CrosshairUnsupported
 
@@ -231,16 +231,28 @@ def make_semantics(make: SymbolicFactory) -> Semantics:
     return REPAIRED_2 if make.space.smt_fork(desc="is_repaired") else SEED
 
 
+class _ExactFloat:
+    """The annotation for any IEEE float. CrossHair prefers to approximate floats by reals, which confirms nothing."""
+
+
+def _make_exact_float(make: SymbolicFactory) -> PreciseIeeeSymbolicFloat:
+    director = make.space.extra(ModelingDirector)  # noqa: S610 - not Django
+    director.global_representations[float] = PreciseIeeeSymbolicFloat  # for constants too
+    return PreciseIeeeSymbolicFloat(make.varname, float)
+
+
 def with_words(signature: Signature) -> Signature:
-    """Return the signature with the arguments in WORDS annotated as FlagWord."""
-    return signature.replace(
-        parameters=[
-            parameter.replace(annotation=FlagWord) if name in WORDS and parameter.annotation is int else parameter
-            for name, parameter in signature.parameters.items()
-        ]
-    )
+    """Return the signature with the arguments in WORDS annotated as FlagWord, and floats as exact ones."""
+    return signature.replace(parameters=[_with_our_type(parameter) for parameter in signature.parameters.values()])
 
 
+def _with_our_type(parameter: Parameter) -> Parameter:
+    if parameter.name in WORDS and parameter.annotation is int:
+        return parameter.replace(annotation=FlagWord)
+    return parameter.replace(annotation=_ExactFloat) if parameter.annotation is float else parameter
+
+
+register_type(_ExactFloat, _make_exact_float)
 register_type(Chain, make_chain)
 register_type(Cluster, make_cluster)
 register_type(FlagWord, lambda make: flag_word(make, WORD_BITS, "word"))
