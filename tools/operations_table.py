@@ -30,6 +30,7 @@ BOUNDS_HEAD: Final = """
 
 `hammer2-cluster verify --verbose contracts` prints these too. Two masters have no minority, so `--deep` also confirms
 `resolve` and `lock` on three.
+[raising.py](../../proofs/hammer2_proofs/original/contracts/raising.py) has the rules for exceptions.
 """
 
 

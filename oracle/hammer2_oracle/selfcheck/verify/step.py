@@ -30,7 +30,7 @@ class Kind(Enum):
     """The strength of a step's result. The values are in the headings of the summary."""
 
     RECORDED = "Compared with recordings of the C code"
-    PROVED = "Proved for all inputs"
+    PROVED = "Proved for all inputs within the stated bounds"
     EXPLORED = "Checked in every case, on small clusters"
     DEFECTS = "Known defects, reproduced as expected"
     TESTED = "Tested on random or chosen cases"

@@ -45,13 +45,16 @@ CURRENT_RECORDINGS: Final = 172_007
 ORIGINAL_RECORDINGS: Final = 94_112
 SMALL_EQUIVALENCE: Final = "equivalence: resolve uncut"
 """The proofs for 0 to 3 slots. The induction implies them, but they give the readable counterexamples."""
+QUORUM_INDUCTION: Final = ("induction: configured_masters", "induction: votes_for", "induction: quorum")
+QUORUM_PROPERTIES: Final = ("properties: hard_access_needs", "properties: a_majority_of")
 STEPS: tuple[Step, ...] = (
     Step(
         "quorum",
-        (*PROVE, "--solver", "z3", SMALL_EQUIVALENCE, "properties: hard_access_needs", "properties: a_majority_of"),
+        (*PROVE, "--solver", "z3", SMALL_EQUIVALENCE, *QUORUM_INDUCTION, *QUORUM_PROPERTIES),
         4,
         Kind.PROVED,
-        "The repaired vote needs just a sound majority, for up to 3 nodes",
+        "The count of votes meets its specification, at any size",
+        quick=True,
         subject=Subject.ORIGINAL,
     ),
     Step(
@@ -126,7 +129,7 @@ STEPS: tuple[Step, ...] = (
         _module("original.decision.matrix"),
         45,
         Kind.PROVED,
-        "The repaired resolve has all its properties, for up to 8 nodes",
+        "The repaired specification has its properties, for up to 8 nodes",
         subject=Subject.ORIGINAL,
     ),
     Step(
@@ -317,7 +320,7 @@ DEEP_STEPS: tuple[Step, ...] = (
             _module("original.contracts.check", "--masters", "3", "original.locking.resolve", "original.locking.lock"),
             _mutation("contracts"),
         ),
-    ),
+    )._replace(about="Contracts hold on all paths of 2 nodes; of resolve and lock, 3"),
     _extended("interleavings", 400, _module("original.interleavings", "--deep")),
     _larger("collect-interleavings", 200, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("upstream.sync", "explore", "--deep")),

@@ -65,11 +65,12 @@ def groups(run: Run) -> Iterator[tuple[str, list[Result]]]:
     """Yield each heading with its results."""
     for subject in (*Subject, None):
         title = subject.value.capitalize() if subject else "Several subjects"
+        results = [result for result in run.results if result.step.subject is subject]
         for kind in Kind:
-            if results := [
-                result for result in run.results if (result.step.subject, result.step.kind) == (subject, kind)
-            ]:
-                yield f"{title}: {kind.value[0].lower()}{kind.value[1:]}", results
+            if passed := [result for result in results if result.step.kind is kind and not result.status]:
+                yield f"{title}: {kind.value[0].lower()}{kind.value[1:]}", passed
+        if others := [result for result in results if result.status]:
+            yield f"{title}: not passed", others
 
 
 def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:

@@ -14,7 +14,7 @@ cvc5 gets the SMT-LIB text that ``script`` writes. z3 gets the same formulas dir
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache, partial
 from threading import Event
@@ -101,6 +101,8 @@ class Obligation:
     """What it shows, if it bears the name of a property but may hold although that property is false."""
     z3_options: Z3Options = ()
     """They tune the search for a counterexample to the goal."""
+    illustrate: Callable[[], str] | None = None
+    """If it is refuted and has no program to run, looks for a failing run. Returns that, or an empty string."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -127,6 +129,13 @@ def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TI
 
     Raises NotReproduced. On Ctrl-C, z3 stops at once and cvc5 after its current query.
     """
+    result = _in_worker(obligation, solver, timeout)
+    if result.status is Status.REFUTED and obligation.illustrate and (run := obligation.illustrate()):
+        return replace(result, detail=run)
+    return result
+
+
+def _in_worker(obligation: Obligation, solver: Solver, timeout: float) -> Result:
     try:
         answer = WORKER.submit(_discharge, obligation, solver, timeout)
         while not answer.done():

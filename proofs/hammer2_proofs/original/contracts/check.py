@@ -213,13 +213,14 @@ def examine(one: Target, seconds: float) -> Finding:
     """Run CrossHair on each contract of a function, with a limit in CPU seconds."""
     if one.function in OPERATIONS:
         function = as_plain_function(one.function, one.masters)
-        return examine(replace(one, function=function), seconds * OPERATION_FACTOR ** (one.masters - 1))
+        plain = replace(one, function=function, ensures=())  # its result names the broken contract
+        return examine(plain, seconds * OPERATION_FACTOR ** (one.masters - 1))
     if one.is_coroutine:
         return Finding(Verdict.NOT_CONFIRMED, "a coroutine function", 0)
     longest = 0.0
     worst = Verdict.CONFIRMED
     without_rule: list[str] = []
-    for checkable in checkables(one, seconds, without_rule):
+    for number, checkable in enumerate(checkables(one, seconds, without_rule)):
         began = time.process_time()
         deadline = time.monotonic() + seconds  # older versions of CrossHair go by the clock
         try:
@@ -238,7 +239,9 @@ def examine(one: Target, seconds: float) -> Finding:
             if message.state == MessageType.CANNOT_CONFIRM:
                 worst = worst if worst is Verdict.OUT_OF_TIME else unfinished
             elif message.state != MessageType.CONFIRMED:
-                return Finding(Verdict.REFUTED, f"{message.state.value}: {message.message}", longest)
+                is_named = message.state == MessageType.POST_FAIL and number < len(one.ensures)
+                contract = f"\n    the broken contract: {one.ensures[number]}" if is_named else ""
+                return Finding(Verdict.REFUTED, f"{message.state.value}: {message.message}{contract}", longest)
         if not messages:
             worst = Verdict.NOT_CONFIRMED
         if worst is not Verdict.CONFIRMED and seconds > SEARCH_SECONDS:

@@ -65,6 +65,7 @@ class SymbolicNodes:
                     f"error {chain.error}, flags {chain.flags:#x}, refs {chain.refs}, locks {chain.locks}, "
                     f"owes {item.owes}, loaded {self.is_loaded[slot]}, next error {self.errors[slot]}"
                 )
+                lines.append(f"    {chain.bref}")
         return "".join(f"\n    {line}" for line in lines)
 
     def load_some_members(self) -> None:

@@ -532,6 +532,7 @@ def test_every_step_says_on_one_line_what_it_shows():
 def test_a_step_that_did_not_pass_is_not_shown_with_its_statement():
     _, screen = run(REFUTED._replace(about="Nothing is lost"))
     assert "Nothing is lost" not in screen
+    assert REFUTED.kind.value.lower() not in screen.lower()
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ import hammer2_cluster.original.resolve
 from hammer2_proofs.engines.smt.obligations import Obligation, Solver, Status, discharge
 from hammer2_proofs.engines.smt.source import Refused
 from hammer2_proofs.engines.smt.values import Truth
+from hammer2_proofs.original.decision import induction
 from hammer2_proofs.original.decision.induction import (
     a_best_one_exists,
     any_number_of_slots,
@@ -249,3 +250,12 @@ def test_finite_instance_of_a_count_satisfies_its_axioms() -> None:
         start = count.for_all(i, lambda *of, count=count: count.function(0, *of) == 0)
         step = Obligation("step", (read(i >= 0),), z3.And(read(start), read(count.step(i))))
         assert discharge(step).status is Status.PROVED
+
+
+@pytest.mark.slow
+def test_a_bug_that_needs_six_slots_is_shown_as_a_call(tmp_path: Path) -> None:
+    majority = "configured_masters(slots) // 2 + 1"
+    program = changed(tmp_path / "capped.py", majority, f"min({majority}, 3)")
+    results = map(discharge, induction.obligations(program, "quorum".__eq__))
+    refuted = next(result for result in results if result.status is Status.REFUTED)
+    assert refuted.detail.startswith("capped.quorum(")
