@@ -23,7 +23,7 @@ def test_the_stored_names_are_current():
 
 
 def test_a_family_is_lifted_only_if_it_is_wanted_or_its_stored_names_are_stale(monkeypatch):
-    def lifted():
+    def lifted(wanted):
         raise NotImplementedError
 
     monkeypatch.setattr(equivalence, "obligations", lifted)
