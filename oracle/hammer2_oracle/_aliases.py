@@ -115,8 +115,6 @@ RENAMED = {
         "spoken": "wire_format",
     },
     "conform.operation.generation": {
-        "Day": "Run",
-        "MOST_ANSWERS": "MAX_ANSWERS",
         "good_days": "fault_free_cases",
     },
     "conform.operation.hypotheses": {
@@ -177,11 +175,6 @@ RENAMED = {
     "vectors.branches": {
         "NOBODY_IS_LATE": "NO_LATE_NODE",
     },
-    "vectors.covering_traces": {
-        "telling_performances": "covering_operations",
-        "telling_records": "covering_recordings",
-        "telling_runs": "covering_runs",
-    },
     "vectors.sets": {
         "BAD_DAYS": "RUNS_WITH_FAULTS",
         "MOST_ANSWERS": "MAX_ANSWERS",
@@ -200,10 +193,12 @@ SPLIT = {
     "cli.store.resync": ["cli.store._released"],
     "conform.cluster.scenario_checker": ["conform.cluster.contents"],
     "conform.operation.checker": ["conform.operation.case"],
+    "conform.operation.generation": ["conform.operation._released"],
     "conform.output.junit": ["conform.output._released"],
     "conform.output.page": ["conform.output.pictures", "conform.output._released"],
     "conform.resolve.campaigns": ["conform.judging"],
     "findings.protocol": ["cli.reports._released"],
     "selfcheck.verify.defects": ["findings.original"],
+    "vectors.covering_traces": ["vectors._released"],
 }
 """For each module, the modules that now define some of its released names."""

@@ -5,14 +5,14 @@ first violated property, and only the smallest case of each class is kept for th
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from itertools import product
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Final, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from hammer2_cluster.original.resolve import resolve
-from hammer2_oracle.conform.port.examination import Failed, Reply, Skipped
+from hammer2_oracle.conform.port.examination import Examination, Failed, Reply, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, answer
 from hammer2_oracle.decision.rules import broken, rules
@@ -90,6 +90,11 @@ class Judgement(NamedTuple):
         violated = broken(self.configuration, self.expected, self.reply.verdict)
         return self.standing, *(name for name, _, _ in self.fields), *(prop.sentence for prop in violated[:1])
 
+    @property
+    def headline(self) -> str:
+        """The first line of the report on a wrong answer."""
+        return "resolve differs from the reference"
+
     def rules(self, semantics: Semantics) -> Iterator[str]:
         """Yield the explanation of a differing answer."""
         if isinstance(self.reply, Answer):
@@ -105,6 +110,25 @@ def judge(configuration: Configuration, reply: Reply, semantics: Semantics) -> J
     """Compare a reply with the reference."""
     expected = resolve(*configuration, semantics)
     return Judgement(configuration, expected, reply, _case_result(expected, reply))
+
+
+Criterion: TypeAlias = Callable[[Iterable[tuple[Configuration, Reply]], Examination, Semantics], Iterator[Judgement]]
+"""Judges the replies to calls of resolve, in order. It may ask the port further questions, and add their failures."""
+
+
+def by_comparison(
+    asked: Iterable[tuple[Configuration, Reply]], _: Examination, semantics: Semantics
+) -> Iterator[Judgement]:
+    """Require the reference's answers."""
+    return (judge(configuration, reply, semantics) for configuration, reply in asked)
+
+
+def judge_one(
+    configuration: Configuration, examination: Examination, semantics: Semantics, criterion: Criterion
+) -> Judgement:
+    """Ask for one call. Return the first failure, or else the result of the call itself. Raise GivenUp."""
+    judgements = [*criterion(examination.ask_all([configuration]), examination, semantics)]
+    return next((judgement for judgement in judgements if judgement.standing not in GOOD), judgements[0])
 
 
 def _case_result(expected: Verdict, reply: Reply) -> CaseResult:

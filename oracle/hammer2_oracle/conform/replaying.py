@@ -15,7 +15,7 @@ import msgspec
 
 from hammer2_oracle.conform.cluster.scenario_checker import Guarantees
 from hammer2_oracle.conform.cluster.scenarios import Program, ScenarioJudgement, judge_program
-from hammer2_oracle.conform.judging import GOOD, judge
+from hammer2_oracle.conform.judging import GOOD, Criterion, by_comparison, judge_one
 from hammer2_oracle.conform.operation.case import OperationCase
 from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance
 from hammer2_oracle.conform.output.divergence import (
@@ -28,6 +28,7 @@ from hammer2_oracle.conform.output.divergence import (
 from hammer2_oracle.conform.output.report import AnyJudgement
 from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.resolve.properties import PropertyJudge, Violating
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote import references
@@ -150,8 +151,10 @@ def _run_case(divergence: AnyDivergence, examination: Examination) -> AnyJudgeme
     if isinstance(divergence, ScenarioDivergence):
         program = Program(divergence.question.scenario, tuple(divergence.question.steps))
         return judge_program(program, examination, Guarantees(divergence.strict, divergence.window))
-    [reply] = examination.ask([divergence.question.configuration])
-    return judge(divergence.question.configuration, reply, divergence.judged_by)
+    criterion: Criterion = (
+        PropertyJudge(divergence.by_properties.baseline) if divergence.by_properties else by_comparison
+    )
+    return judge_one(divergence.question.configuration, examination, divergence.judged_by, criterion)
 
 
 def _describe(judgement: AnyJudgement) -> str:
@@ -161,4 +164,6 @@ def _describe(judgement: AnyJudgement) -> str:
         return judgement.field or judgement.standing.value
     if isinstance(judgement, ScenarioJudgement):
         return judgement.breach.rules[0].name if judgement.breach else judgement.standing.value
+    if isinstance(judgement, Violating):
+        return judgement.headline
     return ", ".join(name for name, _, _ in judgement.fields) or judgement.standing.value

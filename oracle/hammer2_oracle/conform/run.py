@@ -9,20 +9,25 @@ cost a restart.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import islice
 from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.cluster.concurrent import ConcurrentResult, Workload, run_concurrent
 from hammer2_oracle.conform.cluster.report import ClusterReport
 from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, alike, judge_program, smallest
-from hammer2_oracle.conform.judging import DECISION_REPAIRS, CaseResult, Judgement, asserts, inferred, judge
+from hammer2_oracle.conform.judging import DECISION_REPAIRS, CaseResult, Judgement, asserts, inferred, judge_one
+from hammer2_oracle.conform.operation.case import OperationCase
 from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance
+from hammer2_oracle.conform.operation.counts import OperationCounts
 from hammer2_oracle.conform.output.report import AnyJudgement, Report
-from hammer2_oracle.conform.port.examination import Examination, GivenUp
+from hammer2_oracle.conform.port.examination import BATCH, Examination, GivenUp
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, Introduction
 from hammer2_oracle.conform.resolve import campaigns
+from hammer2_oracle.conform.resolve.properties import PropertyJudge
 from hammer2_oracle.conform.resolve.shrinking import smallest as smallest_decision
+from hammer2_oracle.conform.vote.baseline import Baseline
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.decision.configuration import Configuration
@@ -50,7 +55,7 @@ class Plan(NamedTuple):
     lives: int = 200
     """The released name of ``examples``."""
     programs: int = 1_000
-    """The maximum number of programs whose operations are tested."""
+    """The number of fault-free runs, each of which ends in one tested operation. 0 tests no operation at all."""
     seed: int = 20150330
     timeout: float = 10.0
     """Seconds to wait for each reply."""
@@ -66,6 +71,8 @@ class Plan(NamedTuple):
     """The restrictions that do not make the run undecided, such as ``skipped``."""
     misplaced: tuple[Restriction, ...] = ()
     """The options that went to the port, although they may have been meant for this plan."""
+    baseline: Baseline | None = None
+    """The violations to allow, if resolve is judged by its properties and not by the reference's answers."""
 
     @property
     def examples(self) -> int:
@@ -81,6 +88,8 @@ class Plan(NamedTuple):
             yield Restriction("only the concurrent test", "--concurrent-only")
         if self.infer:
             yield Restriction("the expected repairs are inferred from the answers", "--semantics auto")
+        if self.baseline and "operations" in parts:
+            yield Restriction("no operation was tested, because operations need the reference's resolve")
         if self.slots < default.slots and parts & {"resolve", "check", "collect"}:
             yield Restriction(f"all clusters only up to {counted(self.slots, 'member')}", f"--slots {self.slots}")
         if self.examples < default.examples and parts:
@@ -124,9 +133,16 @@ def run_conformance(
             raise ValueError("--semantics auto needs the part resolve or operations; leave it out")
         if plan.concurrent_only and not _is_concurrent(examination.introduction):
             raise ValueError("it lacks the capability concurrent; declare it, or leave out --concurrent-only")
+        if plan.baseline and (plan.concurrent_only or "resolve" not in examination.introduction.parts):
+            raise ValueError(f"{plan.baseline.options[0]} needs a test of resolve, check or collect; leave it out")
         report = Report(examination.introduction, plan.semantics or parse(examination.introduction.semantics))
         report.chosen = [*plan.restrictions(report.introduction)]
         report.accepted = plan.accept
+        if "operations" in report.introduction.parts:
+            report.operations = OperationCounts(report.introduction)
+        if plan.baseline:
+            report.baseline = plan.baseline
+            report.properties = PropertyJudge(plan.baseline.allowed)
         with _stopping(report):
             _test_all_parts(examination, report, plan, tell)
             _repeat_failures(examination, report)
@@ -157,7 +173,7 @@ def _test_all_parts(examination: Examination, report: Report, plan: Plan, tell: 
         report.cluster = ClusterReport(guarantees)
     if "resolve" in parts:
         _test_decisions(examination, report, plan, tell)
-    if "operations" in parts and plan.programs:
+    if "operations" in parts and plan.programs and not plan.baseline:
         _test_operations(examination, report, plan, tell)
     if report.cluster is not None:
         if not plan.concurrent_only:
@@ -186,41 +202,54 @@ def _test_decisions(examination: Examination, report: Report, plan: Plan, tell: 
     ):
         report.tally.begin(name)
         asked = _without_asserting_cases(questions, report) if avoid_assertions else questions
-        for n, (configuration, reply) in enumerate(examination.ask_all(asked)):
-            report.tally.note(judge(configuration, reply, report.semantics))
+        for n, judgement in enumerate(report.criterion(examination.ask_all(asked), examination, report.semantics)):
+            report.tally.note(judgement)
             if n % 1000 == 0:
                 tell(report)
     if plan.examples and not report.tally.bad:
         from hammer2_oracle.conform.resolve.random_cases import search
 
         report.tally.begin(f"{plan.examples:,} random lives")
-        found = search(examination, report.semantics, plan.examples, plan.seed, avoid_assertions, report.tally.note)
+        found = search(
+            examination,
+            report.semantics,
+            plan.examples,
+            plan.seed,
+            avoid_assertions,
+            report.tally.note,
+            report.criterion,
+        )
         if found is not None:
             report.tally.note(found)
 
 
 def _test_operations(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
-    from hammer2_oracle.conform.operation.generation import drawn_ahead, search
+    from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
 
     before = report.tally.bad
     if plan.infer:
         _infer_from_operations(examination, report)
+    implemented = report.introduction.implemented
     report.tally.begin("operations on good days")
-    avoid_assertions = False
-    for n, performance in enumerate(drawn_ahead(report.semantics, plan.programs)):
-        if avoid_assertions and performance.asserts:
-            report.tally.not_asked += 1
-            continue
-        judgement = judge_performance(performance, examination)
-        avoid_assertions |= performance.asserts and isinstance(judgement.reply, ProtocolError)
-        report.tally.note(judgement)
-        if n % 100 == 0:
-            tell(report)
+    _perform_all(fault_free_cases(report.semantics, plan.programs, implemented), examination, report, tell)
     if plan.examples and report.tally.bad == before:
         report.tally.begin(f"operations on {plan.examples:,} random days")
-        found = search(examination, report.semantics, plan.examples, plan.seed, avoid_assertions, report.tally.note)
-        if found is not None:
-            report.tally.note(found)
+        _perform_all(random_cases(report.semantics, plan.examples, plan.seed, implemented), examination, report, tell)
+
+
+def _perform_all(
+    cases: Iterator[OperationCase], examination: Examination, report: Report, tell: Callable[[Report], None]
+) -> None:
+    avoid_assertions = False
+    while batch := [*islice(cases, BATCH)]:  # generating between the port's replies would keep the caches cold
+        for case in batch:
+            if avoid_assertions and case.asserts:
+                report.tally.not_asked += 1
+                continue
+            judgement = judge_performance(case, examination)
+            avoid_assertions |= case.asserts and isinstance(judgement.reply, ProtocolError)
+            report.note_operation(judgement)
+        tell(report)
 
 
 def _infer_from_operations(examination: Examination, report: Report) -> None:
@@ -239,7 +268,7 @@ def _infer_from_operations(examination: Examination, report: Report) -> None:
         report.untold = found.untold
         report.unexplained = (report.unexplained or 0) + found.unexplained
         for judgement in inquiry.judged(found.semantics):
-            report.tally.note(judgement)
+            report.note_operation(judgement)
 
 
 def _test_scenarios(
@@ -280,8 +309,8 @@ def _smoke_test(examination: Examination, report: Report, infer: bool) -> bool:
     finally:
         if infer:
             report.semantics, report.unexplained = inferred(asked)
-        for configuration, reply in asked:
-            report.tally.note(judge(configuration, reply, report.semantics))
+        for judgement in report.criterion(asked, examination, report.semantics):
+            report.tally.note(judgement)
     return any(isinstance(reply, ProtocolError) and asserts(case, report.semantics) for case, reply in asked)
 
 
@@ -300,7 +329,7 @@ def _repeat_failures(examination: Examination, report: Report) -> None:
         examination.renew()
     for bad in report.tally.first:
         if isinstance(bad, Judgement) and bad.standing is not CaseResult.MISBEHAVED:
-            report.tally.keep(smallest_decision(bad, examination, report.semantics))
+            report.tally.keep(smallest_decision(bad, examination, report.semantics, report.criterion))
     if report.tally.first:
         examination.renew()  # like replay: a failure that needs earlier requests counts as unstable
     for bad in report.tally.first:
@@ -316,7 +345,7 @@ def _repeat_case(bad: AnyJudgement, examination: Examination, report: Report) ->
         return judge_performance(bad.performance, examination)
     if isinstance(bad, ScenarioJudgement):
         return judge_program(bad.asked, examination, report.guarantees)
-    return judge(bad.configuration, examination.ask([bad.configuration])[0], report.semantics)
+    return judge_one(bad.configuration, examination, report.semantics, report.criterion)
 
 
 def _results_differ(one: AnyJudgement, other: AnyJudgement) -> bool:
@@ -325,5 +354,5 @@ def _results_differ(one: AnyJudgement, other: AnyJudgement) -> bool:
     if isinstance(one, ScenarioJudgement) and isinstance(other, ScenarioJudgement):
         return not alike(one, other)
     if isinstance(one.reply, Answer) or isinstance(other.reply, Answer):
-        return one.reply != other.reply
+        return (one.reply, one.standing) != (other.reply, other.standing)
     return one.standing is not other.standing

@@ -6,7 +6,7 @@ from typing import Final
 from hammer2_oracle.decision.explanation import KKASSERTS, Explanation, access_in_words, error_in_words, explain
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Verdict
 from hammer2_spec.original.decision.notation import format_flags, format_focus
-from hammer2_spec.original.decision.properties import PROPERTIES, Property
+from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, Property
 from hammer2_spec.original.semantics import Semantics
 
 SINGLE_CALL_PROPERTIES: Final = [prop for prop in PROPERTIES if isinstance(prop, Property)]
@@ -24,7 +24,18 @@ def rules(
     for field in fields:
         yield f"why {field}: {_why(field, explanation)}"
     for prop in broken(configuration, explanation.verdict, got):
-        yield f"violated: {prop.sentence} ({', '.join(prop.claims)}, L{prop.lines.replace(', ', ', L')})"
+        yield violation_in_words(prop)
+
+
+def violation_in_words(prop: AnyProperty) -> str:
+    """State a violated property, with the claims and lines that promise it."""
+    return f"violated: {prop.sentence} ({', '.join(prop.claims)}, L{prop.lines.replace(', ', ', L')})"
+
+
+def member_or_foreign(configuration: Configuration, focus: int | None) -> int | None:
+    """Return a focus, or FOREIGN if it names a slot without a member."""
+    slots = configuration.slots
+    return focus if focus is None or (0 <= focus < len(slots) and slots[focus].present) else FOREIGN
 
 
 def _why(field: str, explanation: Explanation) -> str:
@@ -46,9 +57,7 @@ def broken(configuration: Configuration, expected: Verdict, got: Verdict | None)
     """Return the properties that ``got`` violates and ``expected`` does not."""
     if got is None:
         return []
-    slots = configuration.slots
-    if got.focus is not None and not (0 <= got.focus < len(slots) and slots[got.focus].present):
-        got = got._replace(focus=FOREIGN)  # it names a slot without a member
+    got = got._replace(focus=member_or_foreign(configuration, got.focus))
     return [
         prop
         for prop in SINGLE_CALL_PROPERTIES

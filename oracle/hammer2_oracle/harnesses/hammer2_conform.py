@@ -153,6 +153,7 @@ def serve(
     begin: Callable[[list[str], int], Cluster] | None = None,
     capabilities: Sequence[str] = (),
     perform: Callable[[Operation, Below], Performed] | None = None,
+    operations: Sequence[str] = (),
 ) -> None:
     """Answer requests until the oracle sends stop. Raise EOFError if it exits first.
 
@@ -164,11 +165,14 @@ def serve(
         begin: creates a cluster from a list of ``master`` and ``slave``, and pfs_nmasters.
         capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.
         perform: performs one operation, or raises NotImplementedError(reason) to skip it.
+        operations: the operations of a partial port, such as ``lock``. No others are requested.
     """
     callbacks = {"resolve": resolve, "operations": perform, "scenarios": begin}
     parts = [part for part, callback in callbacks.items() if callback is not None]
     introduction = {"protocol": PROTOCOL, "name": name, "language": "Python", "version": version}
     introduction |= {"parts": parts, "semantics": semantics, "capabilities": list(capabilities)}
+    if operations:
+        introduction["operations"] = list(operations)
     cluster: Cluster | None = None
     for line in sys.stdin:
         message = json.loads(line)

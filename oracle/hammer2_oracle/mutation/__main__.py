@@ -12,7 +12,7 @@ from typing import Any
 import click
 
 from hammer2_cluster.core.program import python
-from hammer2_oracle.mutation.targets import OPERATIONS, STORE, TARGETS
+from hammer2_oracle.mutation.targets import IN_TOOLS, OPERATIONS, STORE, TARGETS
 from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.runner import seconds_option
 from hammer2_proofs.engines.mutation.score import Outcome
@@ -46,7 +46,7 @@ def main(target: str, least: float | None, is_kept: bool, **arguments: Any) -> N
         raise click.UsageError(f"{target} has no parts; leave out {' '.join(options.parts)}")
     if is_kept and entry.module not in (OPERATIONS, STORE):
         raise click.UsageError(f"hunt_survivors cannot search for mutants of {target}; leave out --keep")
-    if INSTALLED and entry.module == STORE:
+    if INSTALLED and entry.module in IN_TOOLS:
         raise click.UsageError(f"{target} runs the project's tests; use a checkout")
     if options.sample is None:
         options = options._replace(sample=entry.sample)

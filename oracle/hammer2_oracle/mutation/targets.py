@@ -23,12 +23,15 @@ PORT: Final = "hammer2_oracle.mutation.port"
 PROTOCOL: Final = "hammer2_proofs.store.protocol.mutation"
 VOTE: Final = "hammer2_proofs.upstream.vote.mutation"
 STORE: Final = "mutate_store"
-"""It is in tools/, because it needs pytest and the tests."""
+CONFORM: Final = "mutate_ports"
+IN_TOOLS: Final = (STORE, CONFORM)
+"""The modules that are in tools/, because they need the tests."""
 
 TARGETS: Final = {
     "contracts": Target(CONTRACTS, "each function with proved contracts, against CrossHair", 12, 80, "FUNCTION"),
     "operations": Target(OPERATIONS, "the operations, against their contracts", 150, 88),
     "replay": Target(OPERATIONS, "the operations, against the recorded traces", 300, 92),
+    "conform": Target(CONFORM, "resolve and the operations as ports, against the command conform", 60, 60, "SEMANTICS"),
     "vote": Target(VOTE, "the vote, against its properties and the cases of conform", 300, 91),
     "port": Target(PORT, "the example port in C, against the cases of conform"),
     "protocol": Target(PROTOCOL, "the models `protocol` and `tree`, against the model checker", 150, 65, "MODEL"),

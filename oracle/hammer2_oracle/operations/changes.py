@@ -77,7 +77,8 @@ class Chains(NamedTuple):
         return [*map(self.record, range(len(self.fields)))]
 
     def _whole(self, n: int) -> list[Any]:
-        return [*map(written, CHAIN_FIELDS, self.fields[n]), self.data_record(n)]
+        *plain, parent, hmp, pmp, refs, locks = self.fields[n]
+        return [*plain, number(parent), hmp, number(pmp), refs, locks, self.data_record(n)]
 
     def data_record(self, n: int) -> Runs | None:
         """Return a chain's data in record format."""

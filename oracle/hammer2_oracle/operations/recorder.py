@@ -18,7 +18,7 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.changes import Watch, cluster_record, look, written
 from hammer2_oracle.operations.recorded import VDIR, blockref_record, number
 from hammer2_oracle.operations.results import loaded, outcome_of, result_record
-from hammer2_proofs.original.operations.chain_model import Misuse
+from hammer2_proofs.original.operations.chain_model import Misuse, Model
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.judge import LoggingRunner
 from hammer2_proofs.original.operations.search import Case, Script
@@ -124,10 +124,12 @@ class Recording:
     effects), or one on a freed cluster.
     """
 
-    def __init__(self, client: Client) -> None:
-        self._model: Final[Any] = client.model
-        client.observer = self
-        client.on = LoggingRunner(cast(ChainLayer, self), client.on.semantics, client.model.notes)
+    def __init__(self, client: Client | Model) -> None:
+        """Record all operations of a client, or those on a bare model that ``begins`` and ``ends`` announce."""
+        self._model: Final[Any] = client if isinstance(client, Model) else client.model
+        if not isinstance(client, Model):
+            client.observer = self
+            client.on = LoggingRunner(cast(ChainLayer, self), client.on.semantics, client.model.notes)
         for n, pfs in enumerate(self._pfss()):
             pfs.id = n
         self._world: records.World | None = None
@@ -200,6 +202,8 @@ class Recording:
 
     def _begin(self, name: str, args: tuple[Any, ...]) -> tuple[int, list[Chain | None]]:
         self._calls.append(CALLS[name](*args) if name != "kmalloc" else records.Kmalloc(self._model.made))
+        if hasattr(self._calls[-1], "fx"):
+            self.look()  # as effects of this call, the operation's own edits would be handed to the port
         return len(self._calls) - 1, [arg.chain for arg in args if isinstance(arg, ClusterItem)]
 
     def _end(self, name: str, position: int, slots: list[Chain | None], args: tuple[Any, ...], result: Any_) -> None:
@@ -215,6 +219,8 @@ class Recording:
         match name:
             case "lookup" | "next":
                 fields |= {"ret": number(result[0]), "key_next": result[1]}
+                if args[0].cache_index != call.cache:
+                    fields["cache"] = args[0].cache_index
             case "create":
                 fields |= {"ret": result} | ({"chain": args[1].chain.id} if created else {})
             case "inode_create":
@@ -261,9 +267,9 @@ class Recording:
     def begins(self, operation: str, args: dict[str, object]) -> None:
         """Start an operation, first recording the client's own edits."""
         if self._world is None:
-            self._world = self._current_world()
             self._watch = Watch(self)
             self._seen = self._watch.chains
+            self._world = self._current_world()
         else:
             self._note_edits()
         self._calls = []
@@ -308,7 +314,7 @@ class Recording:
     def _current_world(self) -> records.World:
         pmps = [records.PfsRecord(list(pfs.pfs_types), pfs.pfs_nmasters) for pfs in self._pfss()]
         inodes = [records.InodeRecord(inode.vp, inode.flags) for inode in self._model.inodes]
-        chains = look(self.chains).records()
+        chains = self._seen.records()
         return records.World(pmps, inodes, chains, [cluster_record(cluster) for cluster in self.clusters.values()])
 
     def _note_edits(self) -> None:

@@ -13,6 +13,7 @@ from msgspec import UNSET, Struct
 
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.contracts import Kind, Waiving
 from hammer2_cluster.original.objects import Cluster, Inode, Iocb
 from hammer2_cluster.original.snapshot import snapshot
@@ -82,6 +83,18 @@ def _compare(kind: str, recorded: Args, ours: Args) -> None:
     raise Diverged(f"state.{kind}", ours, recorded)
 
 
+def runner_for(chains: ChainLayer, semantics: Semantics, *, accepts_misuse: bool = False) -> Waiving:
+    """Return a runner for records. With all repairs, a call must meet the preconditions unless ``accepts_misuse``.
+
+    Postconditions are off: they assume the chain layer's guarantees, which a record need not keep, and every result is
+    compared with the record anyway.
+    """
+    waived = [Kind.POSTCONDITION]
+    if accepts_misuse or not is_repaired(semantics):
+        waived.append(Kind.PRECONDITION)
+    return Waiving(chains, semantics, waived)
+
+
 class Replay:
     """Performs operations on a recorded state, over a chain layer that replays the recorded effects."""
 
@@ -93,17 +106,10 @@ class Replay:
         *,
         accepts_misuse: bool = False,
     ) -> None:
-        """Prepare a replay. With all repairs, a call must meet the preconditions unless ``accepts_misuse``.
-
-        Postconditions are off: they assume the chain layer's guarantees, which a record need not keep, and every result
-        is compared with the record anyway.
-        """
-        waived = [Kind.POSTCONDITION]
-        if accepts_misuse or not is_repaired(semantics):
-            waived.append(Kind.PRECONDITION)
+        """Prepare a replay. See ``runner_for`` for ``accepts_misuse``."""
         self.world: Final = world
         self.chains: Final = chains or Recorded(world)
-        self.on: Final = Waiving(self.chains, semantics, waived)
+        self.on: Final = runner_for(self.chains, semantics, accepts_misuse=accepts_misuse)
         self._watch = Watch(world)
 
     # ---- arguments

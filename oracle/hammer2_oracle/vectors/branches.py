@@ -38,12 +38,38 @@ UNREACHABLE: Final[Mapping[tuple[str, bool], Mapping[str, str]]] = {
 
 NO_LATE_NODE: Final = "no node is late in a sequential run"
 UNTOLD: Final = "a trace cannot express that io_getblk failed"
+ONLY_INODES_AND_DATA: Final = "callers edit only inodes and data blocks"
+LOCKED_ABOVE: Final = "locked_superroot: the super-root is always locked"
 UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[tuple[str, str, bool], str]]] = {
     (): {
         ("data", "if iocb.error:", True): UNTOLD,
         ("data", "if another is not None:", True): UNTOLD,
         ("data", "if another is not None:", False): UNTOLD,
         ("lookups", "if is_focus_late:", True): NO_LATE_NODE,
+        (
+            "snapshot",
+            "slots = [i for i in writable(on, cluster, under=above) if i not in leaving]",
+            False,
+        ): NO_LATE_NODE,
+        ("locking", "for _ in range(KEY_BITS):", False): "block tables form no cycle",
+        ("modifying", 'raise KernelPanic("illegal_node_type")', True): ONLY_INODES_AND_DATA,
+        ("modifying", 'raise KernelPanic("unknown_node_type")', True): ONLY_INODES_AND_DATA,
+        (
+            "modifying",
+            "edited = Edited(focus.bref.type, focus.bytes, None if focus.data is None else bytearray(focus.data))",
+            True,
+        ): "a focus that was edited has data",
+        ("modifying", "if edited.extent():", False): "a block that was edited is not empty",
+    },
+    (("locked_superroot", True),): {
+        ("snapshot", "if above is not None:", False): LOCKED_ABOVE,
+        ("snapshot", "leaving = [] if above is None else [*above.late(), *cluster.late()]", True): LOCKED_ABOVE,
+    },
+    (("locked_superroot", True), ("believed_writes", True)): {
+        ("snapshot", "if whole and source is None:", True): "locking the super-root loads every writable member",
+    },
+    (("reported_create", True),): {
+        ("topology", "if chain.parent is not None:", False): NO_LATE_NODE,
     },
     (("no_pfs_root", True), ("ranked_soft", True)): {
         ("locking", "if verdict.outcome is not Outcome.OK:", True): "the decision asserts nothing with these repairs",
@@ -55,9 +81,18 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
             "if not cluster.flags & ClusterFlag.LOCKED:",
             True,
         ): "the contract forbids unlocking an unlocked cluster",
+        (
+            "membership",
+            "if type_of(cluster, i) == type_of(cluster, deref(cluster.slot_of(cluster.focus))):",
+            False,
+        ): "the slot to follow was the focus of the same or more members, so no type outranks it",
     },
     (("believed_writes", True),): {
-        ("modifying", "if not takes_writes(above) or deref(items[i].chain).parent is not above:", True): NO_LATE_NODE,
+        (
+            "modifying",
+            "operand: if not takes_writes(above) or deref(items[i].chain).parent is not above:",
+            True,
+        ): NO_LATE_NODE,
         ("membership", "return above is not None and above.error == 0", False): NO_LATE_NODE,
         ("topology", "if repaired and not takes_writes(above):", True): NO_LATE_NODE,
         ("topology", "if on.semantics.believed_writes and not takes_writes(above):", True): NO_LATE_NODE,
@@ -67,7 +102,7 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         "believed_writes every member is written (standing.writable)"
     },
 }
-"""The unreachable branches of the operations, by repairs, then by module, source line and direction."""
+"""The branches of the operations that no legal call takes, by repairs, then by module, source line and direction."""
 
 
 def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[str, Any]:
@@ -139,8 +174,12 @@ def reasons(ways: Iterable[Way], semantics: Semantics) -> dict[Way, str]:
         if all(switches[repair] == value for repair, value in given)
         for key, why in its.items()
     }
-    keyed = {way: (way[0].module, _line(way[0]), way[1]) for way in ways}
-    return {way: known[key] for way, key in keyed.items() if key in known}
+    return {
+        (where, way): known[where.module, text, way]
+        for where, way in ways
+        for text in (_line(where), f"{where.kind}: {_line(where)}")
+        if (where.module, text, way) in known
+    }
 
 
 def operation_branches(traces: Sequence[Trace], semantics: Semantics) -> dict[str, Any]:
@@ -162,7 +201,7 @@ def _lines(module: str) -> list[str]:
 
 
 def _line(where: Place) -> str:
-    return _lines(where.module)[where.line - 1].strip()
+    return _lines(where.module)[where.line - 1].partition("  #")[0].strip()
 
 
 def described(where: Place, way: bool) -> str:

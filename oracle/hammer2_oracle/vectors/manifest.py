@@ -23,6 +23,7 @@ from hammer2_oracle.vectors.sets import Kind, Part
 from hammer2_spec.original.semantics import Semantics, describe
 
 FILE: Final = "manifest.json"
+UNDECLARED: Final = "with an operation that the implementation does not declare"
 UNDEFINED: Final = "undefined in the original, and done otherwise"
 """The reason for skipping a record to which any answer is right."""
 Count = Annotated[int, Meta(ge=0)]
@@ -158,10 +159,12 @@ def restrictions(receipt: Receipt, accepted: Collection[str], offered: Collectio
     tested = {*offered, *(file.kind for file in made.files if receipt.executed[file.name].right)}
     if untested := dict.fromkeys(file.kind for file in made.files if file.kind not in tested):
         yield Restriction(f"no {' or '.join(untested)} was run")
+    if any(UNDECLARED in done.skipped for done in receipt.executed.values()):
+        yield Restriction("only the declared operations were run")
     for file in made.files:
         if file.kind in tested:
             done = receipt.executed[file.name]
-            skipped = sum(count for reason, count in done.skipped.items() if reason != UNDEFINED)
+            skipped = sum(count for reason, count in done.skipped.items() if reason not in (UNDEFINED, UNDECLARED))
             what = f"records of {file.name} were skipped"
             yield from left_out(skipped, skipped + done.right, what, Gap.SKIPPED, accepted)
 

@@ -20,16 +20,27 @@ import msgspec
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.judging import CaseResult, asserts
 from hammer2_oracle.conform.operation.checker import in_json, judge_performance, performances
+from hammer2_oracle.conform.operation.counts import OperationCounts
 from hammer2_oracle.conform.port.examination import Examination, Failed, GivenUp, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.restrictions import Restriction, accept_words
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_oracle.vectors.manifest import FILE, UNDEFINED, Entry, Executed, Manifest, Receipt, text_as_named
+from hammer2_oracle.vectors.manifest import (
+    FILE,
+    UNDECLARED,
+    UNDEFINED,
+    Entry,
+    Executed,
+    Manifest,
+    Receipt,
+    text_as_named,
+)
 from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.original.decision.configuration import Outcome, Verdict
 from hammer2_spec.original.semantics import Semantics, parse
@@ -52,7 +63,7 @@ def run(
     Raise click.ClickException if the implementation does not start or a file does not match the manifest.
     """
     try:
-        receipt = receipt_of(command, directory, timeout)
+        receipt, counts = _run_all(command, directory, timeout)
     except ProtocolError as reason:
         raise click.ClickException(f"{shlex.join(command)}: {reason}") from None
     except (msgspec.DecodeError, ValueError) as error:
@@ -60,7 +71,8 @@ def run(
     again = pasted("conform", "--vectors", from_here(str(directory)), *accept_words(accept), "--", *command)
     reasons = {reason for done in receipt.executed.values() for reason in done.skipped}
     offered = [kind for kind, part in PARTS.items() if _not_offered(part) not in reasons]
-    return handed_over(receipt, receipt_file, again, accept, offered, misplaced)
+    unchecked = counts.restrictions(accept) if "operation trace" in offered else ()
+    return handed_over(receipt, receipt_file, again, accept, offered, [*misplaced, *unchecked])
 
 
 def _not_offered(part: str) -> str:
@@ -72,21 +84,28 @@ def receipt_of(command: Sequence[str], directory: Path, timeout: float) -> Recei
 
     Raise ProtocolError if the implementation does not start, and OSError or ValueError for bad files.
     """
+    return _run_all(command, directory, timeout)[0]
+
+
+def _run_all(command: Sequence[str], directory: Path, timeout: float) -> tuple[Receipt, OperationCounts]:
     text = (directory / FILE).read_bytes()
     made = msgspec.json.decode(text, type=Manifest)
     semantics = parse(made.semantics)
     breaches: list[str] = []
     with closing(Examination(command, timeout)) as examination:
         port = examination.introduction
+        counts = OperationCounts(port)
         if not _claims(port.semantics, semantics):
             complain(f"{port.name} claims to be {port.semantics}, but the vectors are for {made.semantics}")
-        executed = {file.name: _executed(file, directory, examination, semantics, breaches) for file in made.files}
+        executed = {
+            file.name: _executed(file, directory, examination, semantics, breaches, counts) for file in made.files
+        }
         try:
             examination.stop()
         except (ProtocolError, GivenUp) as reason:
             breaches.append(str(reason))
     place = from_here(str((directory / FILE).resolve()))
-    return Receipt(f"{port.name} {port.version}", place, hashlib.sha256(text).hexdigest(), executed, breaches)
+    return Receipt(f"{port.name} {port.version}", place, hashlib.sha256(text).hexdigest(), executed, breaches), counts
 
 
 def _claims(claimed: str, semantics: Semantics) -> bool:
@@ -112,7 +131,12 @@ class _Verdict(NamedTuple):
 
 
 def _executed(
-    file: Entry, directory: Path, examination: Examination, semantics: Semantics, breaches: list[str]
+    file: Entry,
+    directory: Path,
+    examination: Examination,
+    semantics: Semantics,
+    breaches: list[str],
+    counts: OperationCounts,
 ) -> Executed:
     text = text_as_named(directory, file)
     lines = text.splitlines()
@@ -121,7 +145,7 @@ def _executed(
         return Executed(0, 0, {f"a {file.kind} is for trace checkers, not for ports": len(lines)})
     if part not in examination.introduction.parts:
         return Executed(0, 0, {_not_offered(part): len(lines)})
-    ask = partial(_decisions, semantics=semantics) if part == "resolve" else _operations
+    ask = partial(_decisions, semantics=semantics) if part == "resolve" else partial(_operations, counts=counts)
     right = 0
     wrong = 0
     skipped = Counter[str]()
@@ -170,22 +194,26 @@ def _differing(vector: Vector, reply: Answer) -> Iterator[str]:
             yield f"{name}: recorded {in_words(name, recorded)}, got {in_words(name, got)}"
 
 
-def _operations(lines: Sequence[bytes], examination: Examination) -> Iterator[_Verdict]:
-    """Run the operations of each trace. A trace is accepted if all of them agree."""
-    for line in lines:
-        verdict = _Verdict(accepted=True)
-        for performance in performances(decode(line)):
-            judgement = judge_performance(performance, examination)
-            reply = judgement.reply
-            if isinstance(reply, Skipped):
-                verdict = _Verdict(skipped=reply.reason)
-            elif judgement.standing in (CaseResult.FAILED, CaseResult.MISBEHAVED):
-                verdict = _Verdict(breach=reply.reason if isinstance(reply, Failed) else str(reply))
-            elif judgement.standing is not CaseResult.AGREES:
-                values = f"recorded {in_json(judgement.expected)}, got {in_json(judgement.got)}"
-                differs = f"{performance.question.op}: {judgement.field}: {values}"
-                verdict = _Verdict(differs=differs, undefined=judgement.standing is CaseResult.UNDEFINED)
-            else:
-                continue
-            break
-        yield verdict
+def _operations(lines: Sequence[bytes], examination: Examination, counts: OperationCounts) -> Iterator[_Verdict]:
+    return (_trace_verdict(decode(line), examination, counts) for line in lines)
+
+
+def _trace_verdict(trace: Trace, examination: Examination, counts: OperationCounts) -> _Verdict:
+    """Accept a trace if all its operations agree. A skipped one hides no later one, since each has its own state."""
+    skipped = ""
+    for performance in performances(trace):
+        if performance.question.op not in counts.implemented:
+            skipped = skipped or UNDECLARED
+            continue
+        judgement = judge_performance(performance, examination)
+        counts.note(judgement)
+        reply = judgement.reply
+        if isinstance(reply, Skipped):
+            skipped = reply.reason
+        elif judgement.standing in (CaseResult.FAILED, CaseResult.MISBEHAVED):
+            return _Verdict(breach=reply.reason if isinstance(reply, Failed) else str(reply))
+        elif judgement.standing is not CaseResult.AGREES:
+            values = f"recorded {in_json(judgement.expected)}, got {in_json(judgement.got)}"
+            differs = f"{performance.question.op}: {judgement.field}: {values}"
+            return _Verdict(differs=differs, undefined=judgement.standing is CaseResult.UNDEFINED)
+    return _Verdict(accepted=not skipped, skipped=skipped)

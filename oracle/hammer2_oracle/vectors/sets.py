@@ -10,6 +10,7 @@ initial cluster, a *world*; ``picks`` selects the chain layer's answers, and so 
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
 from random import Random
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
@@ -17,8 +18,7 @@ import msgspec
 from msgspec import UNSET, structs
 
 from hammer2_cluster.original.resolve import resolve
-from hammer2_oracle.conform.operation.checker import performances
-from hammer2_oracle.conform.operation.generation import every_case
+from hammer2_oracle.conform.operation.generation import every_case, random_cases
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.decision.record import Vector, vector
 from hammer2_oracle.operations import record as records
@@ -27,9 +27,9 @@ from hammer2_oracle.operations.recorder import record_case
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.protocol.scenarios import Size, edited_scenarios, right_coverage, scenarios, wrong_coverage
 from hammer2_oracle.vectors.branches import decision_branches, operation_branches
-from hammer2_oracle.vectors.covering_traces import RARE, alone, covering_operations, covering_recordings, covering_runs
+from hammer2_oracle.vectors.covering_traces import adding_branches, single_steps
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag
 
 Kind: TypeAlias = Literal["resolve vector", "operation trace", "protocol trace"]
@@ -40,6 +40,10 @@ RUNS_WITH_FAULTS: Final = 2
 """The number of runs with random faults for each program and world."""
 MAX_ANSWERS: Final = 60
 LARGEST_ANSWER: Final = 3
+EXAMPLES: Final = 200
+"""The rounds of random calls, as many as ``conform`` has by default."""
+QUICK_STEPS: Final = 500
+"""The number of those calls in a quick set, apart from later ones that add a branch."""
 
 
 class Part(NamedTuple):
@@ -146,7 +150,7 @@ def tallied(values: Iterable[object]) -> dict[str, int]:
 
 
 def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[records.Trace]:
-    """Return runs that each add a feature or a branch: fault-free ones first, then ones with faults."""
+    """Return runs of programs that each add a feature, then the random calls that ``conform`` makes."""
     random = Random(seed)  # noqa: S311 - reproducible, not secret
     seen: set[object] = set()
     kept = []
@@ -159,11 +163,9 @@ def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[record
             if new and whole:
                 seen |= new
                 kept.append(trace)
-    kept += _unreached_operations(kept, semantics)
-    kept += covering_runs(kept, semantics, 1 if size == "full" else 0)
-    kept += covering_operations(kept, semantics, RARE)
-    kept += covering_recordings(kept, semantics)
-    kept += covering_operations(kept, semantics, every_case())
+    drawn = single_steps(random_cases(semantics, EXAMPLES, seed), semantics)
+    kept += islice(drawn, QUICK_STEPS if size == "quick" else None)
+    kept += adding_branches(kept, semantics, drawn)
     return [*unlike(kept)]
 
 
@@ -178,25 +180,6 @@ def unlike(traces: Iterable[records.Trace]) -> Iterator[records.Trace]:
             names[trace.id] += 1
             again = names[trace.id]
             yield trace if again == 1 else structs.replace(trace, id=f"{trace.id} ({again})")
-
-
-def _unreached_operations(kept: Sequence[records.Trace], semantics: Semantics) -> Iterator[records.Trace]:
-    """Yield a one-step trace for each operation that no program reaches under these semantics.
-
-    The initial state is taken from a run of the repaired code, because the original aborts many programs early.
-    """
-    missing = never_performed(kept)
-    for case in every_case():
-        if not missing:
-            return
-        trace, _ = record_case(case, [], REPAIRED, "")
-        for performance in performances(trace):
-            op = performance.question.op
-            if op in missing:
-                single = alone(performance, semantics, f"{op} on {case.world_name}")
-                if single is not None:
-                    missing.remove(op)
-                    yield single
 
 
 def never_performed(traces: Iterable[records.Trace]) -> list[str]:

@@ -11,6 +11,7 @@ from typing import Final
 
 from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.compiler_command import chosen_compiler, flags_of_the_environment
+from hammer2_proofs.c_prover.conditionals import enabled_lines
 from hammer2_proofs.c_prover.guesses import Guess
 from hammer2_proofs.c_prover.prelude import NO_CFLAGS
 from hammer2_proofs.c_prover.program import Unsupported
@@ -78,7 +79,7 @@ def _obstacles(function: Function, is_proved: Callable[[Function], bool]) -> Ite
 
 
 def _values_used(function: Function, names: Sequence[str]) -> Iterator[str]:
-    lines = [line for file in function.unit.text.lines.values() for line in file]
+    lines = [line for file in function.unit.text.lines.values() for line in enabled_lines(file)]
     for name in names:
         if any(_uses_the_value(line, name) for line in lines):
             yield f"{name} may have any value"
@@ -86,4 +87,6 @@ def _values_used(function: Function, names: Sequence[str]) -> Iterator[str]:
 
 def _uses_the_value(line: Tokens, name: str) -> bool:
     words = ["", *(token.text for token in line if token.text != "(")]
+    if words == ["", "#", "define", name]:
+        return False
     return any(word == name and words[i - 1] not in IGNORE_THE_VALUE for i, word in enumerate(words))

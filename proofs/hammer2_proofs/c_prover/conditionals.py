@@ -126,6 +126,21 @@ def _conditionals_in(lines: Sequence[Tokens]) -> Iterator[Conditional]:
             yield conditional
 
 
+def enabled_lines(lines: Sequence[Tokens]) -> Iterator[Tokens]:
+    """Yield the lines that some build may read, which are those outside the groups of ``#if 0``."""
+    depth_in_disabled_group = 0
+    for line in lines:
+        kind = _directive(line)
+        if depth_in_disabled_group and kind.startswith("if"):
+            depth_in_disabled_group += 1
+        elif (depth_in_disabled_group and kind == "endif") or (depth_in_disabled_group == 1 and kind.startswith("el")):
+            depth_in_disabled_group -= 1
+        if not depth_in_disabled_group:
+            yield line
+            if kind in ("if", "elif") and _text(line[2:]) in ("0", "( 0 )"):
+                depth_in_disabled_group = 1
+
+
 class Conditionals:
     """The conditionals of the port's files."""
 

@@ -293,7 +293,7 @@ CLAIMS: dict[str, Claim] = {
     ),
     "C63": Claim(
         "Lookups",
-        "834-870, 913-961, with 1382 and 1388-1391",
+        "834-870, 913-961, 1382, 1388-1391",
         "The members kept in a result agree on what they found (type, key, keybits, size); the others "
         "have failed and are treated as C81 says.",
     ),

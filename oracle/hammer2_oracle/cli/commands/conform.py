@@ -34,13 +34,13 @@ FILE: Final = click.Path(path_type=Path, dir_okay=False)
 
 
 OF_CAMPAIGNS: Final = ("semantics", "slots", "lives", "programs", "seed", "directory", "junit", "html", "as_json")
-OF_VOTES: Final = ("properties_only", "baseline", "update_baseline")
+OF_PROPERTIES: Final = ("properties_only", "baseline", "update_baseline")
 OF_CLUSTERS: Final = ("recovery_window", "clients", "fault_rounds", "concurrent_only")
 
 
 def _reject_options_with_vectors() -> None:
     """Reject options that do not apply when vectors define the test cases."""
-    for option in given_options("decision", "profile", *OF_CAMPAIGNS, *OF_VOTES, *OF_CLUSTERS):
+    for option in given_options("decision", "profile", *OF_CAMPAIGNS, *OF_PROPERTIES, *OF_CLUSTERS):
         raise click.UsageError(f"{option.opts[0]} does not apply to --vectors; leave it out")
 
 
@@ -67,14 +67,14 @@ def _reject_options_with_vectors() -> None:
     type=click.IntRange(min=0),
     default=200,
     show_default=True,
-    help="Random examples for each part: call sequences, scenarios, or runs of operations with faults.",
+    help="Random examples for each part: call sequences, scenarios, or rounds of operations with faults.",
 )
 @click.option(
     "--programs",
     type=click.IntRange(min=0),
     default=1000,
     show_default=True,
-    help="The maximum number of operation sequences to test. There are about 800.",
+    help="Fault-free test cases of operations, spread over all operations and small clusters. 0 tests no operation.",
 )
 @seed_option(least=0)
 @timeout_option
@@ -125,7 +125,7 @@ def _reject_options_with_vectors() -> None:
 )
 @click.option("--concurrent-only", is_flag=True, help="Run only the concurrent test.")
 @click.option(
-    "--properties-only", is_flag=True, help="Test check and collect against the properties, not exact answers."
+    "--properties-only", is_flag=True, help="Judge resolve, check or collect by the properties, not exact answers."
 )
 @click.option("--baseline", type=FILE, metavar="FILE", help="Test the properties; fail only on violations not in FILE.")
 @click.option("--update-baseline", is_flag=True, help="Write the violations found to the baseline.")
@@ -183,6 +183,8 @@ def conform(  # noqa: PLR0913 - one for each option
     from hammer2_oracle.cli.reports import conform as conform_run
     from hammer2_oracle.cli.reports import conform_votes
     from hammer2_oracle.conform.run import Plan
+    from hammer2_oracle.conform.vote.baseline import Baseline
+    from hammer2_oracle.records.reading import Unreadable
 
     plan = Plan(
         None,
@@ -200,11 +202,11 @@ def conform(  # noqa: PLR0913 - one for each option
         accept,
         misplaced,
     )
+    by_properties = properties_only or baseline is not None
     outputs = conform_run.Outputs(directory, junit, html)
     with closing(conform_run.start(command, timeout)) as examination:
         if votes := _selected_votes(decision, examination.introduction.parts):
             reject_options(votes[0], "programs", *OF_CLUSTERS, *["profile"] * plan.strict)
-            by_properties = properties_only or baseline is not None
             options = conform_votes.VoteOptions(
                 votes,
                 semantics,
@@ -216,13 +218,17 @@ def conform(  # noqa: PLR0913 - one for each option
                 synchronous=profile == "synchronous",
             )
             return conform_votes.run(examination, plan, options, outputs, as_json)
-        reject_options(SEED_DECISION, *OF_VOTES, *["profile"] * (profile in ("one-node", "synchronous")))
+        reject_options(SEED_DECISION, *["profile"] * (profile in ("one-node", "synchronous")))
         try:
             given = (
                 None if semantics in ("claimed", "auto") else parse("seed" if semantics == "upstream" else semantics)
             )
         except ValueError as error:
             raise click.BadParameter(str(error), param_hint="--semantics") from None
+        try:
+            plan = plan._replace(baseline=Baseline(baseline, is_updated=update_baseline) if by_properties else None)
+        except Unreadable as error:
+            raise click.ClickException(str(error)) from None
         return conform_run.run(command, plan._replace(semantics=given), outputs, as_json, examination)
 
 
@@ -237,7 +243,9 @@ def _selected_votes(decision: str | None, parts: Sequence[str]) -> list[str]:
 def _as_typed(command: Sequence[str], accept: Sequence[str]) -> str:
     """Rebuild the command line from the options that affect the verdict."""
     words = []
-    for option in given_options("decision", "semantics", "slots", "lives", "seed", "timeout", "profile", *OF_VOTES):
+    for option in given_options(
+        "decision", "semantics", "slots", "lives", "seed", "timeout", "profile", *OF_PROPERTIES
+    ):
         value = click.get_current_context().params[option.name]
         words += [option.opts[0]] if value is True else [option.opts[0], str(value)]
     return pasted("conform", *words, *accept_words(accept), "--", *command)

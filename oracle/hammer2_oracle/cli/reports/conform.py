@@ -67,11 +67,13 @@ def run(
         raise click.ClickException(f"{shlex.join(command)} cannot be tested: {error}") from None
     concurrent = report.cluster.concurrent if report.cluster else None
     reproduce = reproduction(command, plan, with_seed=concurrent is not None)
-    rerun = Rerun(_options(plan._replace(concurrent_only=True), with_seed=True), command)
+    rerun = Rerun(_options(plan._replace(concurrent_only=True, baseline=None), with_seed=True), command)
     divergences = reports.records(report, command, reproduce)
     if concurrent and concurrent.case_result is CaseResult.DIFFERS and not divergences:
         reproduce = rerun.command
     writers = [partial(report.cluster.save_history, outputs.divergences, rerun)] if report.cluster else []
+    if report.baseline and report.properties and report.status is ExitStatus.AGREE:
+        writers.append(partial(report.baseline.update, report.properties.verdicts))
     summary = partial(reports.as_json, report, command, reproduce) if as_json else None
     results_of = partial(reports.results, report, divergences)
     return deliver(divergences, results_of, summary, report.status, reproduce, outputs, writers)
@@ -159,5 +161,6 @@ def _options(plan: Plan, *, with_seed: bool) -> list[str]:
     for name in ("slots", "examples", "programs", "seed", "timeout", "recovery_window", "clients", "fault_rounds"):
         if (value := getattr(plan, name)) != getattr(default, name) or (with_seed and name == "seed"):
             words += [f"--{name.replace('_', '-')}", f"{value:g}" if isinstance(value, float) else str(value)]
+    words += plan.baseline.options if plan.baseline else []
     words += accept_words(plan.accept)
     return words + ["--profile", "strict"] * plan.strict + ["--concurrent-only"] * plan.concurrent_only

@@ -18,19 +18,16 @@ from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.port.examination import Examination, GivenUp, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.conform.run import Plan
-from hammer2_oracle.conform.vote import baseline
 from hammer2_oracle.conform.vote import checker as votes
+from hammer2_oracle.conform.vote.baseline import Baseline
 from hammer2_oracle.conform.vote.checker import (
-    HOLDS,
-    ONLY_HERE,
     NoAnswer,
     Port,
     VoteReport,
 )
 from hammer2_oracle.records.reading import Unreadable
-from hammer2_oracle.terminal.restrictions import Gap, Restriction, restricted, restrictions_json, unless_accepted
+from hammer2_oracle.terminal.restrictions import Restriction, restricted, restrictions_json
 from hammer2_oracle.terminal.status import ExitStatus, worst
-from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.upstream.vote.evaluation import Case
@@ -57,14 +54,11 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
     claimed = options.semantics in ("claimed", "auto")
     try:
         repairs = parse(examination.introduction.semantics if claimed else options.semantics)
-        known = baseline.read(options.baseline) if options.baseline and options.baseline.exists() else {}
+        baseline = Baseline(options.baseline, is_updated=options.update_baseline)
     except (ValueError, Unreadable) as error:
         raise click.ClickException(str(error)) from None
     growing_queues = "growing_queues" in examination.introduction.capabilities
     profile = Profile(repairs, options.one_node, options.synchronous, growing_queues)
-    allowed = known if options.baseline else None
-    if options.update_baseline:
-        allowed = dict.fromkeys(baseline.NAMES, ONLY_HERE)
     reports = [VoteReport(decision, profile) for decision in options.decisions]
     kept: list[VoteDivergence] = []
     of_the_answers: list[Restriction] = []
@@ -72,7 +66,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
     try:
         for report in reports:
             port = Port(examination, profile)
-            _test(port, report, plan, options.properties_only, allowed)
+            _test(port, report, plan, options.properties_only, baseline.allowed)
             of_the_answers += port.restrictions()
             for counterexample in report.counterexamples:
                 kept.append(vote_report.record(counterexample, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
@@ -89,15 +83,13 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
     restrictions = [
         *_restrictions_of_the_cases(options, examination.introduction.parts),
         *profile.restrictions,
-        *_restrictions_of_the_verdicts(options, verdicts, known, plan.accept),
+        *(baseline.restrictions(verdicts, plan.accept) if options.properties_only else ()),
         *of_the_answers,
         *plan.restrictions(examination.introduction),
     ]
     status = restricted(worst(status, *map(vote_report.status_of, reports)), restrictions)
 
-    writers = []
-    if options.baseline and options.update_baseline and not status:
-        writers.append(partial(baseline.write, options.baseline, known | verdicts))
+    writers = [] if status else [partial(baseline.update, verdicts)]
     summary = vote_report.as_json(examination, reports, kept) | {"status": status, "reproduce": options.reproduce}
     summary["restrictions"] = restrictions_json(restrictions)
     describe = partial(vote_report.results, examination.introduction, reports, kept, restrictions=restrictions)
@@ -107,22 +99,6 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
 def _restrictions_of_the_cases(options: VoteOptions, offered: Sequence[str]) -> Iterator[Restriction]:
     if set(offered) != set(options.decisions):
         yield Restriction(f"only {options.decisions[0]}", f"--decision {options.decisions[0]}")
-
-
-def _restrictions_of_the_verdicts(
-    options: VoteOptions, verdicts: dict[str, str], known: dict[str, str], accepted: Sequence[str]
-) -> Iterator[Restriction]:
-    violations = sum(verdict != HOLDS for verdict in verdicts.values())
-    what = f"properties only, of which {violations} may be violated" if violations else "properties only"
-    if options.update_baseline:
-        yield Restriction("properties only, and no violation fails the test", "--update-baseline")
-    elif options.baseline:
-        yield Restriction(what, f"--baseline {options.baseline}")
-        if better := baseline.outdated(known, verdicts):
-            stale = f"the baseline needs --update-baseline: it allows {counted(len(better), 'repaired violation')}"
-            yield unless_accepted(stale, Gap.STALE_BASELINE, accepted)
-    elif options.properties_only:
-        yield Restriction(what, "--properties-only")
 
 
 def _cases(decision: str, plan: Plan, by_properties: bool, profile: Profile) -> list[Case]:

@@ -104,6 +104,13 @@ SMOKE: Final[dict[str, Program]] = {
         "put a 1, fail 2, put a 2, put b 3, reconnect 2, crash 2 at resync, resync, get a, reconnect 2, fail 0, get a, "
         "get b, reconnect 0, resync, status, fail 1, get a, get b"
     ),
+    "a node is disconnected during a flush, and again while it catches up": story(
+        "put a 1, fail 2 at flush, put a 2, get a, reconnect 2, fail 2 at resync, resync, reconnect 2, resync, "
+        "fail 0, get a"
+    ),
+    "half of four masters are no majority": story(
+        "put a 1, fail 0, put a 2, fail 1, put a 3, get a, reconnect 0, reconnect 1, resync, get a", ["master"] * 4
+    ),
     "a slave does not vote": story(
         "put a 1, resync, status, fail 1, put a 2, get a, reconnect 1, resync, status, get a",
         ["master", "master", "slave"],

@@ -6,8 +6,8 @@ either, so such a run is undecided instead of passed.
 """
 
 from collections import Counter
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,11 @@ from hammer2_oracle.history.report import Report as HistoryReport
 from hammer2_oracle.terminal.words import counted
 
 PASSED, FAILED, UNDECIDED = "passed", "failed", "undecided"
+STEPS = (
+    *("put", "get", "remove", "reconnect", "resync", "status"),
+    *("fail", "fail at flush", "fail at resync", "crash", "crash at flush", "crash at resync"),
+)
+"""The steps that need no capability."""
 
 
 @dataclass
@@ -36,6 +41,8 @@ class ClusterReport:
     concurrent: ConcurrentResult | None = None
     history_file: Path | None = None
     delayed_a_fault: bool = False
+    performed: set[str] = field(default_factory=set)
+    """The kinds of step that the cluster did not skip."""
 
     def note(self, judgement: ScenarioJudgement) -> None:
         """Count a scenario."""
@@ -43,9 +50,15 @@ class ClusterReport:
         self.faults_applied += judgement.faults_applied
         self.acknowledged += judgement.acknowledged
         self.delayed_a_fault |= judgement.delays_a_fault
+        self.performed |= judgement.performed
         self.stored |= judgement.keeps_something
         self.unavailable |= judgement.unavailable
         self.unsafe |= judgement.breach is not None and not judgement.unavailable
+
+    def unanswered_steps(self, capabilities: Collection[str]) -> list[str]:
+        """Name the kinds of step that the scenarios never asked for, or that the cluster always skipped."""
+        steps = [*STEPS, *{"replace"}.intersection(capabilities)] if self.scenarios else []
+        return [step for step in steps if step not in self.performed]
 
     @property
     def inconclusive(self) -> str:

@@ -80,13 +80,16 @@ class ScenarioJudgement(NamedTuple):
         return self._count((Fail, Crash, Replace), "done")
 
     @property
+    def performed(self) -> set[str]:
+        """The kinds of step that the cluster did not skip, such as ``crash at flush``."""
+        replies = zip(self.program.steps, self.replies, strict=False)
+        steps = (msgspec.to_builtins(step) for step, reply in replies if isinstance(reply, StepResult))
+        return {step["do"] if step.get("at", "now") == "now" else f"{step['do']} at {step['at']}" for step in steps}
+
+    @property
     def delays_a_fault(self) -> bool:
         """Whether the cluster agreed to fail a node in the middle of a flush or a resync."""
-        replies = zip(self.program.steps, self.replies, strict=False)
-        return any(
-            isinstance(step, Fail | Crash) and step.at != "now" and isinstance(reply, StepResult)
-            for step, reply in replies
-        )
+        return any(" at " in step for step in self.performed)
 
     @property
     def unavailable(self) -> bool:

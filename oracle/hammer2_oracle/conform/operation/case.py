@@ -24,8 +24,20 @@ class OperationCase(NamedTuple):
 
     @property
     def asserts(self) -> bool:
-        """Whether the original asserts or faults here."""
-        return self.expected.outcome != OK
+        """Whether the original asserts, faults, or returns an uninitialized value here."""
+        result = self.expected.result
+        is_uninitialized = isinstance(result, dict) and result.get("error") == "uninit"
+        return self.expected.outcome != OK or is_uninitialized or any(map(_faults_below, self.calls))
+
+    @property
+    def size(self) -> tuple[int, int]:
+        """A sort key: fewer chains and fewer calls come first."""
+        return len(self.question.world.chains), len(self.calls)
+
+
+def _faults_below(call: records.AnyCall) -> bool:
+    """Return whether a call hands the chain layer a NULL parent, which the real one dereferences."""
+    return isinstance(call, records.ChainCreate | records.ChainRename | records.ChainDelete) and call.parent is None
 
 
 def world_of(given: GivenWorld) -> RecordedWorld:

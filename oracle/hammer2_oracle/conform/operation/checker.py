@@ -45,8 +45,8 @@ class OperationJudgement(NamedTuple):
 
     @property
     def size(self) -> tuple[object, ...]:
-        """A constant that sorts operations after decisions, in the order in which they ran."""
-        return (math.inf,)
+        """The sort key, which puts operations after decisions."""
+        return (math.inf, *self.performance.size)
 
     @property
     def kind(self) -> tuple[object, ...]:

@@ -118,7 +118,8 @@ class Inquiry:
     def ask(self, examination: Examination) -> None:
         """Run all cases. Once the port exits on an assertion, leave out other asserting cases. Raise GivenUp."""
         avoid_assertions = False
-        for case in questions():
+        implemented = examination.introduction.implemented
+        for case in (case for case in questions() if case.question.op in implemented):
             done = predicted_reply(self.claimed, case).done
             ends_badly = done is None or done.outcome != OK
             if not (avoid_assertions and ends_badly):

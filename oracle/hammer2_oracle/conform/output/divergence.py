@@ -25,6 +25,7 @@ from hammer2_oracle.conform.port.messages import (
     Step,
     StepResult,
 )
+from hammer2_oracle.conform.vote.checker import VERDICTS
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable
@@ -64,6 +65,17 @@ class Kept(Message, tag_field="part", kw_only=True):
         return parse(self.semantics)
 
 
+class ByProperties(Message):
+    """The call was judged by the properties, and not by the reference's answer."""
+
+    baseline: Annotated[dict[str, str] | None, Meta(description="the allowed verdicts; null: those of the reference")]
+
+    def __post_init__(self) -> None:
+        """Validate the verdicts. Raise ValueError."""
+        if not {*(self.baseline or {}).values()} <= {*VERDICTS}:
+            raise ValueError(f"Expected {' or '.join(map(repr, VERDICTS))} for each property")
+
+
 class Divergence(Kept, tag="resolve", kw_only=True):
     """A failing call of resolve."""
 
@@ -73,6 +85,7 @@ class Divergence(Kept, tag="resolve", kw_only=True):
     fields: Annotated[list[str], Meta(description="which fields differ: outcome, focus, error, flags")]
     like: Annotated[list[str], Meta(description="the known semantics that give this answer")]
     rules: Annotated[list[str], Meta(description="the reasons for the expected answer, and the violated properties")]
+    by_properties: ByProperties | msgspec.UnsetType = msgspec.UNSET
 
 
 class OperationDivergence(Kept, tag="operations", kw_only=True):

@@ -18,12 +18,23 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.cluster.report import FAILED, PASSED, ClusterReport
 from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, drawn_scenario
-from hammer2_oracle.conform.judging import NOBODY, CaseResult, Judgement, Tally, bad, described
+from hammer2_oracle.conform.judging import (
+    NOBODY,
+    CaseResult,
+    Criterion,
+    Judgement,
+    Tally,
+    bad,
+    by_comparison,
+    described,
+)
 from hammer2_oracle.conform.operation.case import world_of
 from hammer2_oracle.conform.operation.checker import OperationJudgement, call_of, in_json, value_of, wire_format
+from hammer2_oracle.conform.operation.counts import OperationCounts
 from hammer2_oracle.conform.operation.rules import rules
 from hammer2_oracle.conform.output.divergence import (
     AnyDivergence,
+    ByProperties,
     Divergence,
     OperationDivergence,
     ScenarioDivergence,
@@ -34,6 +45,9 @@ from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, c
 from hammer2_oracle.conform.port.examination import Failed
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, Introduction, StepResult, answer, question
+from hammer2_oracle.conform.resolve.properties import PropertyJudge
+from hammer2_oracle.conform.vote.baseline import OF_RESOLVE, Baseline
+from hammer2_oracle.conform.vote.checker import HOLDS, VERDICTS
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
@@ -59,7 +73,7 @@ CAMPAIGN_TITLES: Final = {
     "random lives": "random call sequences",
     "that tell repairs apart": "that distinguish repairs",
     "on good days": "without faults",
-    "random days": "runs with random faults",
+    "random days": "rounds with random faults",
     "scenarios that tell": "scripted scenarios",
     "random ones": "random",
     "told to stop": "shutdown",
@@ -92,17 +106,47 @@ class Report:
     """The restrictions that the options impose."""
     accepted: Sequence[str] = ()
     """The values of ``--accept``."""
+    operations: OperationCounts | None = None
+    """The results for each operation, if the port offers operations."""
+    baseline: Baseline | None = None
+    properties: PropertyJudge | None = None
+    """The verdicts on the properties of resolve, if they take the place of the comparison."""
+
+    @property
+    def criterion(self) -> Criterion:
+        """The judge of resolve's answers."""
+        return self.properties or by_comparison
+
+    def note_operation(self, judgement: OperationJudgement) -> None:
+        """Count the result of an operation."""
+        self.tally.note(judgement)
+        if self.operations:
+            self.operations.note(judgement)
 
     @property
     def restrictions(self) -> list[Restriction]:
         """What the test left out. Each part counts alone, so that many calls of resolve cannot hide a skipped part."""
-        return [*self.chosen, *self._skipped("resolve"), *self._skipped("operations"), *self._of_the_cluster()]
+        return [
+            *self._of_the_properties(),
+            *self.chosen,
+            *self._skipped("resolve"),
+            *self._skipped("operations"),
+            *(self.operations.restrictions(self.accepted) if self.operations else ()),
+            *self._of_the_cluster(),
+        ]
+
+    def _of_the_properties(self) -> Iterator[Restriction]:
+        if self.baseline and self.properties:
+            yield from self.baseline.restrictions(self.properties.verdicts, self.accepted)
+            if untested := [name for name in OF_RESOLVE if name not in self.properties.verdicts]:
+                yield Restriction(f"no case met the hypothesis of {', '.join(untested)}")
 
     def _skipped(self, part: str) -> Iterator[Restriction]:
         campaigns = self.tally.campaigns.items()
         counts = sum((counts for name, counts in campaigns if _part_of(name) == part), Counter[CaseResult]())
         defined = counts.total() - counts[CaseResult.UNDEFINED]
-        what = f"{'calls of resolve' if part == 'resolve' else part} were skipped"
+        cases = {"resolve": "calls of resolve", "operations": "calls of operations"}.get(part, part)
+        what = f"{cases} were skipped"
         return left_out(counts[CaseResult.SKIPPED], defined, what, Gap.SKIPPED, self.accepted)
 
     def _of_the_cluster(self) -> Iterator[Restriction]:
@@ -117,6 +161,8 @@ class Report:
         for restriction in skips:
             # An adapter that declares what it can do has chosen to leave out the rest.
             yield Restriction(restriction.what) if declares_capabilities else restriction
+        if unanswered := self.cluster.unanswered_steps(self.introduction.capabilities):
+            yield Restriction(f"steps that no scenario performed: {', '.join(unanswered)}")
         if self.cluster.concurrent and (skipped := self.cluster.concurrent.skipped):
             yield Restriction(f"the concurrent test skipped {counted(len(skipped), 'step')}")
         if missing:
@@ -159,6 +205,13 @@ class Report:
         others = any(_part_of(name) != "resolve" for name in self.tally.campaigns)
         noun = "test case" if others else "decision"
         cases = f"{counted(counts.total(), noun)}: {', '.join(parts) or 'nothing was run'}"
+        if self.operations:
+            total = len(self.operations.results)
+            cases += f"; {total - len(self.operations.unchecked)} of {total} operations had an agreeing case"
+        if self.properties:
+            tallied = Counter(self.properties.verdicts.values())
+            violated = ", ".join(f"{tallied[verdict]} {verdict}" for verdict in VERDICTS[1:])
+            cases += f"; {tallied[HOLDS]} properties hold, {violated}"
         if self.cluster is None:
             return cases
         verdicts = ", ".join(f"{name} {verdict}" for name, verdict in self.verdicts.items())
@@ -219,7 +272,7 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
 
 def _is_compared(report: Report) -> bool:
     """Return whether answers are compared with the reference. Those of a cluster are not."""
-    return not {"resolve", "operations"}.isdisjoint(report.introduction.parts)
+    return not report.properties and not {"resolve", "operations"}.isdisjoint(report.introduction.parts)
 
 
 def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
@@ -233,6 +286,14 @@ def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
         elif counts[CaseResult.SKIPPED] and not counts[CaseResult.AGREES]:
             row = row._replace(verdict=Verdict.SKIPPED, message="; ".join(report.tally.reasons))
         yield row._replace(lines=[in_counts(counts) or "no test cases"])
+    if report.operations:
+        for name, counts in report.operations.results.items():
+            verdict = Verdict.PASSED if counts[CaseResult.AGREES] else Verdict.SKIPPED
+            yield Row("operations", name, Verdict.FAILED if bad(counts) else verdict, in_counts(counts) or "not asked")
+    if report.properties:
+        for name, word in report.properties.verdicts.items():
+            verdict = Verdict.PASSED if word == HOLDS else Verdict.SKIPPED
+            yield Row("properties", name, Verdict.FAILED if name in report.properties.failed else verdict, word)
     if report.stopped:
         yield Row("campaigns", "the test is complete", Verdict.STOPPED, report.stopped, category="stopped")
     elif not report.tally.bad and not report.tally.counts[CaseResult.AGREES]:
@@ -241,7 +302,7 @@ def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
 
 def _failure_message(divergence: AnyDivergence) -> str:
     if isinstance(divergence, Divergence):
-        return f"{', '.join(divergence.fields)} differ"
+        return divergence.rules[0] if divergence.by_properties else f"{', '.join(divergence.fields)} differ"
     if isinstance(divergence, OperationDivergence):
         return f"{divergence.field} differ"
     return f"expected {divergence.expected}, got {divergence.got}"
@@ -259,6 +320,8 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
         yield f"not observable, so assumed as claimed: {', '.join(report.untold)}"
     if _is_compared(report):
         yield f"compared with {report.described}"
+    if report.properties:
+        yield from (f"{verdict}: {name}" for name, verdict in report.properties.verdicts.items() if verdict != HOLDS)
     for judgement, path in zip_longest(report.tally.first, kept):
         yield ""
         yield from drawn(judgement, report.semantics)
@@ -315,7 +378,7 @@ def _drawn_decision(judgement: Judgement, semantics: Semantics) -> Iterator[str]
     marks: dict[str, int | None] = {"focus before": configuration.prior, "expected focus": expected.focus}
     if isinstance(reply, Answer):
         marks["got focus"] = focus_read(reply.F)
-        yield "resolve differs from the reference"
+        yield judgement.headline
     else:
         yield f"{standing.value}: {reply if isinstance(reply, ProtocolError) else reply.reason}"
     yield from (f"    {line}" for line in draw(configuration.slots, marks))
@@ -351,10 +414,10 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
         "status": report.status,
         "decisions": counts.total(),
         **{standing.name.lower(): counts[standing] for standing in CaseResult},
-        "campaigns": {
-            name: {standing.name.lower(): count for standing, count in came.items()}
-            for name, came in report.tally.campaigns.items()
-        },
+        "campaigns": _counts_as_json(report.tally.campaigns),
+        "operations": report.operations and _counts_as_json(report.operations.results),
+        "unchecked_operations": report.operations and report.operations.unchecked,
+        "properties": report.properties and report.properties.verdicts,
         "not_asked": report.tally.not_asked,
         "skipped_because": dict(report.tally.reasons),
         "like": dict(report.tally.like),
@@ -364,6 +427,10 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
         "divergences": msgspec.to_builtins(records(report, command, reproduce)),
         "reproduce": reproduce,
     }
+
+
+def _counts_as_json(groups: dict[str, Counter[CaseResult]]) -> dict[str, dict[str, int]]:
+    return {name: {result.name.lower(): count for result, count in counts.items()} for name, counts in groups.items()}
 
 
 def record(judgement: AnyJudgement, report: Report, command: Sequence[str], reproduce: str) -> AnyDivergence:
@@ -414,6 +481,7 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
         fields=[name for name, _, _ in judgement.fields],
         like=[*judgement.like],
         rules=[*judgement.rules(report.semantics)],
+        by_properties=ByProperties(report.baseline.allowed) if report.baseline else msgspec.UNSET,
         **common,
     )
 

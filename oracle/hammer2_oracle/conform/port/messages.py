@@ -288,6 +288,23 @@ class Introduction(Message):
         list[Capability],
         Meta(description="optional features; partition and pause need concurrent; growing_queues is for collect"),
     ] = msgspec.field(default_factory=list)
+    operations: (
+        Annotated[list[Text], Meta(min_length=1, description="the operations of a partial port; absent: all")]
+        | UnsetType
+    ) = UNSET
+
+    def __post_init__(self) -> None:
+        """Validate the declared operations. Raise ValueError."""
+        if self.operations and "operations" not in self.parts:
+            raise ValueError("Expected the part `operations` where operations are declared")
+        for name in self.implemented:
+            if name not in records.OPERATIONS:
+                raise ValueError(f"Expected the name of an operation, such as 'lock', got {name!r}")
+
+    @property
+    def implemented(self) -> list[str]:
+        """The operations to ask for."""
+        return [*dict.fromkeys(self.operations or records.OPERATIONS)]
 
 
 class Started(Message):

@@ -10,13 +10,14 @@ from typing import Final
 
 from hypothesis import strategies as st
 
-from hammer2_oracle.conform.judging import Judgement, asserts, judge
+from hammer2_oracle.conform.judging import Criterion, Judgement, asserts, by_comparison, judge, judge_one
 from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.conform.searching import Notes, smallest_bad
 from hammer2_oracle.decision.record import focus_read
+from hammer2_oracle.decision.rules import member_or_foreign
 from hammer2_oracle.testing import configurations
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome
+from hammer2_spec.original.decision.configuration import Configuration, Outcome
 from hammer2_spec.original.semantics import Semantics
 
 LIFE: Final = 24
@@ -30,9 +31,7 @@ def run_call_sequence(calls: list[tuple[Configuration, bool]], ask: Callable[[Co
         slots, pfs_nmasters, prior, flags = drawn
         if goes_on and left is not None:
             flags = left.g
-            prior = focus_read(left.F)
-            if prior is not None and prior != FOREIGN and not (prior < len(slots) and slots[prior].present):
-                prior = FOREIGN  # the chain that was the focus has left the cluster
+            prior = member_or_foreign(drawn, focus_read(left.F))  # the focus may have left the cluster
         judgement = ask(Configuration(slots, pfs_nmasters, prior, flags))
         left = judgement.reply if isinstance(judgement.reply, Answer) and judgement.reply.o == Outcome.OK.text else None
 
@@ -44,6 +43,7 @@ def search(
     seed_number: int,
     spare: bool,
     note: Callable[[Judgement], None],
+    criterion: Criterion = by_comparison,
 ) -> Judgement | None:
     """Run random sequences, and return the shrunk failure or None. Raise GivenUp.
 
@@ -54,13 +54,14 @@ def search(
         seed_number: the random seed.
         spare: leave out the cases on which the original asserts.
         note: receives each result before the first failure.
+        criterion: judges the answers.
     """
     notes: Notes[Judgement] = Notes(note)
 
     def ask(configuration: Configuration) -> Judgement:
         if spare and asserts(configuration, semantics):
             return judge(configuration, Skipped("the implementation exits where the original asserts"), semantics)
-        return notes.take(judge(configuration, examination.ask([configuration])[0], semantics))
+        return notes.take(judge_one(configuration, examination, semantics, criterion))
 
     lives = st.lists(st.tuples(configurations(), st.booleans()), min_size=1, max_size=LIFE)
     found: Judgement | None = smallest_bad(lives, lambda calls: run_call_sequence(calls, ask), examples, seed_number)

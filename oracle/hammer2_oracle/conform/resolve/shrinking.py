@@ -8,7 +8,7 @@ left out, because a faithful port may exit on them.
 from collections.abc import Iterator
 from itertools import islice
 
-from hammer2_oracle.conform.judging import Judgement, asserts, judge, size
+from hammer2_oracle.conform.judging import Criterion, Judgement, asserts, by_comparison, size
 from hammer2_oracle.conform.port.examination import BATCH, Examination
 from hammer2_proofs.support.shrinking import shrink
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
@@ -16,14 +16,16 @@ from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 
-def smallest(bad: Judgement, examination: Examination, semantics: Semantics) -> Judgement:
+def smallest(
+    bad: Judgement, examination: Examination, semantics: Semantics, criterion: Criterion = by_comparison
+) -> Judgement:
     """Shrink a failure until removing a slot or lowering any one number changes its class. Raise GivenUp."""
 
     def candidates(larger: Judgement) -> Iterator[Judgement]:
         simpler = (case for case in smaller(larger.configuration) if not asserts(case, semantics))
         while batch := list(islice(simpler, BATCH)):
-            for configuration, reply in zip(batch, examination.ask(batch), strict=True):
-                yield judge(configuration, reply, semantics)
+            asked = zip(batch, examination.ask(batch), strict=True)
+            yield from islice(criterion(asked, examination, semantics), len(batch))  # further calls may be larger
 
     return shrink(bad, candidates, lambda judgement: judgement.kind == bad.kind)
 

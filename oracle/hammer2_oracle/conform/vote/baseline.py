@@ -4,17 +4,63 @@ It lets ``conform`` tell a port's known violations from new ones.
 """
 
 import json
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 import msgspec
 
-from hammer2_oracle.conform.vote.checker import HOLDS, VERDICTS
+from hammer2_oracle.conform.vote.checker import HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.records.reading import Lines, key_twice
 from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import references
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES
+from hammer2_spec.original.decision import properties
 
-NAMES = [*PROPERTIES["check"], *PROPERTIES["collect"], *references.PROPERTIES]
+OF_RESOLVE = [prop.name for prop in properties.PROPERTIES]
+NAMES = [*PROPERTIES["check"], *PROPERTIES["collect"], *references.PROPERTIES, *OF_RESOLVE]
+
+
+class Baseline:
+    """The violations that a test of the properties allows. Without a file, they are those of the reference."""
+
+    def __init__(self, path: Path | None, *, is_updated: bool) -> None:
+        """Read the file, which may be absent if it is to be updated. Raise Unreadable."""
+        self._path = path
+        self._is_updated = is_updated
+        self._known = read(path) if path and (path.exists() or not is_updated) else {}
+
+    @property
+    def allowed(self) -> dict[str, str] | None:
+        """The worst verdict that each property may have, or None without a file."""
+        if self._is_updated:
+            return dict.fromkeys(NAMES, ONLY_HERE)
+        return self._known if self._path else None
+
+    @property
+    def options(self) -> list[str]:
+        """The arguments that select this test."""
+        if self._path is None:
+            return ["--properties-only"]
+        return ["--baseline", str(self._path), *["--update-baseline"] * self._is_updated]
+
+    def restrictions(self, verdicts: dict[str, str], accepted: Collection[str]) -> Iterator[Restriction]:
+        """Yield what a pass with these verdicts leaves out."""
+        if self._is_updated:
+            yield Restriction("properties only, and no violation fails the test", "--update-baseline")
+            return
+        violations = sum(verdict != HOLDS for verdict in verdicts.values())
+        what = f"properties only, of which {violations} may be violated" if violations else "properties only"
+        yield Restriction(what, " ".join(self.options))
+        if better := outdated(self._known, verdicts):
+            stale = f"the baseline needs --update-baseline: it allows {counted(len(better), 'repaired violation')}"
+            yield unless_accepted(stale, Gap.STALE_BASELINE, accepted)
+
+    def update(self, verdicts: dict[str, str]) -> None:
+        """Write the verdicts of a complete test, if the user asked for that. Raise OSError."""
+        if self._path and self._is_updated:
+            write(self._path, self._known | verdicts)
 
 
 def read(path: Path) -> dict[str, str]:

@@ -218,7 +218,7 @@ def without_a_pfs(configuration: Configuration, verdict: Verdict) -> bool:
 
 @claim("C43", "C39", lines="408, 632, 767, 813", given=without_a_pfs)
 def a_cluster_without_a_pfs_is_readable_and_writable(configuration: Configuration, verdict: Verdict) -> bool:
-    """A cluster's PFS may be NULL: its chains belong to the super-root topology of one device."""
+    """A cluster whose PFS is NULL and that has an error-free chain can be read and written, and no assertion fails."""
     return verdict.outcome == Outcome.OK and may_read(verdict) and may_write(verdict)
 
 
@@ -231,7 +231,7 @@ def a_majority_agrees(configuration: Configuration) -> bool:
 
 @claim("C34", lines="404-430, 463-470")
 def hard_access_needs_a_majority_of_sound_masters_at_one_tid(configuration: Configuration, verdict: Verdict) -> bool:
-    """Hard access requires more than half of pfs_nmasters to be error-free at one tid."""
+    """Hard access requires a super-root, or more than half of pfs_nmasters to be error-free at one tid."""
     return (
         not (may_read_hard(verdict) or may_write_hard(verdict))
         or bool(having(configuration, PfsType.SUPROOT))
@@ -246,7 +246,7 @@ def a_plain_majority(configuration: Configuration, verdict: Verdict) -> bool:
 
 @claim("C02", "C05", "C34", lines="50-51, 86-88, 463-470", given=a_plain_majority)
 def a_majority_of_sound_masters_at_one_tid_is_enough(configuration: Configuration, verdict: Verdict) -> bool:
-    """The version on a majority of masters can be read and written, whatever the other members show."""
+    """A majority of masters at one tid gives RDHARD, WRHARD and no error, whatever other masters and slaves show."""
     return may_read_hard(verdict) and may_write_hard(verdict) and verdict.error == 0
 
 
@@ -302,7 +302,7 @@ def a_soft_slave_wins_over_all_but_a_soft_master(configuration: Configuration, v
 
 @claim("C37", "C38", "C39", lines="440-448, 505-526")
 def no_like_member_outranks_the_focus(configuration: Configuration, verdict: Verdict) -> bool:
-    """Of several super-roots, soft masters or soft slaves the best is the focus: no error, then the highest tid."""
+    """Of like super-roots or soft members the focus has no error, then the highest tid, then the lowest error code."""
     slots = configuration.slots
     return not any(
         verdict.focus == i and outranks(slots[j], slots[i])
@@ -324,7 +324,7 @@ def a_sound_super_root(configuration: Configuration, verdict: Verdict) -> bool:
 
 @claim("C39", lines="440-449", given=a_sound_super_root)
 def the_super_root_is_readable_and_writable(configuration: Configuration, verdict: Verdict) -> bool:
-    """A degenerate one-device cluster can be read and written, and its focus is the super-root."""
+    """An error-free super-root without soft members gives RDHARD, WRHARD, no error, and a super-root as the focus."""
     return (
         may_read_hard(verdict)
         and may_write_hard(verdict)
@@ -370,7 +370,7 @@ def writing_goes_through_a_focus_that_may_be_written(configuration: Configuratio
 
 @claim("C33", "C41", lines="344-345, 543-549")
 def what_cannot_be_read_is_an_error(configuration: Configuration, verdict: Verdict) -> bool:
-    """A configuration that cannot be served yields an error code."""
+    """A cluster with neither RDHARD nor RDSOFT has an error code."""
     return may_read(verdict) or verdict.error != 0
 
 
@@ -460,7 +460,7 @@ def writing_hard_is_for_a_sound_master_or_super_root(configuration: Configuratio
 
 @claim("C33", lines="344-345, 543-551")
 def where_there_is_no_focus_the_error_says_so(configuration: Configuration, verdict: Verdict) -> bool:
-    """If no member can be trusted, the error is INCOMPLETE."""
+    """If there is no focus, the error is INCOMPLETE."""
     return verdict.focus is not None or verdict.error == Error.INCOMPLETE
 
 
@@ -575,7 +575,7 @@ def nothing_is_taken_away(verdict: Verdict, then: Verdict) -> bool:
 def an_added_master_takes_nothing_away(
     first: Configuration, verdict: Verdict, second: Configuration, then: Verdict
 ) -> bool:
-    """A master that joins a view never reduces its access, whatever its tid or error."""
+    """A master that joins a view never reduces its access or makes an assertion fail, whatever its tid or error."""
     return nothing_is_taken_away(verdict, then)
 
 
@@ -583,7 +583,7 @@ def an_added_master_takes_nothing_away(
 def an_added_slave_takes_nothing_away(
     first: Configuration, verdict: Verdict, second: Configuration, then: Verdict
 ) -> bool:
-    """A slave that joins a view never reduces its access, whatever its tid or error."""
+    """A slave that joins a view never reduces its access or makes an assertion fail, whatever its tid or error."""
     return nothing_is_taken_away(verdict, then)
 
 
@@ -633,7 +633,7 @@ def focused(configuration: Configuration, verdict: Verdict) -> Slot:
 def the_order_of_slots_decides_only_between_equals(
     first: Configuration, verdict: Verdict, second: Configuration, then: Verdict
 ) -> bool:
-    """Swapping two neighbours changes at most which of several equal members is the focus.
+    """Swapping two neighbours changes at most which of several members with one type, tid and error is the focus.
 
     Such swaps generate every order, so the same holds for any reordering.
     """

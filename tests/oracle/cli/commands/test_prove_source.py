@@ -595,6 +595,8 @@ def with_quorum_changed(condition, statement="quorum--;"):
         ("#if defined(HAMMER2_A) && defined(HAMMER2_B)", "quorum--;", ["HAMMER2_A", "HAMMER2_B"]),
         ("#if defined(HAMMER2_A) && !defined(HAMMER2_B)", "quorum--;", ["HAMMER2_A", "HAMMER2_B"]),
         ("#if HAMMER2_A > 1", "quorum--;", ["HAMMER2_A"]),
+        ("#if 0\n#define HAMMER2_A\n#elif HAMMER2_A > 1", "quorum--;", ["HAMMER2_A"]),
+        ("#if 0\n#if 1\n#endif\n#endif\n#if 0 || HAMMER2_A > 1", "quorum--;", ["HAMMER2_A"]),
         ("#ifdef HAMMER2_A", "quorum *= HAMMER2_A;", ["HAMMER2_A"]),
         ("#ifndef HAMMER2_A\n#define HAMMER2_A 1\n#endif\n#if 1", "quorum *= HAMMER2_A;", ["HAMMER2_A"]),
     ],
@@ -609,6 +611,13 @@ def test_a_macro_that_the_build_may_define_is_undecided(condition, statement, na
     assert undecided.exit_code == 3
     assert undecided.stdout.splitlines()[-1].endswith(" ".join(options))
     assert prove(text, *CHECK, "--slots", "1", *" ".join(options).split()).exit_code == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("disabled", ["#define HAMMER2_A", "#if 1\n#else\n#endif\nquorum = HAMMER2_A;"])
+def test_a_disabled_line_does_not_use_the_value_of_a_macro(disabled):
+    text = with_quorum_changed(f"#if 0\n{disabled}\n#endif\n#ifdef HAMMER2_A", "quorum += 0;")
+    assert prove(text, *CHECK, "--slots", "1").exit_code == 0
 
 
 @pytest.mark.slow

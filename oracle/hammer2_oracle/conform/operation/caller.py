@@ -1,0 +1,239 @@
+"""A random caller of the cluster layer, which leads up to one call and records it as a test case.
+
+The caller starts with the roots of a PFS, and gets every other cluster from the reference's own operations, under the
+semantics that is being tested. So a test case starts only in a state that a caller can produce. The caller checks no
+rule, and therefore goes on where the original breaks one.
+"""
+
+from collections.abc import Callable, Coroutine
+from random import Random
+from typing import Any, Final, TypeVar, cast
+
+from icontract import ViolationError
+
+from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.objects import Cluster
+from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.checker import performances
+from hammer2_oracle.conform.operation.worlds import Faults, VariedModel, some_of
+from hammer2_oracle.operations.recorder import Recording
+from hammer2_oracle.operations.replay import runner_for
+from hammer2_proofs.original.operations.chain_model import Misuse
+from hammer2_proofs.original.operations.judge import parameters
+from hammer2_proofs.original.operations.search import World
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, TID_MAX, BrefType, ClusterFlag, Lookup, Modify, Resolve
+
+T = TypeVar("T")
+Operation = Callable[..., Any]
+
+FREE_KEYS: Final = (16, 2**32 + 16, 2**63 + 2**16 + 16)
+"""Keys that no world uses."""
+
+
+class DeadEnd(Exception):
+    """The caller cannot go on to the call that it wanted to make."""
+
+
+def needed(value: T | None) -> T:
+    """Return a value without which the caller cannot go on."""
+    if value is None:
+        raise DeadEnd
+    return value
+
+
+class Caller:
+    """Obtains clusters in the ways in which the filesystem does. Each method may raise DeadEnd."""
+
+    def __init__(self, world: World, semantics: Semantics, random: Random) -> None:
+        self.random: Final = random
+        self.semantics: Final = semantics
+        self.faults: Final = Faults(random)
+        self.model: Final = VariedModel(world, self.faults, random)
+        self._keys = sorted({key for spec in world.specs for key in spec.keys}) or [0]
+
+    # ---- calls
+
+    def do(self, operation: Operation, *arguments: object) -> Any:  # noqa: ANN401 - whatever it returns
+        """Make a call that leads up to the tested one."""
+        try:
+            return self._run(self.model, operation, arguments)
+        except (Fatal, Misuse, ViolationError):
+            raise DeadEnd from None
+
+    def recorded(self, operation: Operation, *arguments: object) -> OperationCase:
+        """Make the tested call."""
+        self._renumber_clusters()
+        recording = Recording(self.model)
+        names = [name for name in parameters(operation) if name not in ("on", "semantics")]
+        recording.begins(operation.__name__, dict(zip(names, arguments, strict=True)))
+        try:
+            recording.ends(self._run(cast(ChainLayer, recording), operation, arguments))
+        except Fatal as end:
+            recording.fails(end)
+        except ViolationError:  # the repaired operation does not permit this call
+            raise DeadEnd from None
+        return needed(next(performances(recording.trace("")), None))
+
+    def _run(self, chains: ChainLayer, operation: Operation, arguments: tuple[object, ...]) -> object:
+        on = runner_for(chains, self.semantics)
+        if "on" in parameters(operation):
+            arguments = (on, *arguments)
+        if "semantics" in parameters(operation):
+            arguments = (*arguments, self.semantics)
+        result = operation(*arguments)
+        return on.run(result) if isinstance(result, Coroutine) else result
+
+    def _renumber_clusters(self) -> None:
+        """Close the gaps that freed clusters have left, because the initial state of a trace has none."""
+        model = self.model
+        model.clusters = dict(enumerate(model.clusters.values()))
+        for number, cluster in model.clusters.items():
+            cluster.id = number
+        model.made = len(model.clusters)
+        model.freed.clear()
+
+    # ---- choices
+
+    def chance(self, probability: float) -> bool:
+        """Return True with this probability."""
+        return self.random.random() < probability
+
+    def one_of(self, *values: T) -> T:
+        """Choose a value."""
+        return self.random.choice(values)
+
+    def flags(self, *flags: int) -> int:
+        """Combine some of the flags."""
+        return some_of(self.random, flags)
+
+    def how(self) -> int:
+        """Choose whether a lock loads the data."""
+        return int(self.one_of(Resolve.NEVER, Resolve.MAYBE, Resolve.ALWAYS, Resolve.ALWAYS))
+
+    def loading(self) -> int:
+        """Choose whether a lookup loads the data."""
+        return int(self.one_of(0, 0, Lookup.NODATA, Lookup.ALWAYS))
+
+    def key_range(self) -> tuple[int, int]:
+        """Choose a range to search. Some end at an element or at the edge of a block table, and some are empty."""
+        key = self.one_of(*self._keys)
+        first = self.one_of(0, self._keys[0], key, key, min(KEY_MAX, key + 2))
+        edge = first | 15
+        return first, max(first, self.one_of(key, self._keys[-1], edge, min(KEY_MAX, edge + 1), KEY_MAX))
+
+    def key_next(self) -> int:
+        """Choose the previous value of the variable that a lookup sets."""
+        return self.one_of(KEY_MAX, KEY_MAX, KEY_MAX, 0, self.one_of(*self._keys))
+
+    # ---- clusters
+
+    def roots(self, nchains: int | None = None) -> Cluster:
+        """Return an unlocked cluster of the first nodes' roots. The slot of a node that is away is empty."""
+        cluster = self.model.kmalloc()
+        nodes = self.model.nodes[:nchains]
+        cluster.pmp = self.model.pfs
+        cluster.nchains = len(nodes)
+        cluster.refs = 1
+        cluster.flags = self.flags(ClusterFlag.NOSYNC)
+        away = self.one_of(*nodes) if len(nodes) > 2 and self.chance(0.3) else None  # this leaves a quorum
+        for item, node in zip(cluster.array, nodes, strict=False):
+            if node is not away and not self.chance(self.faults.rate / 2):
+                item.chain = node.root
+                node.root.refs += 1
+        return cluster
+
+    def empty(self) -> Cluster:
+        """Return a cluster without slots. Only such a cluster may lack a PFS in the original (L408)."""
+        cluster = self.roots(0)
+        cluster.pmp = self.one_of(cluster.pmp, None)
+        return cluster
+
+    def held(self, cluster: Cluster) -> Cluster:
+        """Sometimes add references to a cluster."""
+        for _ in range(self.one_of(0, 0, 0, 1, 2)):
+            self.do(life_cycle.ref, cluster)
+        return cluster
+
+    def lock(self, cluster: Cluster, how: int) -> Cluster:
+        """Lock a cluster."""
+        if self.do(locking.lock, cluster, how):
+            raise DeadEnd
+        return cluster
+
+    def directory(self, flags: int = 0, nchains: int | None = None) -> Cluster:
+        """Return the root directory, ready for lookups."""
+        return self.held(needed(self.do(lookups.lookup_init, self.roots(nchains), flags)))
+
+    def seek(self, parent: Cluster, key: int, flags: int = 0) -> Cluster:
+        """Move a parent's slots to the blocks in which a key belongs."""
+        found, _ = self.do(lookups.lookup, parent, key, key, key, flags)
+        if found is not None:
+            self.do(locking.unlock, found)
+        return parent
+
+    def element(self, parent: Cluster, flags: int = 0) -> Cluster:
+        """Look up an element. Unless the flags have NOLOCK, it is locked."""
+        first = self.one_of(self._keys[0], self.one_of(*self._keys))
+        found, _ = self.do(lookups.lookup, parent, KEY_MAX, first, self.one_of(first, KEY_MAX), flags)
+        return self.held(needed(found))
+
+    def lone_element(self, flags: int = 0) -> Cluster:
+        """Look up an element, and unlock its directory."""
+        parent = self.directory()
+        found = self.element(parent, flags | self.loading())
+        self.do(lookups.lookup_done, parent)
+        return found
+
+    def new_element(self) -> Cluster:
+        """Create an element, which is locked and was never written."""
+        key = self.one_of(*FREE_KEYS)
+        parent = self.seek(self.directory(), key)
+        kind = self.one_of(BrefType.INODE, BrefType.DATA)
+        _, made = self.do(topology.create, parent.pmp, parent, None, key, 0, kind, INODE_BYTES, 0)
+        return self.held(needed(made))
+
+    def locked(self) -> Cluster:
+        """Return a cluster of inodes or data blocks that is locked exclusively."""
+        if self.chance(0.3):
+            return self.lock(self.roots(), self.how() | self.flags(Resolve.NOREF))
+        if self.chance(0.2):
+            return self.lock(self.unlocked(), self.how())
+        return self.new_element() if self.chance(0.1) else self.lone_element()
+
+    def unlocked(self) -> Cluster:
+        """Return an unlocked cluster. Most were locked before."""
+        if self.chance(0.3):
+            return self.held(self.empty() if self.chance(0.15) else self.roots())
+        if self.chance(0.2):
+            return self.lone_element(Lookup.NOLOCK)
+        cluster = self.new_element() if self.chance(0.2) else self.locked_or_searched()
+        self.do(life_cycle.ref, cluster)
+        self.do(locking.unlock, cluster)
+        return self.overtaken(cluster)
+
+    def locked_or_searched(self) -> Cluster:
+        """Return a locked cluster. One that was searched may consist of block tables."""
+        if self.chance(0.25):
+            return self.seek(self.directory(), self.one_of(*self._keys))
+        return self.locked()
+
+    def referenced(self) -> Cluster:
+        """Return a cluster that is locked or not."""
+        return self.unlocked() if self.chance(0.3) else self.locked_or_searched()
+
+    def modified(self) -> Cluster:
+        """Return a cluster that may be edited."""
+        cluster = self.locked()
+        if self.do(modifying.modify, cluster, self.flags(Modify.OPTDATA)):
+            raise DeadEnd
+        return cluster
+
+    def overtaken(self, cluster: Cluster) -> Cluster:
+        """Let a flush raise the tids of some members, so that the cluster's last decision is out of date."""
+        for _, chain in cluster.members():
+            if self.chance(self.faults.rate):
+                chain.bref.mirror_tid = min(TID_MAX, chain.bref.mirror_tid + 1)
+        return cluster

@@ -1,0 +1,40 @@
+"""The results for each operation, so that a pass can name the operations that it did not check."""
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from hammer2_oracle.conform.judging import CaseResult
+from hammer2_oracle.conform.operation.checker import OperationJudgement
+from hammer2_oracle.conform.port.messages import Introduction
+from hammer2_oracle.operations.record import OPERATIONS
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, is_most, unless_accepted
+
+
+class OperationCounts:
+    """Counts the cases that could have failed a port. Those in which the original asserts could not."""
+
+    def __init__(self, port: Introduction) -> None:
+        self._is_declared = bool(port.operations)
+        self.implemented: Final = port.implemented
+        self.results: Final = {name: Counter[CaseResult]() for name in OPERATIONS}
+
+    def note(self, judgement: OperationJudgement) -> None:
+        """Count a result."""
+        if not judgement.performance.asserts:
+            self.results[judgement.performance.question.op][judgement.standing] += 1
+
+    @property
+    def unchecked(self) -> list[str]:
+        """The operations without an agreeing case."""
+        return [name for name, counts in self.results.items() if not counts[CaseResult.AGREES]]
+
+    def restrictions(self, accepted: Collection[str]) -> Iterator[Restriction]:
+        """Name the unchecked operations. A port that declares its operations must skip none of them."""
+        skipped = [name for name in self.implemented if self.results[name][CaseResult.SKIPPED]]
+        if self._is_declared and skipped:
+            yield unless_accepted(f"declared operations were skipped: {', '.join(skipped)}", Gap.SKIPPED, accepted)
+        if unchecked := self.unchecked:
+            what = f"{len(unchecked)} of {len(OPERATIONS)} operations had no agreeing case: {', '.join(unchecked)}"
+            is_mostly_skipped = is_most(len({*skipped} & {*unchecked}), len(OPERATIONS))
+            yield unless_accepted(what, Gap.SKIPPED, accepted) if is_mostly_skipped else Restriction(what)
