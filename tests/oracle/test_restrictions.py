@@ -91,6 +91,7 @@ def test_an_adapter_that_declares_capabilities_has_chosen_its_restriction():
     result = run("conform", "--examples", "20", *port("dictionary_cluster.py", "skips-delayed-faults", "clients"))
     assert result.exit_code == ExitStatus.AGREE
     assert "scenarios were skipped" in last_line(result)
+    assert ": fail at flush, fail at resync, crash at flush, crash at resync;" in last_line(result)
 
 
 @pytest.mark.slow

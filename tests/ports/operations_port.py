@@ -1,6 +1,6 @@
 """Our own operations as a port behind the Python harness, with the fault that HOW names, if any.
 
-operations_port.py SEMANTICS [CLAIMED [HOW]]
+operations_port.py SEMANTICS [CLAIMED [HOW [DECLARED_OPERATION...]]]
 """
 
 import os
@@ -24,7 +24,7 @@ from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
 from hammer2_spec.original.semantics import parse
 
-semantics_text, claimed, how = [*sys.argv[1:], *["seed", "", ""][len(sys.argv) - 1 :]]
+semantics_text, claimed, how = [*sys.argv[1:4], *["seed", "", ""][len(sys.argv) - 1 :]]
 SEMANTICS = parse(semantics_text)
 
 
@@ -82,4 +82,4 @@ def decisions(
 performed = conform._performed  # noqa: SLF001 - only a patched harness can send this reply
 if how == "decisions":
     conform._performed = decisions  # noqa: SLF001 - the same
-conform.serve("port", "1", claimed or semantics_text, perform=perform)
+conform.serve("port", "1", claimed or semantics_text, perform=perform, operations=sys.argv[4:])

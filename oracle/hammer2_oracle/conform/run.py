@@ -228,7 +228,7 @@ def _test_operations(examination: Examination, report: Report, plan: Plan, tell:
 
     before = report.tally.bad
     if plan.infer:
-        _infer_from_operations(examination, report)
+        _infer_from_operations(examination, report, plan)
     implemented = report.introduction.implemented
     report.tally.begin("operations on good days")
     _perform_all(fault_free_cases(report.semantics, plan.programs, implemented), examination, report, tell)
@@ -252,8 +252,13 @@ def _perform_all(
         tell(report)
 
 
-def _infer_from_operations(examination: Examination, report: Report) -> None:
+def _infer_from_operations(examination: Examination, report: Report, plan: Plan) -> None:
+    from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
     from hammer2_oracle.conform.operation.inference import Inquiry
+
+    def cases_of(semantics: Semantics) -> Iterator[OperationCase]:
+        yield from fault_free_cases(semantics, plan.programs, report.introduction.implemented)
+        yield from random_cases(semantics, plan.examples, plan.seed, report.introduction.implemented)
 
     report.tally.begin("operations that tell repairs apart")
     claimed = parse(report.introduction.semantics)
@@ -262,6 +267,7 @@ def _infer_from_operations(examination: Examination, report: Report) -> None:
     inquiry = Inquiry(claimed, known)
     try:
         inquiry.ask(examination)
+        inquiry.settle(examination, cases_of)
     finally:
         found = inquiry.infer()
         report.semantics = found.semantics

@@ -592,8 +592,8 @@ def test_cases_run_while_shrinking_are_not_counted() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("port", [["port.py", "seed"], ["operations_port.py", "seed"], ["small_cluster.py"]])
-def test_every_part_uses_the_given_seed(monkeypatch: pytest.MonkeyPatch, port: list[str]) -> None:
+@pytest.mark.parametrize("port", [["port.py", "seed"], ["small_cluster.py"]])
+def test_hypothesis_uses_the_given_seed(monkeypatch: pytest.MonkeyPatch, port: list[str]) -> None:
     seed = Mock(wraps=hypothesis.seed)
     monkeypatch.setattr(searching, "seed", seed)
     command = [sys.executable, str(PORTS / port[0]), *port[1:]]

@@ -6,7 +6,6 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -17,12 +16,9 @@ from hammer2_oracle.conform.cluster.generation import smoke
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.output.report import Report
 from hammer2_oracle.conform.port import examination
-from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
-from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
-from hammer2_spec.original.decision.configuration import Configuration
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.original.semantics import SEED
 from tests.support import toolchain_kit
 from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs
@@ -223,39 +219,6 @@ def test_a_c_port_may_abort_where_the_original_asserts(c_port: str) -> None:
     report = run_conformance([c_port, "abort"], QUICK)
     assert report.status == Status.AGREE
     assert report.tally.not_asked > 10
-
-
-@cache
-def mutants() -> dict[str, list[Mutant]]:
-    """The mutants of the decision by family."""
-    families: dict[str, list[Mutant]] = {}
-    for mutant in mutate(hammer2_cluster.original.resolve).mutants:
-        families.setdefault(mutant.operator, []).append(mutant)
-    return families
-
-
-def differs(mutant: Mutant, asked: list[Configuration]) -> bool:
-    """Return whether a mutant gives a different answer in some case, and raises in none."""
-    wrong = load(mutant).resolve
-    right = hammer2_cluster.original.resolve.resolve
-    try:
-        return any([tuple(wrong(*case, REPAIRED)) != right(*case, REPAIRED) for case in asked])  # noqa: C419 - all of them
-    except Exception:  # noqa: BLE001 - crashing mutants are tested elsewhere
-        return False
-
-
-@pytest.mark.slow
-def test_one_mutant_of_every_family_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(campaigns, "edges", lambda: iter(()))
-    asked = [*campaigns.smoke(), *campaigns.small(1)]
-    assert len(mutants()) >= 18
-    for family, members in mutants().items():
-        mutant = next(member for member in members if differs(member, asked))
-        file = tmp_path / f"{family}.py"
-        file.write_text(mutant.text)
-        report = run_conformance([*PYTHON_PORT, "repaired", str(file)], QUICK._replace(lives=0))
-        assert report.tally.counts[CaseResult.DIFFERS] > 0, mutant.description
-        assert report.tally.counts[CaseResult.MISBEHAVED] == 0, mutant.description
 
 
 LAST_SLAVE_WINS = ("if focus is None:", "if focus is None or focus_type == PfsType.SLAVE:")

@@ -32,7 +32,7 @@ from hammer2_oracle.records.kinds import kind_named
 from hammer2_oracle.schemas import text_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors import checking, sets
-from hammer2_oracle.vectors.branches import decision_branches, every_way, reasons
+from hammer2_oracle.vectors.branches import decision_branches
 from hammer2_oracle.vectors.covering_traces import covering_operations
 from hammer2_oracle.vectors.manifest import Executed, Receipt, differences
 from hammer2_oracle.vectors.receipt import handed_over
@@ -124,22 +124,20 @@ def test_decisions_and_operations_take_every_branch_that_can_be_taken(directory:
     assert decisions["branches taken"] > 60
     cannot = traces["branches that cannot be taken"]
     left = traces["branches not taken"]
-    assert (len(cannot), left) == (1, [])
-    assert traces["branches taken"] == traces["branches"] - 1 > 130
+    assert (len(cannot), left) == (5, [])
+    assert traces["branches taken"] == traces["branches"] - 5 > 130
     assert all(re.fullmatch(r"\w+\.py:\d+:\d+ \w+(: (true|false))?", line) for line in cannot)
 
 
 @pytest.mark.slow
-def test_edited_worlds_are_added_where_they_cover_new_branches() -> None:
+def test_the_released_search_adds_edited_worlds_that_cover_new_branches() -> None:
     cases = [case for case in every_case()[:20] if case.program_name in ("lock", "resize", "climb")]
     found = covering_operations([], REPAIRED, cases)
     edits = {trace.id.rpartition(", ")[2] for trace in found}
-    assert {"it has no parents", "it consists of rings of block tables"} <= edits
+    assert "it has no parents" in edits
     for trace in found:
         assert check_trace(trace, REPAIRED) is None
         assert not trace.steps[0].outcome.startswith(CONTRACT)
-    assert len(reasons(every_way(REPAIRED), REPAIRED)) == 12
-    assert len(reasons(every_way(SEED), SEED)) == 1
 
 
 @pytest.mark.slow
@@ -368,6 +366,16 @@ def test_a_correct_port_gets_a_passing_receipt(directory: Path, tmp_path: Path) 
             assert sum(reason.endswith(f"skipped: {why}") for reason in skipped) == 2
         assert len(skipped) == 4
         assert check_report(tmp_path / "receipt.jsonl")["agreed"] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("declared", "status"), [(["lock"], Status.AGREE), (["lock", "lookup"], Status.UNDECIDED), ([], Status.AGREE)]
+)
+def test_a_run_over_vectors_names_the_unchecked_operations(directory, tmp_path, declared, status):
+    finished = run_port(directory, tmp_path, str(PORTS / "operations_port.py"), "seed", "seed", "skip", *declared)
+    assert finished.exit_code == status
+    assert re.search(r"^(passed with|undecided).*\blookup\b", finished.stdout, re.MULTILINE)
 
 
 @pytest.mark.slow

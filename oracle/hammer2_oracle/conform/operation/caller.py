@@ -14,13 +14,13 @@ from icontract import ViolationError
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_oracle.conform.operation.case import OperationCase
 from hammer2_oracle.conform.operation.checker import performances
-from hammer2_oracle.conform.operation.worlds import Faults, VariedModel, some_of
+from hammer2_oracle.conform.operation.worlds import Answers, VariedModel, some_of
 from hammer2_oracle.operations.recorder import Recording
 from hammer2_oracle.operations.replay import runner_for
-from hammer2_proofs.original.operations.chain_model import Misuse
+from hammer2_proofs.original.operations.chain_model import Misuse, Model
 from hammer2_proofs.original.operations.judge import parameters
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import Semantics
@@ -50,8 +50,8 @@ class Caller:
     def __init__(self, world: World, semantics: Semantics, random: Random) -> None:
         self.random: Final = random
         self.semantics: Final = semantics
-        self.faults: Final = Faults(random)
-        self.model: Final = VariedModel(world, self.faults, random)
+        self.answers: Final = Answers(random)
+        self.model: Final = VariedModel(world, self.answers, random)
         self._keys = sorted({key for spec in world.specs for key in spec.keys}) or [0]
 
     # ---- calls
@@ -64,7 +64,9 @@ class Caller:
             raise DeadEnd from None
 
     def recorded(self, operation: Operation, *arguments: object) -> OperationCase:
-        """Make the tested call."""
+        """Make the tested call. It has no case if a defect of the original makes it use a chain that was freed."""
+        if any(chain.refs < 1 for cluster in self.model.clusters.values() for _, chain in cluster.members()):
+            raise DeadEnd
         self._renumber_clusters()
         recording = Recording(self.model)
         names = [name for name in parameters(operation) if name not in ("on", "semantics")]
@@ -75,6 +77,8 @@ class Caller:
             recording.fails(end)
         except ViolationError:  # the repaired operation does not permit this call
             raise DeadEnd from None
+        if any(chain.refs < 0 or chain.locks < 0 for chain in self.model.chains):
+            raise DeadEnd
         return needed(next(performances(recording.trace("")), None))
 
     def _run(self, chains: ChainLayer, operation: Operation, arguments: tuple[object, ...]) -> object:
@@ -120,7 +124,7 @@ class Caller:
     def key_range(self) -> tuple[int, int]:
         """Choose a range to search. Some end at an element or at the edge of a block table, and some are empty."""
         key = self.one_of(*self._keys)
-        first = self.one_of(0, self._keys[0], key, key, min(KEY_MAX, key + 2))
+        first = self.one_of(0, 0, self._keys[0], key, key, min(KEY_MAX, key + 2))
         edge = first | 15
         return first, max(first, self.one_of(key, self._keys[-1], edge, min(KEY_MAX, edge + 1), KEY_MAX))
 
@@ -140,7 +144,7 @@ class Caller:
         cluster.flags = self.flags(ClusterFlag.NOSYNC)
         away = self.one_of(*nodes) if len(nodes) > 2 and self.chance(0.3) else None  # this leaves a quorum
         for item, node in zip(cluster.array, nodes, strict=False):
-            if node is not away and not self.chance(self.faults.rate / 2):
+            if node is not away and not self.chance(self.answers.faults.rate_of_nodes / 2):
                 item.chain = node.root
                 node.root.refs += 1
         return cluster
@@ -187,6 +191,17 @@ class Caller:
         self.do(lookups.lookup_done, parent)
         return found
 
+    def lone_inode(self) -> Cluster:
+        """Look up an element that is an inode on every node."""
+        found = self.lone_element()
+        if any(chain.bref.type != BrefType.INODE for _, chain in found.members()):
+            raise DeadEnd
+        return found
+
+    def locked_roots(self) -> Cluster:
+        """Lock the roots."""
+        return self.lock(self.roots(), self.how() | self.flags(Resolve.NOREF))
+
     def new_element(self) -> Cluster:
         """Create an element, which is locked and was never written."""
         key = self.one_of(*FREE_KEYS)
@@ -195,13 +210,26 @@ class Caller:
         _, made = self.do(topology.create, parent.pmp, parent, None, key, 0, kind, INODE_BYTES, 0)
         return self.held(needed(made))
 
+    def of_one_node(self) -> Cluster:
+        """Return a locked cluster whose only slot holds the root of any node."""
+        cluster: Cluster = self.do(life_cycle.from_chain, self.locked_chain(self.one_of(*self.model.nodes).root))
+        return cluster
+
+    def locked_chain(self, chain: Chain) -> Chain:
+        """Reference and lock a chain without the cluster layer."""
+        chain.refs += 1
+        self.do(Model.lock, self.model, chain, self.how() | Resolve.NOREF)
+        return chain
+
     def locked(self) -> Cluster:
         """Return a cluster of inodes or data blocks that is locked exclusively."""
         if self.chance(0.3):
-            return self.lock(self.roots(), self.how() | self.flags(Resolve.NOREF))
+            return self.locked_roots()
         if self.chance(0.2):
             return self.lock(self.unlocked(), self.how())
-        return self.new_element() if self.chance(0.1) else self.lone_element()
+        if self.chance(0.2):
+            return self.new_element() if self.chance(0.6) else self.of_one_node()
+        return self.lone_element()
 
     def unlocked(self) -> Cluster:
         """Return an unlocked cluster. Most were locked before."""
@@ -234,6 +262,6 @@ class Caller:
     def overtaken(self, cluster: Cluster) -> Cluster:
         """Let a flush raise the tids of some members, so that the cluster's last decision is out of date."""
         for _, chain in cluster.members():
-            if self.chance(self.faults.rate):
+            if self.chance(self.answers.faults.rate_of_nodes):
                 chain.bref.mirror_tid = min(TID_MAX, chain.bref.mirror_tid + 1)
         return cluster

@@ -8,8 +8,7 @@ from hammer2_cluster.original.modifying import INODE_OP_FLAGS, INODE_U
 from hammer2_cluster.original.objects import Cluster, Inode
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, DeadEnd, Operation, needed
-from hammer2_oracle.conform.operation.worlds import DATA_BYTES, INITIAL_FLAGS
-from hammer2_proofs.original.operations.chain_model import Model
+from hammer2_oracle.conform.operation.worlds import DATA_BYTES, INITIAL_FLAGS, NO_FAULTS
 from hammer2_spec.original.cluster_rules import chains_of
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, ClusterFlag, Delete, Insert, Lookup, Modify, OpFlag, Resolve
 
@@ -46,10 +45,7 @@ def _setmethod_check(caller: Caller) -> Arguments:
 
 def _from_chain(caller: Caller) -> Arguments:
     node = caller.one_of(*caller.model.nodes)
-    chain = caller.one_of(node.super_root, *node.chains)
-    chain.refs += 1
-    caller.do(Model.lock, caller.model, chain, caller.how() | Resolve.NOREF)
-    return (chain,)
+    return (caller.locked_chain(caller.one_of(node.super_root, *node.chains)),)
 
 
 def _to_copy(caller: Caller) -> Cluster:
@@ -105,18 +101,28 @@ def _modify_ip(caller: Caller) -> Arguments:
     return _inode(caller), caller.locked(), _modify_flags(caller)
 
 
+def _partly_loaded(caller: Caller) -> Cluster:
+    """Return a modified cluster in which a member may lack its data, or was loaded too late to be modified."""
+    cluster = caller.roots()
+    caller.lock(cluster, caller.one_of(Resolve.NEVER, Resolve.ALWAYS, Resolve.ALWAYS))
+    caller.answers.faults = NO_FAULTS
+    if caller.do(modifying.modify, cluster, Modify.OPTDATA):
+        raise DeadEnd
+    if any(chain.error for chain in chains_of(cluster)):  # another client's lock reads the member again
+        caller.lock(caller.do(life_cycle.copy, cluster), Resolve.ALWAYS)
+    return cluster
+
+
 def _modsync(caller: Caller) -> Arguments:
     """Change every byte of the focus, so that each byte shows whether it was copied."""
-    cluster = caller.modified()
+    cluster = _partly_loaded(caller) if caller.answers.faults.rate and caller.chance(0.4) else caller.modified()
     focus = needed(cluster.focus)
     content = needed(focus.data)
-    op_flags = content[INODE_OP_FLAGS] ^ caller.flags(OpFlag.DIRECTDATA, OpFlag.COPYIDS)
+    op_flags = content[INODE_OP_FLAGS] ^ caller.one_of(0, OpFlag.DIRECTDATA) ^ caller.flags(OpFlag.COPYIDS)
     for start in (0, 1, INODE_U, len(content) - 1):
         content[start:] = caller.random.randbytes(1) * (len(content) - start)
     if focus.bref.type == BrefType.INODE:
         content[INODE_OP_FLAGS] = op_flags
-    if caller.chance(0.3):  # another client's lock loads the members that modify could not
-        caller.do(locking.lock, caller.do(life_cycle.copy, cluster), Resolve.ALWAYS)
     return (cluster,)
 
 
@@ -136,10 +142,7 @@ def _to_search(caller: Caller, flags: int) -> Cluster:
     """Return the root directory, or a file. A file with embedded data is its own element."""
     if caller.chance(0.9):
         return caller.directory(flags)
-    file = caller.lone_element()
-    if any(chain.bref.type != BrefType.INODE for chain in chains_of(file)):
-        raise DeadEnd
-    return caller.held(needed(caller.do(lookups.lookup_init, file, flags)))
+    return caller.held(needed(caller.do(lookups.lookup_init, caller.lone_inode(), flags)))
 
 
 def _lookup(caller: Caller) -> Arguments:
@@ -150,22 +153,30 @@ def _lookup(caller: Caller) -> Arguments:
     return parent, caller.key_next(), *caller.key_range(), flags
 
 
-def _reopened(caller: Caller, parent: Cluster, element: Cluster, *, may_be_narrower: bool) -> Cluster:
-    """Return the parent, or the same directory as another cluster shows it after nodes have come and gone."""
-    if caller.chance(0.55) or not chains_of(element):
-        return parent
-    is_narrower = may_be_narrower and caller.chance(0.3)
-    other = caller.directory(nchains=max(1, parent.nchains - is_narrower))
-    return caller.seek(other, chains_of(element)[0].bref.key) if caller.chance(0.8) else other
+def _parent_and_element(caller: Caller, flags: int, *, may_be_uneven: bool = False) -> tuple[Cluster, Cluster]:
+    """Look up an element. Sometimes open its directory again, after nodes have come and gone.
+
+    The original assumes that both clusters have the same number of slots (L633), so they have unless that is repaired.
+    """
+    widths: list[int | None] = [None, None]
+    if (may_be_uneven or caller.semantics.uneven_clusters) and caller.chance(0.3):
+        widths[caller.random.randrange(2)] = max(1, len(caller.model.nodes) - 1)
+    parent = caller.directory(flags, widths[0])
+    element = caller.element(parent, flags)
+    if caller.chance(0.5) and chains_of(element):
+        parent = caller.directory(flags, widths[1])
+        if caller.chance(0.7):
+            caller.seek(parent, chains_of(element)[0].bref.key, flags & Lookup.SHARED)
+    if caller.chance(0.15) and chains_of(parent):  # a node has missed another client's write to the directory
+        missed = locking.inode_of(caller.one_of(*chains_of(parent))).bref
+        missed.mirror_tid = max(0, missed.mirror_tid - 1)
+        caller.do(locking.resolve, parent)
+    return parent, element
 
 
 def _next(caller: Caller) -> Arguments:
     flags = _lookup_flags(caller)
-    parent = caller.directory(flags)
-    element = caller.element(parent, flags)
-    if not flags & Lookup.SHARED:
-        parent = _reopened(caller, parent, element, may_be_narrower=caller.semantics.uneven_clusters)
-    return parent, element, caller.key_next(), *caller.key_range(), flags
+    return *_parent_and_element(caller, flags), caller.key_next(), *caller.key_range(), flags
 
 
 def _parent(caller: Caller) -> Arguments:
@@ -173,27 +184,22 @@ def _parent(caller: Caller) -> Arguments:
 
 
 def _resize(caller: Caller) -> Arguments:
-    parent = caller.directory()
-    element = caller.element(parent, caller.loading())
-    parent = _reopened(caller, parent, element, may_be_narrower=caller.semantics.uneven_clusters)
+    parent, element = _parent_and_element(caller, caller.loading())
     return _inode(caller), parent, element, caller.one_of(10, 11, 12, 16), _modify_flags(caller)
 
 
 def _delete(caller: Caller) -> Arguments:
-    parent = caller.directory()
-    element = caller.element(parent, caller.loading())
-    # Of the original's operations, only delete provides for a parent with fewer slots (L1080).
-    parent = _reopened(caller, parent, element, may_be_narrower=True)
+    parent, element = _parent_and_element(caller, caller.loading(), may_be_uneven=True)  # L1080 provides for it
     return None if caller.chance(0.05) else parent, element, caller.flags(Delete.PERMANENT, Delete.NOSTATS)
 
 
 def _detached(caller: Caller, key: int) -> tuple[Cluster, Cluster]:
-    """Return a parent that is ready for a new key, and a deleted element."""
-    parent = caller.directory()
-    element = caller.element(parent, caller.loading())
-    if caller.do(topology.delete, parent, element, 0):
+    """Return a parent that is ready for a new key, and an element that was deleted under its own parent."""
+    parent, element = _parent_and_element(caller, caller.loading())
+    own_parent = caller.do(lookups.parent, element)
+    if caller.do(topology.delete, own_parent, element, 0):
         raise DeadEnd
-    parent = _reopened(caller, parent, element, may_be_narrower=caller.semantics.uneven_clusters)
+    caller.do(locking.unlock, own_parent)
     return caller.seek(parent, key), element
 
 
@@ -213,7 +219,7 @@ def _rename(caller: Caller) -> Arguments:
 
 
 def _snapshot(caller: Caller) -> Arguments:
-    source = caller.lock(caller.roots(), caller.how()) if caller.chance(0.8) else caller.lone_element()
+    source = caller.one_of(caller.locked_roots, caller.locked_roots, caller.of_one_node, caller.lone_inode)()
     return source, caller.one_of("a", "now", "before-the-upgrade")
 
 
@@ -234,25 +240,25 @@ class Call(NamedTuple):
 CALLS: Final = {
     call.operation.__name__: call
     for call in (
-        Call(locking.lock, _lock, 1),
+        Call(locking.lock, _lock, 0.75),
         Call(locking.unlock, _unlock, 0.4),
-        Call(data.load_async, _load_async, 0.75),
+        Call(data.load_async, _load_async, 0.6),
         Call(life_cycle.ref, _referenced, 0.2),
         Call(life_cycle.drop, _drop, 0.3),
         Call(life_cycle.copy, _copy, 0.3),
         Call(life_cycle.from_chain, _from_chain, 0.2),
         Call(life_cycle.wait, _referenced, 0.1),
-        Call(locking.resolve, _resolve, 0.75),
+        Call(locking.resolve, _resolve, 0.5),
         Call(lookups.lookup_init, _lookup_init, 0.5),
         Call(lookups.lookup_done, _lookup_done, 0.1),
-        Call(lookups.lookup, _lookup, 1.5),
-        Call(lookups.next, _next, 1.5),
+        Call(lookups.lookup, _lookup, 1.25),
+        Call(lookups.next, _next, 1.25),
         Call(lookups.parent, _parent, 0.75),
         Call(modifying.modify, _modify, 0.75),
         Call(modifying.modify_ip, _modify_ip, 0.4),
-        Call(modifying.modsync, _modsync, 1),
+        Call(modifying.modsync, _modsync, 0.6),
         Call(modifying.resize, _resize, 0.5),
-        Call(topology.create, _create, 1),
+        Call(topology.create, _create, 0.75),
         Call(topology.rename, _rename, 0.5),
         Call(topology.delete, _delete, 0.75),
         Call(snapshot, _snapshot, 0.5),

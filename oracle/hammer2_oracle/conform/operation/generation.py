@@ -7,21 +7,60 @@ numbers, so a partial port gets the cases that a whole one gets.
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
+from itertools import islice
 from math import ceil
 from random import Random
-from typing import Final
+from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.operation.caller import Caller, DeadEnd
-from hammer2_oracle.conform.operation.calls import CALLS, Call
+from hammer2_oracle.conform.operation.calls import CALLS
 from hammer2_oracle.conform.operation.case import OperationCase
-from hammer2_oracle.conform.operation.worlds import random_world
+from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults, random_world
+from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, World, cases
 from hammer2_spec.original.semantics import Semantics
 
-RATES_BEFORE_THE_CALL: Final = (0, 0.1, 0.2, 0.35)
-RATES_IN_THE_CALL: Final = (0, 0.2, 0.5, 0.9)
-"""The rates of faults. Many faults before the call would mostly keep the caller from reaching it."""
+SOME_READS_FAIL: Final = Faults(0.35, "read error")
+MOST_READS_FAIL: Final = Faults(0.8, "read error")
+BEFORE_THE_CALL: Final = (NO_FAULTS, Faults(0.15), Faults(0.35), SOME_READS_FAIL, Faults(0.35, "wrong check code"))
+"""More faults before the call would mostly keep the caller from reaching it."""
+DURING_THE_CALL: Final = (NO_FAULTS, Faults(0.2), Faults(0.5), Faults(0.9))
+MAX_ATTEMPTS: Final = 200
+"""The runs for one case. Under some sets of repairs, an operation always fails an assertion."""
+
+
+class Setting(NamedTuple):
+    """The operation to call, the world, and the faults before and during the call."""
+
+    operation: str
+    world: World
+    before: Faults = NO_FAULTS
+    during: Faults = NO_FAULTS
+
+
+THREE_MASTERS: Final = WORLDS["three masters"]
+IN_BLOCK_TABLES: Final = World((NodeSpec(keys=(2**63, 2**63 + 4), indirect=True),) * 3, 3)
+WITH_A_SOFT_MASTER: Final = WORLDS["a soft master and a master"]
+RARE_SETTINGS: Final = (
+    Setting("lock", WITH_A_SOFT_MASTER, during=MOST_READS_FAIL),
+    Setting("lookup_init", WITH_A_SOFT_MASTER, during=MOST_READS_FAIL),
+    Setting("modify", WITH_A_SOFT_MASTER, during=Faults(0.5, "write error")),
+    Setting("from_chain", WORLDS["a master"], before=MOST_READS_FAIL),
+    Setting("load_async", World((NodeSpec(), NodeSpec(element_tid=4)), 2)),
+    Setting("lookup", IN_BLOCK_TABLES, during=SOME_READS_FAIL),
+    Setting("next", IN_BLOCK_TABLES, during=SOME_READS_FAIL),
+    Setting("next", World(IN_BLOCK_TABLES.specs * 2, 6)),
+    Setting("resize", WORLDS["three masters, indirect blocks on two"]),
+    Setting("parent", THREE_MASTERS, during=Faults(0.35, "moved to another directory")),
+    Setting("modsync", WORLDS["two masters with embedded data"]),
+    Setting("modsync", World((NodeSpec(),) * 5, 5), before=SOME_READS_FAIL),
+    Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "no space")),
+    Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "write error")),
+)
+"""The settings of paths that need a coincidence, and that random settings would therefore often miss."""
+RARE_PERIOD: Final = 5
+"""Each of them is tried once in so many examples."""
 
 
 def every_case() -> list[Case]:
@@ -37,37 +76,46 @@ def fault_free_cases(semantics: Semantics, most: int, operations: Collection[str
         if names[position] in operations:
             world = worlds[(turn + position) % len(worlds)]
             with suppress(DeadEnd):
-                yield _case(CALLS[names[position]], world, semantics, Random(run))  # noqa: S311 - not a secret
+                yield _case(Setting(names[position], world), semantics, Random(run))  # noqa: S311 - not a secret
 
 
 def random_cases(
     semantics: Semantics, examples: int, seed: int, operations: Collection[str] = CALLS
 ) -> Iterator[OperationCase]:
     """Yield cases in random worlds with faults. One example suffices for a case of each operation."""
-    streams = {name: _endless_cases(name, semantics, seed) for name in CALLS if name in operations}
+    streams = {name: _cases_of(name, semantics, seed) for name in CALLS if name in operations}
     for example in range(examples):
         for name, stream in streams.items():
             weight = CALLS[name].weight
-            for _ in range(ceil(example * weight), ceil((example + 1) * weight)):
-                yield next(stream)
+            yield from islice(stream, ceil((example + 1) * weight) - ceil(example * weight))
+        for setting in RARE_SETTINGS[example % RARE_PERIOD :: RARE_PERIOD]:
+            if setting.operation in operations:
+                yield from _if_defined(setting, semantics, Random(f"{seed} {example} {setting.operation}"))  # noqa: S311 - not a secret
 
 
-def _endless_cases(name: str, semantics: Semantics, seed: int) -> Iterator[OperationCase]:
-    """Yield random cases of one operation. Those in which the original asserts are left out: no answer fails them."""
+def _cases_of(name: str, semantics: Semantics, seed: int) -> Iterator[OperationCase]:
     random = Random(f"{seed} {name}")  # noqa: S311 - not a secret
-    while True:
-        rates = random.choice(RATES_BEFORE_THE_CALL), random.choice(RATES_IN_THE_CALL)
-        with suppress(DeadEnd):
-            case = _case(CALLS[name], random_world(random), semantics, random, *rates)
-            if not case.asserts:
-                yield case
+    attempts = 0
+    while attempts < MAX_ATTEMPTS:
+        attempts += 1
+        setting = Setting(name, random_world(random), random.choice(BEFORE_THE_CALL), random.choice(DURING_THE_CALL))
+        for case in _if_defined(setting, semantics, random):
+            attempts = 0
+            yield case
 
 
-def _case(
-    call: Call, world: World, semantics: Semantics, random: Random, rate_before: float = 0, rate_during: float = 0
-) -> OperationCase:
-    caller = Caller(world, semantics, random)
-    caller.faults.rate = rate_before
+def _if_defined(setting: Setting, semantics: Semantics, random: Random) -> Iterator[OperationCase]:
+    """Yield the case of a run, unless it has none or the original asserts in it, so that no answer could fail."""
+    with suppress(DeadEnd):
+        case = _case(setting, semantics, random)
+        if not case.asserts:
+            yield case
+
+
+def _case(setting: Setting, semantics: Semantics, random: Random) -> OperationCase:
+    call = CALLS[setting.operation]
+    caller = Caller(setting.world, semantics, random)
+    caller.answers.faults = setting.before
     arguments = call.arguments(caller)
-    caller.faults.rate = rate_during
+    caller.answers.faults = setting.during
     return caller.recorded(call.operation, *arguments)

@@ -7,7 +7,7 @@ semantics unless every reply is explained.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from typing import Final, NamedTuple
@@ -36,7 +36,7 @@ from hammer2_spec.original.semantics import BASES, REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, ClusterFlag, Resolve
 
 PROGRAMS: Final = 400
-"""The number of programs to search for operations that the repairs change."""
+"""The number of fault-free runs to search for operations that the repairs change."""
 ALIKE: Final = 8
 """The maximum number of such cases for each operation."""
 
@@ -128,6 +128,19 @@ class Inquiry:
                 avoid_assertions |= ends_badly and isinstance(reply, ProtocolError)
                 self._replies.append((case, below.said, reply))
 
+    def settle(self, examination: Examination, cases_of: Callable[[Semantics], Iterable[OperationCase]]) -> None:
+        """Settle the repairs that no reply has shown yet, but that the test which follows would show. Raise GivenUp."""
+        tried = set()
+        while (found := self.infer()).untold and not found.unexplained and found.semantics not in tried:
+            tried.add(found.semantics)
+            untold = {*found.untold}
+            for case in cases_of(found.semantics):
+                if not case.asserts and (shown := _shown_by(case, found.semantics, untold)):
+                    below = Below(case.calls)
+                    reply = examination.perform(case.question, below)
+                    untold -= shown
+                    self._replies.append((case, below.said, reply))
+
     def infer(self) -> Inferred:
         """Infer the repairs from the replies so far."""
         return infer(
@@ -145,6 +158,14 @@ class Inquiry:
             right = right_for(semantics, case)
             if right is not None:
                 yield judged(right, reply, _replay_calls(right.calls, calls))
+
+
+def _shown_by(case: OperationCase, semantics: Semantics, repairs: set[str]) -> set[str]:
+    """Return those of the repairs that change the reply to a case if they alone are toggled."""
+    watched = Watched(*semantics)
+    expected = predicted_reply(watched, case)
+    toggled = {name: semantics._replace(**{name: not getattr(semantics, name)}) for name in repairs & watched.read}
+    return {name for name, other in toggled.items() if predicted_reply(other, case) != expected}
 
 
 def _replay_calls(right: Sequence[records.AnyCall], calls: Sequence[AskedCall]) -> Below:

@@ -7,7 +7,7 @@ the cluster layer only copies differs here between chains, and many keys and tid
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.original.modifying import INODE_OP_FLAGS, INODE_U
 from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem
@@ -46,9 +46,15 @@ INITIAL_FLAGS: Final = (
 )
 _INITIAL_MASK: Final = sum(INITIAL_FLAGS)
 HARMLESS: Final = frozenset(
-    {"key_next when found", "key_next when nothing is found", "parent when nothing is found", "flush"}
+    {
+        "key_next when found",
+        "key_next when nothing is found",
+        "parent when nothing is found",
+        "data that is optional",
+        "flush",
+    }
 )
-"""The questions to the chain layer of which no answer makes an operation fail."""
+"""The questions to the chain layer whose answers are all taken as normal, and not as faults."""
 
 
 def some_of(random: Random, flags: Iterable[int]) -> int:
@@ -98,26 +104,44 @@ def _with_a_difference(spec: NodeSpec, random: Random) -> NodeSpec:
     return replace(spec, **random.choice(differences))
 
 
-class Faults:
-    """Chooses the chain layer's answers: any of them at the given ``rate``, and otherwise the fault-free one."""
+class Faults(NamedTuple):
+    """How often the chain layer gives another answer than the fault-free one."""
+
+    rate: float = 0
+    only: str | None = None
+    """The one answer to give at that rate. None allows all, and also lets nodes be away or overtaken."""
+
+    @property
+    def rate_of_nodes(self) -> float:
+        """The rate of the faults that affect a whole node."""
+        return 0 if self.only else self.rate
+
+
+NO_FAULTS: Final = Faults()
+
+
+class Answers:
+    """Chooses the chain layer's answers."""
 
     def __init__(self, random: Random) -> None:
         self._random = random
-        self.rate = 0.0
+        self.faults = NO_FAULTS
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
         """Return one of the answers."""
-        if question in HARMLESS or self._random.random() < self.rate:
+        rate, only = self.faults
+        is_faulty = self._random.random() < rate
+        if question in HARMLESS or (is_faulty and only is None):
             return self._random.choice(answers)
-        return answers[0]
+        return only if is_faulty and only in answers else answers[0]
 
 
 class VariedModel(Model):
     """The model of the chain layer, with random values wherever it leaves them open."""
 
-    def __init__(self, world: World, faults: Faults, random: Random) -> None:
+    def __init__(self, world: World, answers: Answers, random: Random) -> None:
         self._random = random
-        super().__init__(world.specs, world.nmasters, faults)
+        super().__init__(world.specs, world.nmasters, answers)
         self.lenient = True  # the original misuses the chain layer, and a faithful port does the same
         for inode in self.inodes:
             inode.vp = random.random() < 0.5

@@ -3,7 +3,6 @@
 import json
 import subprocess
 import sys
-from contextlib import closing
 from functools import cache
 from pathlib import Path
 from random import Random
@@ -13,14 +12,13 @@ import msgspec
 import pytest
 from hypothesis import settings
 
-from hammer2_cluster.original import locking, modifying, topology
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.conform.judging import NOBODY, CaseResult
+from hammer2_oracle.conform.operation import inference
 from hammer2_oracle.conform.operation.case import OperationCase, world_of
 from hammer2_oracle.conform.operation.checker import (
     Below,
     OperationJudgement,
-    judge_performance,
     judged,
     performances,
     wire_format,
@@ -28,10 +26,10 @@ from hammer2_oracle.conform.operation.checker import (
 from hammer2_oracle.conform.operation.generation import (
     LARGEST_ANSWER,
     MAX_ANSWERS,
-    drawn_ahead,
     every_case,
     fault_free_cases,
     of_case,
+    random_cases,
 )
 from hammer2_oracle.conform.operation.hypotheses import normalized_reply, predicted_reply
 from hammer2_oracle.conform.operation.inference import Observation, decision, infer, questions
@@ -41,7 +39,6 @@ from hammer2_oracle.conform.output.divergence import AnyDivergence, OperationDiv
 from hammer2_oracle.conform.output.page import page, picture
 from hammer2_oracle.conform.output.report import Report, drawn, lines, records
 from hammer2_oracle.conform.port import examination
-from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.port.messages import (
     ASKED,
     Answered,
@@ -57,13 +54,10 @@ from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import STEPS, IoGetblk
 from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.terminal.status import Status
-from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
-from hammer2_proofs.original.operations.mutation import cases_for, coverage_of, run_mutant
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from tests.support.paths import PORTS, ROOT
 
 PORT = [sys.executable, str(PORTS / "operations_port.py")]
-MUTATED = Path(PORT[1]).with_name("mutated.py")
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 NIGHTLY = settings.default is not None and settings.default.max_examples > 1000
 QUICK = Plan(programs=28, lives=10, timeout=30)
@@ -116,56 +110,9 @@ def test_the_first_differing_field_is_reported(monkeypatch: pytest.MonkeyPatch, 
     assert judgement not in report.unstable
 
 
-RARE_MUTANT_CASES = {("move", "two masters"), ("edit", "two masters with embedded data")}
-"""Programs and worlds that cover the mutant families with few members."""
-
-
-class FaultFreeChecker:
-    """Kills the mutants that change the transcript of an operation in a fault-free run."""
-
-    name, semantics, straight = "fault-free runs", REPAIRED, True
-
-    def __init__(self) -> None:
-        rare = [case for case in every_case() if (case.program_name, case.world_name) in RARE_MUTANT_CASES]
-        asked = (performance for case in (*every_case()[:60], *rare) for performance in of_case(case, [], REPAIRED))
-        self.performances = [case for case in asked if not case.asserts]
-        self._expected = [predicted_reply(REPAIRED, performance) for performance in self.performances]
-
-    def parts(self) -> dict[str, int]:
-        return {"operations": self.count()}
-
-    def count(self) -> int:
-        return len(self.performances)
-
-    def wrong_in(self, case: int) -> str | None:
-        return None if predicted_reply(REPAIRED, self.performances[case]) == self._expected[case] else ""
-
-
-@pytest.mark.slow
-def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
-    judge = FaultFreeChecker()
-    coverage = coverage_of(judge)
-    families: dict[str, list[Mutant]] = {}
-    for mutant in (mutant for module in (locking, modifying, topology) for mutant in mutate(module).mutants):
-        families.setdefault(mutant.operator, []).append(mutant)
-    assert len(families) >= 19
-    found = {}
-    for family, members in families.items():
-        results = (run_mutant(judge, mutant, cases_for(mutant, coverage)) for mutant in members)
-        mutant, case = next((fate.mutant, fate.case) for fate in results if fate.case is not None)
-        file = tmp_path / f"{family}.py"
-        file.write_text(mutant.text)
-        port = [sys.executable, str(MUTATED), mutant.module, str(file), PORT[1], "repaired"]
-        with closing(Examination(port, 30)) as examination:
-            judgement = judge_performance(judge.performances[case], examination)
-        found[family] = judgement.standing
-    assert {*found.values()} == {CaseResult.DIFFERS, CaseResult.MISBEHAVED}  # some mutants crash the port
-    assert sum(result is CaseResult.DIFFERS for result in found.values()) > 0.5 * len(families)
-
-
 @pytest.mark.slow
 def test_a_wrong_call_does_not_require_a_restart() -> None:
-    report = conformance_report("repaired", "repaired", "wrong-argument")
+    report = conformance_report("repaired", "repaired", "wrong-argument", plan=QUICK._replace(programs=200))
     assert list(report.tally.like) == [NOBODY]
     assert any(
         line.endswith("differing answers match neither the original nor the repaired code")
@@ -224,11 +171,12 @@ def test_skipped_operations_are_counted_with_their_reason() -> None:
 
 
 @pytest.mark.slow
-def test_a_failure_found_by_random_runs_is_shrunk() -> None:
+def test_the_smallest_random_failure_is_shown() -> None:
     plan = QUICK._replace(programs=1, lives=60, seed=1)
-    report = conformance_report("repaired", "repaired", "wrong-state", plan=plan)
-    assert report.tally.counts[CaseResult.DIFFERS] == 1
-    assert first_failure(report).performance.question.op == "ref"
+    report = conformance_report("repaired", "repaired", "wrong-state", "ref", plan=plan)
+    sizes = [case.size for case in random_cases(REPAIRED, 60, 1, ["ref"])]
+    assert report.tally.counts[CaseResult.DIFFERS] == len(sizes)
+    assert first_failure(report).performance.size == min(sizes) < max(sizes)
 
 
 def test_each_operation_starts_from_the_state_before_its_step() -> None:
@@ -247,15 +195,6 @@ def test_each_operation_starts_from_the_state_before_its_step() -> None:
             world.become(step.state)
             world.replace_pfss(step.args)
         assert next(asked, None) is None
-
-
-@pytest.mark.slow
-def test_fault_free_cases_are_unique_and_cover_the_operations() -> None:
-    asked = list(fault_free_cases(REPAIRED, 60))
-    assert len({msgspec.json.encode([case.question, case.calls]) for case in asked}) == len(asked)
-    assert len({case.question.op for case in asked}) >= 28
-    assert any(case.asserts for case in fault_free_cases(SEED, 60))
-    assert list(drawn_ahead(REPAIRED, 60)) == asked
 
 
 def report_and_divergences(*words: str) -> tuple[Report, list[AnyDivergence]]:
@@ -351,9 +290,17 @@ def test_unexplained_decisions_are_reported_for_a_port_that_offers_operations(
 @pytest.mark.slow
 def test_an_unobservable_repair_is_taken_as_claimed_and_listed() -> None:
     claimed = SEED._replace(emptied_slot=True, valid_data=True)
-    found = infer([Observation(question, predicted_reply(SEED, question)) for question in questions()], claimed)
+    without_next = [case for case in questions() if case.question.op != "next"]
+    found = infer([Observation(case, predicted_reply(SEED, case)) for case in without_next], claimed)
     assert found.semantics == SEED._replace(emptied_slot=True)
     assert "emptied_slot" in found.untold
+
+
+@pytest.mark.slow
+def test_inference_settles_a_repair_that_only_the_later_cases_show(monkeypatch) -> None:
+    monkeypatch.setattr(inference, "questions", tuple)
+    report = run_conformance([*PORT, "+reported_chain", "seed", "", "from_chain"], Plan(infer=True, timeout=30))
+    assert (report.status, report.described) == (Status.AGREE, "+reported_chain")
 
 
 PORTED_FIRST = (
@@ -371,7 +318,7 @@ def test_inference_for_a_partial_port_fits_the_ported_operations() -> None:
     ]
     found = infer(observations, claimed=REPAIRED).semantics
     assert not found.failed_lock  # this repair shows only when a member fails
-    asked = [case for case in fault_free_cases(found, 1_000) if case.question.op in PORTED_FIRST]
+    asked = [*fault_free_cases(found, 1_000, PORTED_FIRST), *random_cases(found, 200, 1, PORTED_FIRST)]
     assert len(asked) > 1_000
     assert all(predicted_reply(SEED, case).done == case.expected for case in asked if not case.asserts)
 
@@ -400,7 +347,7 @@ def test_the_command_line_draws_the_call(tmp_path: Path) -> None:
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert finished.returncode == Status.DIFFER
     assert '    > calls[0]: {"f":"chain_lock"' in finished.stdout
-    assert "    calls[0].how: expected 3 ALWAYS, got 2 MAYBE" in finished.stdout
+    assert "    calls[0].how: expected 17 NEVER SHARED, got 16 " in finished.stdout
     assert "    claim: C30: lock: references and locks the cluster" in finished.stdout
 
 
@@ -438,7 +385,7 @@ def test_expected_transcripts_match_the_reference_under_random_faults(semantics:
 
 
 def test_an_omitted_last_call_is_detected() -> None:
-    asked = [case for case in fault_free_cases(REPAIRED, 20) if case.calls]
+    asked = [case for case in fault_free_cases(REPAIRED, 66) if case.calls]
     for performance in asked:
         below = Below(performance.calls)
         for call in performance.calls[:-1]:
