@@ -95,7 +95,7 @@ class Plan(NamedTuple):
         if self.examples < default.examples and parts:
             yield Restriction(f"{_fewer(self.examples)} random examples", f"--examples {self.examples}")
         if self.programs < default.programs and "operations" in parts:
-            yield Restriction(f"at most {counted(self.programs, 'operation sequence')}", f"--programs {self.programs}")
+            yield Restriction(f"{_fewer(self.programs)} fault-free cases of operations", f"--programs {self.programs}")
         if self.recovery_window > default.recovery_window and "scenarios" in port.parts and not self.strict:
             yield Restriction("a longer time to recover", f"--recovery-window {self.recovery_window:g}")
         if self.fault_rounds < default.fault_rounds and _is_concurrent(port):

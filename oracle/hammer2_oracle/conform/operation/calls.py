@@ -220,7 +220,7 @@ def _rename(caller: Caller) -> Arguments:
 
 def _snapshot(caller: Caller) -> Arguments:
     source = caller.one_of(caller.locked_roots, caller.locked_roots, caller.of_one_node, caller.lone_inode)()
-    return source, caller.one_of("a", "now", "before-the-upgrade")
+    return source, caller.one_of("a", "now", "before-the-upgrade", "été")
 
 
 def _load_async(caller: Caller) -> Arguments:

@@ -38,7 +38,7 @@ KEYS: Final = (
     (KEY_MAX - 7, KEY_MAX - 1),
 )
 """The keys of a directory. Their order changes if they are cut to 32 bits, signed, or rounded to doubles."""
-DATA_BYTES: Final = (1024, 2048, 2048, 4096, 65536)
+DATA_BYTES: Final = (1024, 2048, 4096, 65536, 65536)
 OTHER_TYPES: Final = (*[PfsType.SLAVE] * 3, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.CACHE, PfsType.SUPROOT)
 INITIAL_FLAGS: Final = (
     *(ChainFlag.MODIFIED, ChainFlag.ALLOCATED, ChainFlag.UNLINKED, ChainFlag.UPDATE),
@@ -80,6 +80,8 @@ def random_world(random: Random) -> World:
         specs[node] = _with_a_difference(specs[node], random)
     if random.random() < 0.15:  # in the original, only a member that decides alone can give a cluster an error
         specs[random.randrange(len(specs))] = replace(usual, type=PfsType.SOFT_MASTER)
+    elif random.random() < 0.1:  # members of several ranks compete for the focus
+        specs = [replace(spec, type=random.choice((spec.type, *OTHER_TYPES))) for spec in specs]
     masters = sum(spec.type == PfsType.MASTER for spec in specs)
     [nmasters] = random.choices((masters, masters + 1, 1, None), weights=(16, 1, 2, 1))
     return World(tuple(specs), nmasters)

@@ -62,6 +62,7 @@ BUGS = {
     "slot 0 is copied": ("modsync", "modifying", "focus = deref(cluster.focus)", "focus = deref(items[0].chain)"),
     "no second resolve": ("modify", "modifying", "resolve_again = True", "pass"),
     "keys are doubles": ("lookup", "matching", "*self._key_nexts.values()])", "*self._key_nexts.values()], key=float)"),
+    "a name has one byte for each letter": ("snapshot", "snapshot", "dirhash(name)", "dirhash('x' * len(name))"),
     "no block table": ("snapshot", "snapshot", "[TABLE] = deref(source)[TABLE]", ""),
 }
 
