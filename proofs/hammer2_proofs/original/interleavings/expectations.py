@@ -1,6 +1,7 @@
 """The contents that the clients may expect, given only the answers that they have had.
 
-The specification of the file, and that of the directory, is a register with atomic writes.
+The specification of the file, and that of the directory, is a register with atomic writes, each of which replaces
+only the content that its writer has read.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -25,19 +26,23 @@ class Attempt(NamedTuple):
 
 
 class Register(NamedTuple):
-    """The legal contents of one target."""
+    """The legal contents of one target. A commit is *open* while its outcome is unknown."""
 
     possible: tuple[Content, ...]
-    """The last content that was acknowledged or read, and then that of each later write of unknown outcome."""
+    """The last content that was acknowledged or read, and then those of the open commits that may replace it."""
     submitted: frozenset[Content]
     """Every content whose commit has begun."""
 
     def after_read(self, content: Content, *, is_final: bool) -> "Register":
-        """A read rules out all older contents. An impossible content is left to the invariants."""
+        """All open commits have read the same content, so one that takes effect rules out the others.
+
+        An impossible content is left to the invariants.
+        """
         if content not in self.possible:
             return self
-        possible = (content,) if is_final else self.possible[self.possible.index(content) :]
-        return Register(possible, self.submitted)
+        if content == self.possible[0] and not is_final:
+            return self
+        return Register((content,), self.submitted)
 
     def after_commit(self, attempt: Attempt, *, is_acknowledged: bool) -> "Register":
         """A commit may take effect even without an acknowledgement, unless another write has overtaken it."""
@@ -47,6 +52,27 @@ class Register(NamedTuple):
         if attempt.read in self.possible:
             return Register((*self.possible, attempt.written), submitted)
         return Register(self.possible, submitted)
+
+
+class PlainRegister(Register):
+    """The legal contents if updates may be lost: an open commit may take effect once, whatever its writer has read."""
+
+    __slots__ = ()
+
+    def after_read(self, content: Content, *, is_final: bool) -> Register:  # noqa: ARG002 - it has no final reads
+        """An open commit that takes effect rules out only the content before it."""
+        present, *open_commits = self.possible
+        if content == present or content not in open_commits:
+            return self
+        open_commits.remove(content)
+        return PlainRegister((content, *open_commits), self.submitted)
+
+    def after_commit(self, attempt: Attempt, *, is_acknowledged: bool) -> Register:
+        """The earlier open commits stay open."""
+        submitted = self.submitted | {attempt.written}
+        if is_acknowledged:
+            return PlainRegister((attempt.written, *self.possible[1:]), submitted)
+        return PlainRegister((*self.possible, attempt.written), submitted)
 
 
 class Expectations(NamedTuple):
@@ -60,9 +86,9 @@ class Expectations(NamedTuple):
     """Those that the quorum is not known to have, the oldest first."""
 
     @classmethod
-    def at_start(cls, contents: Iterable[Content], clients: int) -> "Expectations":
+    def at_start(cls, contents: Iterable[Content], clients: int, kind: type[Register] = Register) -> "Expectations":
         """Return the expectations of a new cluster."""
-        return cls(tuple(Register((content,), frozenset({content})) for content in contents), (None,) * clients)
+        return cls(tuple(kind((content,), frozenset({content})) for content in contents), (None,) * clients)
 
     def acknowledged_change(self, answer: Answer) -> Attempt | None:
         """Return the attempt that an answer acknowledges, if it has changed anything."""

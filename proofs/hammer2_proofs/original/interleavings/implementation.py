@@ -2,8 +2,9 @@
 
 import secrets
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
+from functools import partial
 from typing import Final, NamedTuple, cast
 
 import hypothesis
@@ -12,30 +13,43 @@ from hypothesis.stateful import initialize, run_state_machine_as_test
 from hammer2_cluster.reference.arguments import check_number
 from hammer2_proofs.original.interleavings import invariants
 from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Bounds, check_bounds
+from hammer2_proofs.original.interleavings.expectations import Expectations, PlainRegister, Register
 from hammer2_proofs.original.interleavings.implementation_subject import Implementation, ImplementationSubject
-from hammer2_proofs.original.interleavings.machine import Machine
+from hammer2_proofs.original.interleavings.machine import EMPTY_CONTENTS, Machine
+from hammer2_proofs.original.interleavings.rounds import Round
+from hammer2_proofs.original.interleavings.subject import Step
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Factory = Callable[[int], Implementation]
 MAX_RUNS: Final = 10**9
+EXCLUSION: Final = invariants.an_exclusive_lock_excludes.__name__
+NOT_TRIED: Final = "not tried: partitions, and crashes inside a call; `hammer2-cluster conform` tries both on a cluster"
+LOST_UPDATE: Final = (
+    "This allows a lost update: a commit overwrites a write that it did not see. "
+    "If the design is a plain register with no guarantee against that, pass register=True."
+)
 
 
 class Report(NamedTuple):
-    """The result of ``check_implementation``. Printing it names the invariants that could not be checked."""
+    """The result of ``check_implementation``. Printing it says what was not checked or tried."""
 
     seed: int
     runs: int
     productive_runs: int
     """The runs with at least two acknowledged changes and two crashes."""
     unchecked: dict[str, str]
-    """The name of each invariant that was not checked, with the method that it needs."""
+    """The name of each invariant that was not checked, with the method or argument that it needs."""
 
     def __str__(self) -> str:
         lines = [
             f"{self.runs} runs passed with seed {self.seed}; {self.productive_runs} had two commits and two crashes"
         ]
-        lines += [f"not checked without the method {method}: {name}" for name, method in self.unchecked.items()]
-        return "\n".join(lines)
+        for name, needed in self.unchecked.items():
+            if name == EXCLUSION:
+                lines.append(f"not checked with register=True: {name}, so locks may overlap and updates may be lost")
+            else:
+                lines.append(f"not checked without the method {needed}: {name}")
+        return "\n".join([*lines, NOT_TRIED])
 
 
 class ImplementationMachine(Machine):
@@ -44,12 +58,17 @@ class ImplementationMachine(Machine):
     Args:
         factory: creates an ``Implementation``, given the number of masters.
         masters: the number of masters in a random run.
+        register: as for ``check_implementation``.
     """
 
-    def __init__(self, factory: Factory, masters: int = 3) -> None:
+    rules_per_run = 30  # each is a round of several steps
+
+    def __init__(self, factory: Factory, masters: int = 3, *, register: bool = False) -> None:
         super().__init__()
         self._factory: Final = factory
         self._masters: Final = masters
+        self._is_register: Final = register
+        self._history: Final[list[invariants.Situation]] = []
 
     @initialize()
     def _start_without_limits(self) -> None:
@@ -59,20 +78,49 @@ class ImplementationMachine(Machine):
         """Create the implementation."""
         check_bounds(bounds)
         name = getattr(self._factory, "__name__", "")
+        options = ", register=True" if self._is_register else ""
         opening_lines = [
             "from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine",
-            f"machine = ImplementationMachine({name if name.isidentifier() else 'factory'})",
+            f"machine = ImplementationMachine({name if name.isidentifier() else 'factory'}{options})",
         ]
-        self._begin(ImplementationSubject(self._factory(bounds.masters), bounds.masters), bounds, opening_lines)
+        subject = ImplementationSubject(self._factory(bounds.masters), bounds.masters)
+        self._begin(subject, bounds, opening_lines, PlainRegister if self._is_register else Register)
+
+    def _steps_for(self, ticket: bytes) -> Iterator[Step]:
+        return Round(ticket, lambda: self._now.seen, self._enabled_rules).steps(self.bounds.clients)
+
+    def _check_situation(self, now: invariants.Situation) -> None:
+        try:
+            super()._check_situation(now)
+        except AssertionError as error:
+            if self._is_legal_for_a_plain_register([*self._history, now]):
+                raise AssertionError(f"{error}. {LOST_UPDATE}") from None
+            raise
+        self._history.append(now)
+
+    def _is_legal_for_a_plain_register(self, history: Sequence[invariants.Situation]) -> bool:
+        now = history[0]._replace(expected=Expectations.at_start(EMPTY_CONTENTS, self.bounds.clients, PlainRegister))
+        for situation in history[1:]:
+            now = now.after([answer for answer, _ in situation.answers], situation.seen)
+        try:
+            invariants.check(now)
+        except AssertionError:
+            return False
+        return True
 
     def _restarted(self) -> Machine:
-        machine = ImplementationMachine(self._factory)
+        machine = ImplementationMachine(self._factory, register=self._is_register)
         machine.start(self.bounds)
         return machine
 
 
 def check_implementation(
-    factory: Factory, *, masters: Sequence[int] = (3, 4, 5), runs: int = 50, seed: int | None = None
+    factory: Factory,
+    *,
+    masters: Sequence[int] = (3, 4, 5),
+    runs: int = 50,
+    seed: int | None = None,
+    register: bool = False,
 ) -> Report:
     """Take random steps on an implementation, check the invariants, and print and return a report.
 
@@ -81,6 +129,7 @@ def check_implementation(
         masters: the numbers of masters to try.
         runs: the number of runs for each of them.
         seed: by default a new one.
+        register: whether the design is a plain register, in which locks may overlap and updates may be lost.
 
     Raises:
         AssertionError: an invariant is violated. A note on the error has a short program that repeats it.
@@ -95,27 +144,31 @@ def check_implementation(
     for count in masters:
         check_number("masters", count, 1, MAXCLUSTER)
     check_number("runs", runs, 1, MAX_RUNS)
+    if not isinstance(register, bool):
+        raise TypeError(f"register must be True or False, not {register!r}")
     seed = secrets.randbits(32) if seed is None else seed
     with closing(ImplementationSubject(factory(masters[0]), masters[0])) as subject:
         unchecked = invariants.unchecked(subject.offers)
+    if register:
+        unchecked[EXCLUSION] = "register=False"
     counts = Counter[str]()
     for count in masters:
-        counts += _random_runs(factory, count, runs, seed)
+        counts += _random_runs(partial(ImplementationMachine, factory, count, register=register), runs, seed)
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
     print(report)
     return report
 
 
-def _random_runs(factory: Factory, masters: int, runs: int, seed: int) -> Counter[str]:
+def _random_runs(create: Callable[[], ImplementationMachine], runs: int, seed: int) -> Counter[str]:
     __tracebackhide__ = True  # for pytest
     counts = Counter[str]()
-    latest = ImplementationMachine(factory, masters)
+    latest = create()
 
     @hypothesis.seed(seed)
     def new_machine() -> ImplementationMachine:
         nonlocal latest
         counts.update(latest.counts)
-        latest = ImplementationMachine(factory, masters)
+        latest = create()
         return latest
 
     try:
@@ -134,7 +187,7 @@ def _settings(runs: int) -> hypothesis.settings:
     return hypothesis.settings(
         hypothesis.settings.get_profile("default"),
         max_examples=runs,
-        stateful_step_count=Machine.rules_per_run,
+        stateful_step_count=ImplementationMachine.rules_per_run,
         phases=[hypothesis.Phase.generate],  # shortened_error alone is much faster here
         database=None,
         deadline=None,

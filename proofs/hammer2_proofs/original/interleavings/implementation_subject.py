@@ -88,7 +88,7 @@ class ImplementationSubject:
         """See ``Subject``."""
         arguments = dict(step.arguments)
         client = arguments.get("client")
-        sound_masters = self._masters_that_must_serve(client)
+        sound_masters = self._masters_that_must_serve(client, shared=arguments.get("shared", False))
         self._just_resynced = None
         try:
             answers: list[Answer] = getattr(self, f"_{step.rule}")(**arguments)
@@ -149,16 +149,18 @@ class ImplementationSubject:
         self._implementation.fail(node)
         self._running.discard(node)
         self._sound.discard(node)
-        for client, lock in self._locks.items():  # any node may be the one that a lock depends on
-            self._locks[client] = lock._replace(nodes=frozenset())
+        self._let_locks_end()  # any node may be the one that a lock depends on
         return []
 
     def _reconnect(self, node: int) -> list[Answer]:
         self._implementation.reconnect(node)
         self._running.add(node)
+        self._let_locks_end()  # for example, its higher term deposes a leader
         return []
 
     def _resync(self, node: int, halfway: bool) -> list[Answer]:  # noqa: ARG002 - its copies take one step
+        if node not in self._sound:  # the others may hear of its return only now
+            self._let_locks_end()
         self._implementation.resync(node)
         if not self._locks:  # the commit of an earlier lock may leave the node out
             self._sound.add(node)
@@ -174,12 +176,19 @@ class ImplementationSubject:
 
     # ---- the books
 
-    def _masters_that_must_serve(self, client: int | None) -> frozenset[int]:
-        if any(other != client for other in self._locks):
-            return frozenset()
-        if client in self._locks:
-            return self._locks[client].nodes & self._sound
-        return frozenset(self._sound)
+    def _let_locks_end(self) -> None:
+        """The present locks need not exclude others any more. Their commits must still lose no update."""
+        for client, lock in self._locks.items():
+            self._locks[client] = lock._replace(nodes=frozenset())
+
+    def _masters_that_must_serve(self, client: int | None, *, shared: bool) -> frozenset[int]:
+        is_reader = self._locks[client].shared if client in self._locks else shared
+        masters = frozenset(self._sound)
+        for lock in self._locks.values():
+            if lock.client != client and not (is_reader and lock.shared):
+                return frozenset()
+            masters &= lock.nodes
+        return masters
 
     def _node(self, number: int) -> Node:
         if number not in self._running:

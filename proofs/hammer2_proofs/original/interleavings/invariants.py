@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, TypeVar, cast
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import NodeState
-from hammer2_proofs.original.interleavings.expectations import Expectations, Register, last_contents
+from hammer2_proofs.original.interleavings.expectations import Expectations, PlainRegister, Register, last_contents
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
     Feature,
@@ -19,6 +19,7 @@ from hammer2_proofs.original.interleavings.subject import (
     Observation,
     Reply,
     SoftWrite,
+    Target,
     Vote,
     majority_of,
 )
@@ -114,6 +115,8 @@ def the_flags_match_the_vote(vote: Vote) -> Iterator[str]:
 
 def an_exclusive_lock_excludes(now: Situation) -> Iterator[str]:
     """No node grants an exclusive lock together with another, and no commit overwrites a write that it did not see."""
+    if isinstance(now.expected.registers[Target.FILE], PlainRegister):
+        return
     for one, other in combinations(now.seen.held_locks, 2):
         both = one.nodes & other.nodes
         if both and one.target is other.target and not (one.shared and other.shared):
@@ -151,7 +154,10 @@ def nothing_is_written_without_a_quorum(now: Situation) -> Iterator[str]:
 
 
 def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
-    """While a majority of the masters stays in sync, no call fails, and a lock waits only for a lock or a resync."""
+    """While a majority of the masters stays in sync, no call fails, and a lock waits only for a lock or a resync.
+
+    A reader never waits for a reader.
+    """
     for answer, _ in now.answers:
         if (
             answer.reply in (Reply.REFUSED, Reply.UNKNOWN, Reply.MERGE_UNKNOWN)
@@ -160,9 +166,14 @@ def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
             call = "a resync or a merge" if answer.client is None else f"a call of client {answer.client}"
             yield f"{call} has failed, although masters {sorted(answer.sound_masters)} are sound"
     seen = now.seen
-    if seen.locks and not seen.held_locks and not seen.nodes_in(NodeState.RESYNCING):
-        if len(set(seen.masters) & set(seen.nodes_in(NodeState.IN_SYNC))) >= now.majority:
-            yield f"clients {[lock.client for lock in seen.locks]} wait for nothing"
+    waiting = [lock.client for lock in seen.locks if lock.is_waiting]
+    if not waiting or seen.nodes_in(NodeState.RESYNCING):
+        return
+    if len(set(seen.masters) & set(seen.nodes_in(NodeState.IN_SYNC))) >= now.majority:
+        if not seen.held_locks:
+            yield f"clients {waiting} wait for nothing"
+        elif all(lock.shared for lock in seen.locks):
+            yield f"clients {waiting} wait to read, although all others only read"
 
 
 def unlocking_releases_everything(now: Situation) -> Iterator[str]:

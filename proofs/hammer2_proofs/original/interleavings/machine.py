@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from hashlib import shake_128
-from typing import Final
+from typing import ClassVar, Final
 
 from hypothesis.stateful import invariant, rule
 
@@ -17,19 +17,19 @@ from hammer2_cluster.reference import NodeState
 from hammer2_proofs.original.interleavings import invariants, rules
 from hammer2_proofs.original.interleavings.bounds import EXTRAS, Bounds
 from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, step_for
-from hammer2_proofs.original.interleavings.expectations import Expectations
+from hammer2_proofs.original.interleavings.expectations import Expectations, Register
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
 from hammer2_proofs.original.interleavings.subject import Reply, Step, Subject, Target
 from hammer2_proofs.support.machines import MachineThatMustRun
 
-_EMPTY_CONTENTS: Final = (b"", ())
+EMPTY_CONTENTS: Final = (b"", ())
 
 
 class Machine(MachineThatMustRun):
     """The part that all running subjects share. A subclass creates its subject, and passes it to ``_begin``."""
 
-    rules_per_run: Final = 60
+    rules_per_run: ClassVar[int] = 60
 
     def __init__(self) -> None:
         super().__init__()
@@ -39,15 +39,18 @@ class Machine(MachineThatMustRun):
         """The statistics of a finished run, which ``fuzz`` adds up."""
         self._unchecked: Final[list[Situation]] = []
         self._failure: Failure | None = None
+        self._calls: Final = Counter[str]()
         self._commits = 0
         self._faults = 0
 
-    def _begin(self, subject: Subject, bounds: Bounds, opening_lines: list[str]) -> None:
+    def _begin(
+        self, subject: Subject, bounds: Bounds, opening_lines: list[str], kind: type[Register] = Register
+    ) -> None:
         self.bounds = bounds
         self._subject = subject
         self._opening_lines = opening_lines
         self._features = subject.offers.difference(set(EXTRAS) - set(bounds.extras))
-        self._now = Situation(subject.observe(), Expectations.at_start(_EMPTY_CONTENTS, bounds.clients))
+        self._now = Situation(subject.observe(), Expectations.at_start(EMPTY_CONTENTS, bounds.clients, kind))
         self._unchecked.append(self._now)
 
     # ---- the six basic rules
@@ -119,11 +122,20 @@ class Machine(MachineThatMustRun):
     @rule(ticket=TICKETS)
     def _take_drawn_step(self, ticket: bytes) -> None:
         if ticket != BLANK:
-            self.take(step_for(ticket, self._now, rules.enabled_rules(self._now.seen, self._limits())))
+            for step in self._steps_for(ticket):
+                self.take(step)
+                self.check()
+
+    def _steps_for(self, ticket: bytes) -> Iterator[Step]:
+        yield step_for(ticket, self._now, self._enabled_rules())
+
+    def _enabled_rules(self) -> dict[str, rules.Choices]:
+        return rules.enabled_rules(self._now.seen, self._limits())
 
     def take(self, step: Step) -> None:
         """Take one step."""
         self.steps.append(step)
+        self._calls[step.rule] += 1
         failed_before = set(self._now.seen.nodes_in(NodeState.FAILED))
         answers = self._subject.take(self._with_data(step))
         self._now = self._now.after(answers, self._subject.observe())
@@ -137,13 +149,16 @@ class Machine(MachineThatMustRun):
     @invariant()
     def check(self) -> None:
         """Check all invariants. Raises AssertionError, with the name of the first one that is violated."""
-        for situation in self._unchecked:
-            invariants.check(situation)
-        self._unchecked.clear()
+        while self._unchecked:
+            self._check_situation(self._unchecked[0])
+            del self._unchecked[0]
+
+    def _check_situation(self, now: Situation) -> None:
+        invariants.check(now)
 
     def count(self, rule: str) -> int:
         """Return how often a rule was called."""
-        return sum(step.rule == rule for step in self.steps)
+        return self._calls[rule]
 
     def _limits(self) -> rules.Limits:
         may_write = sum(map(self.count, rules.WRITES)) < self.bounds.writes
