@@ -1,4 +1,4 @@
-"""Test the register with the interleaving machine: ``pytest -s examples/register``."""
+"""Test the register with the interleaving machine: ``pytest examples/register``."""
 
 # ruff: noqa: INP001 - an example for others to copy
 

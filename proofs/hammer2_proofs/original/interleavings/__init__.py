@@ -4,7 +4,7 @@ Read ``subject``, ``rules`` and ``invariants`` first. Three subjects share them:
 
 - ``model``: the real operations over plain values, which ``fixed_point`` explores completely.
 - ``reference_subject``: the real engine, in random runs (``reference_machine``) and short sequences (``exhaustive``).
-- ``implementation_subject``: another implementation, in random runs (``implementation``).
+- ``implementation_subject``: another implementation, in random runs (``implementation``, ``rounds``).
 """
 
 from hammer2_proofs.original.interleavings.bounds import Bounds

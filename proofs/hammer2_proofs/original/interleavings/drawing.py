@@ -1,4 +1,4 @@
-"""How Hypothesis draws a run: the shape of the cluster, and then each step.
+"""How Hypothesis draws a run on the reference cluster: its shape, and then each step.
 
 With equal chances, most runs would lose their quorum early and commit nothing. So the chances depend on the state.
 Every enabled step keeps some chance.

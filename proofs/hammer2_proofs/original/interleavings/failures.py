@@ -1,9 +1,11 @@
 """A failing run, and the removal of its needless steps."""
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings.subject import Step
+
+BLOCK_LENGTHS: Final = (64, 32, 16, 8)
 
 
 class Failure(NamedTuple):
@@ -27,11 +29,16 @@ class Failure(NamedTuple):
 
 
 def shortened(failure: Failure, replay: Callable[[Sequence[Step]], object]) -> Failure:
-    """Leave out one step, or two neighbours, for as long as the run still fails in the same way.
+    """Leave out blocks, and then one step or two neighbours, for as long as the run still fails in the same way.
 
     Hypothesis rarely removes steps that belong together. Here, a lock takes its modify and its unlock with it, because
     ``replay`` skips the steps that are no longer enabled.
     """
+    for length in BLOCK_LENGTHS:
+        for position in reversed(range(0, len(failure.steps) - length, length)):
+            result = replay(failure.steps[:position] + failure.steps[position + length :])
+            if isinstance(result, Failure) and result.kind == failure.kind:
+                failure = result
     start = None
     while failure is not start:
         start = failure

@@ -1,14 +1,13 @@
 """Test another implementation with the machine, from its own test suite."""
 
+import random
 import secrets
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
-from functools import partial
-from typing import Final, NamedTuple, cast
+from contextlib import closing, contextmanager
+from typing import Final, NamedTuple
 
-import hypothesis
-from hypothesis.stateful import initialize, run_state_machine_as_test
+from hypothesis.stateful import initialize
 
 from hammer2_cluster.reference.arguments import check_number
 from hammer2_proofs.original.interleavings import invariants
@@ -22,6 +21,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 Factory = Callable[[int], Implementation]
 MAX_RUNS: Final = 10**9
+TICKET_BYTES: Final = 8
 EXCLUSION: Final = invariants.an_exclusive_lock_excludes.__name__
 NOT_TRIED: Final = "not tried: partitions, and crashes inside a call; `hammer2-cluster conform` tries both on a cluster"
 LOST_UPDATE: Final = (
@@ -85,6 +85,22 @@ class ImplementationMachine(Machine):
         ]
         subject = ImplementationSubject(self._factory(bounds.masters), bounds.masters)
         self._begin(subject, bounds, opening_lines, PlainRegister if self._is_register else Register)
+
+    def _error_of_a_random_run(self, rng: random.Random) -> BaseException | None:
+        """Hypothesis would make most runs near copies of earlier ones. Independent runs find more."""
+        try:
+            self._start_without_limits()
+            try:
+                self.check()
+                for _ in range(self.rules_per_run):
+                    self._take_drawn_step(rng.randbytes(TICKET_BYTES))
+            finally:
+                self.teardown()
+        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
+            found = error
+        else:
+            return None
+        return self.shortened_error() or found  # outside the handler, or pytest would also show the long run
 
     def _steps_for(self, ticket: bytes) -> Iterator[Step]:
         return Round(ticket, lambda: self._now.seen, self._enabled_rules).steps(self.bounds.clients)
@@ -152,45 +168,25 @@ def check_implementation(
     if register:
         unchecked[EXCLUSION] = "register=False"
     counts = Counter[str]()
-    for count in masters:
-        counts += _random_runs(partial(ImplementationMachine, factory, count, register=register), runs, seed)
+    rng = random.Random(seed)  # noqa: S311 - no secret
+    with _seeded_random_module(seed):
+        for run in range(runs * len(masters)):
+            machine = ImplementationMachine(factory, masters[run // runs], register=register)
+            if error := machine._error_of_a_random_run(rng):  # noqa: SLF001 - private to this module
+                error.add_note(f"Reproduce with: seed={seed}")
+                raise error
+            counts += machine.counts
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
     print(report)
     return report
 
 
-def _random_runs(create: Callable[[], ImplementationMachine], runs: int, seed: int) -> Counter[str]:
-    __tracebackhide__ = True  # for pytest
-    counts = Counter[str]()
-    latest = create()
-
-    @hypothesis.seed(seed)
-    def new_machine() -> ImplementationMachine:
-        nonlocal latest
-        counts.update(latest.counts)
-        latest = create()
-        return latest
-
+@contextmanager
+def _seeded_random_module(seed: int) -> Iterator[None]:
+    """Let the seed also repeat a design's own choices, such as its timeouts."""
+    state = random.getstate()
+    random.seed(seed)
     try:
-        run_state_machine_as_test(cast("type[Machine]", new_machine), settings=_settings(runs))
-    except Exception as error:  # noqa: BLE001 - it is raised below
-        found = error
-    else:
-        return counts + latest.counts
-    found.__notes__ = []  # Hypothesis's list of its draws would bury the program
-    failure = latest.shortened_error() or found
-    failure.add_note(f"Reproduce with: seed={seed}")
-    raise failure
-
-
-def _settings(runs: int) -> hypothesis.settings:
-    return hypothesis.settings(
-        hypothesis.settings.get_profile("default"),
-        max_examples=runs,
-        stateful_step_count=ImplementationMachine.rules_per_run,
-        phases=[hypothesis.Phase.generate],  # shortened_error alone is much faster here
-        database=None,
-        deadline=None,
-        report_multiple_bugs=False,
-        suppress_health_check=list(hypothesis.HealthCheck),
-    )
+        yield
+    finally:
+        random.setstate(state)

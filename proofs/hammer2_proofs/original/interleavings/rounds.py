@@ -1,4 +1,4 @@
-"""How a run on another implementation is drawn: in rounds, each with a set of running nodes and one client's calls.
+"""How a run on another implementation is drawn: in rounds, each with a set of running nodes and a client's turn.
 
 Replication is hardest when a commit reaches only a minority, and the next majority knows as little as possible of it.
 Single crashes rarely add up to that, so a round draws whole sets. It needs no view of the disks.
@@ -14,6 +14,7 @@ from hammer2_proofs.original.interleavings.subject import Observation, Step, maj
 RARELY: Final = 0.15
 HALF_THE_TIME: Final = 0.5
 MOSTLY: Final = 0.7
+MAX_CALM_TURNS: Final = 8
 
 
 class Round:
@@ -37,7 +38,10 @@ class Round:
             yield from self._change_majority()
         if self._happens(RARELY):
             yield from self._resync_all()
-        yield from self._use_the_file(self._rng.randrange(clients))
+        if self._happens(RARELY):  # the failed nodes fall far behind
+            for _ in range(self._rng.randint(1, MAX_CALM_TURNS)):
+                yield from self._take_turn(self._rng.randrange(clients), chance_of_minority=0)
+        yield from self._take_turn(self._rng.randrange(clients), chance_of_minority=HALF_THE_TIME)
 
     def _change_majority(self) -> Iterator[Step]:
         running = self._observe().running_masters
@@ -51,7 +55,7 @@ class Round:
             yield from self._run_only(self._minority())
         yield from self._run_only(nodes[:size])
 
-    def _use_the_file(self, client: int) -> Iterator[Step]:
+    def _take_turn(self, client: int, chance_of_minority: float) -> Iterator[Step]:
         is_writer = self._happens(MOSTLY)
         lock = {"client": client, "shared": False} if is_writer else {"client": client}
         yield from self._if_enabled("lock", **lock)
@@ -60,7 +64,7 @@ class Round:
             yield from self._if_enabled("lock", **lock)
         if is_writer:
             yield from self._if_enabled("modify", client=client)
-            if self._happens(HALF_THE_TIME):
+            if self._happens(chance_of_minority):
                 yield from self._run_only(self._minority())
         if self._happens(RARELY):  # the lock stays, and meets other nodes and other clients
             yield from self._arbitrary_steps()
@@ -68,7 +72,8 @@ class Round:
             yield from self._if_enabled("unlock", client=client)
 
     def _minority(self) -> list[int]:
-        size = self._majority - 1 if self._happens(MOSTLY) else self._rng.randrange(self._majority)
+        avoidable = len(self._masters) - self._majority  # the most nodes that the next majority can leave out
+        size = avoidable if self._happens(MOSTLY) else self._rng.randrange(self._majority)
         return self._shuffled(self._observe().running_masters)[:size]
 
     def _run_only(self, nodes: Collection[int]) -> Iterator[Step]:

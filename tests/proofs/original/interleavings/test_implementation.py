@@ -1,14 +1,20 @@
 """The machine accepts different correct designs, and refutes wrong ones with a short program."""
 
+import random
+import re
 import subprocess
 import sys
+from functools import partial
 
 import pytest
+from hypothesis import HealthCheck, settings
+from hypothesis.stateful import run_state_machine_as_test
 
 from examples.register.register import Register, Unavailable, Version
 from hammer2_cluster import UnknownOutcomeError
-from hammer2_proofs.original.interleavings import Refused, check_implementation
+from hammer2_proofs.original.interleavings import ImplementationMachine, Refused, check_implementation
 from tests.support.paths import ROOT
+from tests.support.toolchain_kit import needs
 
 
 class Plain(Register):
@@ -49,12 +55,33 @@ class LosesItsLockInAnyCrash(WithDisks):
 
 
 class OffersEverything(WithDisks):
-    lock_shared = WithDisks.lock
+    def __init__(self, replicas):
+        super().__init__(replicas)
+        self.readers = set()
+
+    def lock(self, client):
+        if self.readers:
+            raise Refused
+        return super().lock(client)
+
+    def lock_shared(self, client):
+        if self.drafts:
+            raise Refused
+        content = self.newest().data
+        self.readers.add(client)
+        return content
+
+    def unlock(self, client):
+        if client in self.readers:
+            self.readers.remove(client)
+        else:
+            super().unlock(client)
 
     def rollback(self, client):
         del self.drafts[client]
 
     def restart(self):
+        self.readers.clear()
         self.drafts.clear()
 
     def leaks(self):
@@ -176,6 +203,7 @@ def test_a_wrong_design_fails_with_a_short_program(design):
         (Plain, {"masters": 3}),
         (Plain, {"masters": [0]}),
         (Plain, {"runs": 0}),
+        (Plain, {"register": "no"}),
         (type("ReturnsNothing", (Plain,), {"lock": lambda *_: None}), {}),
         (type("VotesWithoutDisks", (Plain,), {"vote": OffersEverything.vote}), {}),
     ],
@@ -186,5 +214,44 @@ def test_wrong_use_is_an_error_and_not_a_finding(factory, options):
 
 
 @pytest.mark.slow
-def test_the_example_passes():
-    subprocess.run([sys.executable, "-m", "pytest", "-s", "examples/register"], cwd=ROOT, check=True)
+def test_the_example_passes_and_says_what_was_not_tried():
+    output = subprocess.check_output([sys.executable, "-m", "pytest", "examples/register"], cwd=ROOT, text=True)
+    assert re.search("not tried: partitions, and crashes inside a call.*conform", output)
+
+
+@pytest.mark.slow
+def test_the_c_example_of_the_manual_passes(tmp_path, monkeypatch):
+    needs("a C compiler")
+    page = (ROOT / "docs" / "how-to" / "test-a-design-in-pytest.md").read_text()
+    [command] = re.findall(r"^    (cc .*)", page, re.MULTILINE)
+    [glue] = re.findall(r"```python\n(import ctypes.*?)```", page, re.DOTALL)
+    (tmp_path / "examples").symlink_to(ROOT / "examples")
+    monkeypatch.chdir(tmp_path)
+    subprocess.run(command.split(), check=True)
+    names = {}
+    exec(glue, names)  # noqa: S102 - our own manual
+    names["check_implementation"] = partial(check_implementation, runs=5, seed=1)
+    names["test_the_c_register"]()
+
+
+@pytest.mark.slow
+def test_hypothesis_can_run_the_machine_too():
+    limits = settings(max_examples=3, deadline=None, suppress_health_check=list(HealthCheck))
+    run_state_machine_as_test(partial(ImplementationMachine, Plain), settings=limits)
+
+
+def test_the_seed_repeats_the_steps_and_the_designs_own_choices():
+    def crashes(seed):
+        calls = []
+
+        class DrawsTimeouts(Plain):
+            def fail(self, replica):
+                super().fail(replica)
+                calls.append((replica, random.random()))
+
+        check_implementation(DrawsTimeouts, masters=[3], runs=1, seed=seed)
+        return calls
+
+    state = random.getstate()
+    assert crashes(1) == crashes(1) != crashes(2)
+    assert random.getstate() == state

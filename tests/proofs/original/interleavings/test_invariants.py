@@ -3,7 +3,7 @@
 import pytest
 
 from hammer2_cluster.reference import Decision, NodeState
-from hammer2_proofs.original.interleavings.expectations import Expectations
+from hammer2_proofs.original.interleavings.expectations import Expectations, PlainRegister, Register
 from hammer2_proofs.original.interleavings.invariants import Situation, check, check_vote
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
@@ -23,9 +23,13 @@ NEW = MASTER._replace(tid=2, contents=("new",))
 FAILED = MASTER._replace(state=NodeState.FAILED)
 
 
-def after(*answers, nodes=(MASTER,) * 3, locks=(), leaks=()):
+def after(*answers, nodes=(MASTER,) * 3, locks=(), leaks=(), kind=Register):
     seen = Observation(nodes, locks, leaks=leaks)
-    return Situation(seen, Expectations.at_start(["old"], 2)).after(answers, seen)
+    return Situation(seen, Expectations.at_start(["old"], 2, kind)).after(answers, seen)
+
+
+def as_register(*answers):
+    return after(*answers, kind=PlainRegister)
 
 
 def read(content, client=0):
@@ -41,6 +45,9 @@ def lock(client, *nodes, shared=False, **more):
 
 
 COMMIT, DOUBT = write(Reply.ACKNOWLEDGED), write(Reply.UNKNOWN)
+RIVALS = (*DOUBT, *write(Reply.UNKNOWN, "other"))
+OVERTAKEN = (*DOUBT, *write(Reply.ACKNOWLEDGED, "other"))
+READER, WAITING_READER = lock(0, 0, shared=True), lock(1, shared=True, is_waiting=True)
 RESYNCING = (MASTER, MASTER, MASTER._replace(state=NodeState.RESYNCING))
 WAITING = (lock(0, is_waiting=True),)
 SOFT = OLD._replace(type=PfsType.SOFT_MASTER, soft_content="old")
@@ -56,6 +63,15 @@ CASES = {
     "a_soft_write_never_votes": [(after_soft_write(soft_content="soft"), after_soft_write(soft_content="soft", tid=2))],
     "a_soft_write_stays_readable": [(after_soft_write(copies=("soft",)), after_soft_write(copies=("other",)))],
     "an_acknowledged_write_survives": [
+        (after(*RIVALS, read("old"), read("other")), after(*RIVALS, read("new"), read("other"))),
+        (as_register(*RIVALS, read("other"), read("new")), after(*RIVALS, read("other"), read("new"))),
+        (as_register(*OVERTAKEN, read("new")), after(*OVERTAKEN, read("new"))),
+        (as_register(*OVERTAKEN, read("other")), as_register(*OVERTAKEN, read("old"))),
+        (as_register(*DOUBT, read("new")), as_register(*write(Reply.REFUSED), read("new"))),
+        (
+            as_register(*RIVALS, read("new"), read("other")),
+            as_register(*RIVALS, read("new"), read("other"), read("new")),
+        ),
         (after(*DOUBT, read("old")), after(*COMMIT, read("old"))),
         (after(*DOUBT, read("new")), after(*write(Reply.REFUSED), read("new"))),
         (after(*DOUBT, read("old"), read("new")), after(*DOUBT, read("new"), read("old"))),
@@ -93,6 +109,8 @@ CASES = {
     "a_sound_quorum_serves_every_request": [
         (after(Answer(Reply.REFUSED, 0, sound_masters={0})), after(Answer(Reply.REFUSED, 0, sound_masters={0, 1}))),
         (after(locks=WAITING, nodes=RESYNCING), after(locks=WAITING)),
+        (after(locks=[lock(0, 0), WAITING_READER]), after(locks=[READER, WAITING_READER])),
+        (after(locks=[READER, WAITING_READER, lock(2, is_waiting=True)]), after(locks=[READER, WAITING_READER])),
     ],
     "unlocking_releases_everything": [
         (after(leaks=["a lock"], locks=[lock(0)]), after(leaks=["a lock"])),
