@@ -156,7 +156,7 @@ def nothing_is_written_without_a_quorum(now: Situation) -> Iterator[str]:
 def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
     """While a majority of the masters stays in sync, no call fails, and a lock waits only for a lock or a resync.
 
-    A reader never waits for a reader.
+    A reader never waits for a reader. It may wait for a write that a session or a resync has left in a node's queue.
     """
     for answer, _ in now.answers:
         if (
@@ -172,7 +172,7 @@ def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
     if len(set(seen.masters) & set(seen.nodes_in(NodeState.IN_SYNC))) >= now.majority:
         if not seen.held_locks:
             yield f"clients {waiting} wait for nothing"
-        elif all(lock.shared for lock in seen.locks):
+        elif all(lock.shared for lock in seen.locks) and not any(node.may_lag for node in seen.nodes):
             yield f"clients {waiting} wait to read, although all others only read"
 
 

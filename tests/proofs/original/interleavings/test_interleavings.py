@@ -8,7 +8,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.reference import KernelAssert
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
-from hammer2_proofs.engines.mutation.injection import injected
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, search
 from hammer2_proofs.original.interleavings.prepared import PREPARED
 from tests.support.bug_kit import HALF_IS_A_QUORUM, with_each_of_its_bugs
@@ -80,6 +80,30 @@ def test_only_a_lock_may_keep_a_reconnected_node_from_voting(monkeypatch):
     monkeypatch.setattr("hammer2_cluster.store.replication.failure.failures.Failures.returned", lambda *_: None)
     with pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"):
         run("fail 2; reconnect 2", recovers=False)
+
+
+def test_a_reader_may_wait_behind_the_session_of_a_writer_that_has_left():
+    run(
+        "fail 0; lock 0 yes; fail 2; reconnect 0; lock 1; fail 0 confirmation; reconnect 2; unlock 1; "
+        "lock_directory 1 yes"
+    )
+
+
+def test_a_reader_must_not_wait_for_a_reader():
+    steps = "lock_directory 0 yes; lock_directory 1 yes"
+    run(steps)
+    with (
+        injected(
+            Edit(
+                "hammer2_cluster.original.locking:lock",
+                "on.chains.lock(deref(items[i].chain), how)",
+                "on.chains.lock(deref(items[i].chain), how & ~Resolve.SHARED)",
+            ),
+            with_contracts=True,
+        ),
+        pytest.raises(AssertionError, match="all others only read"),
+    ):
+        run(steps)
 
 
 async def succeeds(*_):

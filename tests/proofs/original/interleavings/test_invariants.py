@@ -49,6 +49,7 @@ RIVALS = (*DOUBT, *write(Reply.UNKNOWN, "other"))
 OVERTAKEN = (*DOUBT, *write(Reply.ACKNOWLEDGED, "other"))
 READER, WAITING_READER = lock(0, 0, shared=True), lock(1, shared=True, is_waiting=True)
 RESYNCING = (MASTER, MASTER, MASTER._replace(state=NodeState.RESYNCING))
+LATE = (MASTER, MASTER, MASTER._replace(may_lag=True))
 WAITING = (lock(0, is_waiting=True),)
 SOFT = OLD._replace(type=PfsType.SOFT_MASTER, soft_content="old")
 SOFT_WRITTEN = Answer(Reply.SOFT_WRITTEN, None, SoftWrite(1, "old", "soft"))
@@ -109,6 +110,7 @@ CASES = {
     "a_sound_quorum_serves_every_request": [
         (after(Answer(Reply.REFUSED, 0, sound_masters={0})), after(Answer(Reply.REFUSED, 0, sound_masters={0, 1}))),
         (after(locks=WAITING, nodes=RESYNCING), after(locks=WAITING)),
+        (after(locks=[READER, WAITING_READER], nodes=LATE), after(locks=[READER, WAITING_READER])),
         (after(locks=[lock(0, 0), WAITING_READER]), after(locks=[READER, WAITING_READER])),
         (after(locks=[READER, WAITING_READER, lock(2, is_waiting=True)]), after(locks=[READER, WAITING_READER])),
     ],
