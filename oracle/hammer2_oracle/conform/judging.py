@@ -36,6 +36,9 @@ class CaseResult(Enum):
 
 GOOD: Final = (CaseResult.AGREES, CaseResult.UNDEFINED, CaseResult.SKIPPED)
 
+HOLDS, AS_UPSTREAM, ONLY_HERE = VERDICTS = ("holds", "violated as upstream does", "violated only here")
+"""The verdicts on a property, from the best to the worst."""
+
 NOBODY: Final = "nobody known"
 """The label for answers that match no known semantics."""
 

@@ -19,14 +19,13 @@ import click
 from hammer2_cluster.core.program import from_here, pasted, quoted
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.cli.reports.prove_reading import reading_as_json, summary_of_reading, whole_reading
-from hammer2_oracle.conform.judging import Judgement, asserts, judge
+from hammer2_oracle.conform.judging import AS_UPSTREAM, ONLY_HERE, Judgement, asserts, judge
 from hammer2_oracle.conform.output import divergence
 from hammer2_oracle.conform.output.divergence import Divergence, Stored, VoteDivergence
 from hammer2_oracle.conform.output.report import drawn
 from hammer2_oracle.conform.port.messages import PROTOCOL, Introduction, answer, question
 from hammer2_oracle.conform.port.messages import Answer as Reply
 from hammer2_oracle.conform.resolve.shrinking import smaller
-from hammer2_oracle.conform.vote.checker import AS_UPSTREAM, ONLY_HERE
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.restrictions import Restriction, restricted, restrictions_json
 from hammer2_oracle.terminal.screen import Screen

@@ -14,6 +14,7 @@ from typing import Annotated, Any, Final, Literal, TypeAlias
 import msgspec
 from msgspec import Meta
 
+from hammer2_oracle.conform.judging import VERDICTS
 from hammer2_oracle.conform.port.messages import (
     Answer,
     Done,
@@ -25,7 +26,6 @@ from hammer2_oracle.conform.port.messages import (
     Step,
     StepResult,
 )
-from hammer2_oracle.conform.vote.checker import VERDICTS
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable

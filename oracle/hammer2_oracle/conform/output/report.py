@@ -19,7 +19,9 @@ from hammer2_oracle.conform.cluster.report import FAILED, PASSED, ClusterReport
 from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, drawn_scenario
 from hammer2_oracle.conform.judging import (
+    HOLDS,
     NOBODY,
+    VERDICTS,
     CaseResult,
     Criterion,
     Judgement,
@@ -47,7 +49,6 @@ from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, Introduction, StepResult, answer, question
 from hammer2_oracle.conform.resolve.properties import PropertyJudge
 from hammer2_oracle.conform.vote.baseline import OF_RESOLVE, Baseline
-from hammer2_oracle.conform.vote.checker import HOLDS, VERDICTS
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read

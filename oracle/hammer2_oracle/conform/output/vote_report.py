@@ -13,20 +13,12 @@ from typing import Any
 import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.port.messages import Introduction
-from hammer2_oracle.conform.vote.checker import (
-    AS_UPSTREAM,
-    HOLDS,
-    ONLY_HERE,
-    VERDICTS,
-    Counterexample,
-    NoAnswer,
-    Port,
-    VoteReport,
-)
+from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port, VoteReport
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted

@@ -9,10 +9,18 @@ from itertools import chain, islice, product
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.original.resolve import resolve
-from hammer2_oracle.conform.judging import CaseResult, Judgement, asserts, judge
+from hammer2_oracle.conform.judging import (
+    AS_UPSTREAM,
+    HOLDS,
+    ONLY_HERE,
+    VERDICTS,
+    CaseResult,
+    Judgement,
+    asserts,
+    judge,
+)
 from hammer2_oracle.conform.port.examination import BATCH, Examination, Reply
 from hammer2_oracle.conform.port.messages import Answer
-from hammer2_oracle.conform.vote.checker import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.decision.rules import SINGLE_CALL_PROPERTIES, member_or_foreign, violation_in_words
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Verdict

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from hammer2_oracle.conform.vote.checker import HOLDS, ONLY_HERE, VERDICTS
+from hammer2_oracle.conform.judging import HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.records.reading import Lines, key_twice
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted

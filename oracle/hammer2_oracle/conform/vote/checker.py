@@ -11,6 +11,7 @@ from functools import partial
 from itertools import islice, product
 from typing import Final, NamedTuple
 
+from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.terminal.restrictions import Restriction
@@ -25,7 +26,6 @@ from hammer2_spec.upstream.vote.constants import HARD
 from hammer2_spec.upstream.vote.notation import parse_call, parse_run
 from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
-HOLDS, AS_UPSTREAM, ONLY_HERE = VERDICTS = ("holds", "violated as upstream does", "violated only here")
 KINDS: Final = (
     *("code", "error", "key", "focus", "cursor", "focus_index", "slot_flags", "flags", "ddflag"),
     *(references.RELEASED_EARLY, references.LEAKED),
