@@ -168,7 +168,8 @@ def _parent_and_element(caller: Caller, flags: int, *, may_be_uneven: bool = Fal
         if caller.chance(0.7):
             caller.seek(parent, chains_of(element)[0].bref.key, flags & Lookup.SHARED)
     if caller.chance(0.15) and chains_of(parent):  # a node has missed another client's write to the directory
-        missed = locking.inode_of(caller.one_of(*chains_of(parent))).bref
+        _, member = caller.one_of(*parent.members())
+        missed = locking.inode_of(member).bref
         missed.mirror_tid = max(0, missed.mirror_tid - 1)
         caller.do(locking.resolve, parent)
     return parent, element

@@ -135,7 +135,7 @@ class Answers:
         is_faulty = self._random.random() < rate
         if question in HARMLESS or (is_faulty and only is None):
             return self._random.choice(answers)
-        return only if is_faulty and only in answers else answers[0]
+        return only if is_faulty and only is not None and only in answers else answers[0]
 
 
 class VariedModel(Model):
