@@ -23,6 +23,7 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
 from hammer2_spec.original.semantics import parse
+from hammer2_spec.vocabulary import Resolve
 
 semantics_text, claimed, how = [*sys.argv[1:4], *["seed", "", ""][len(sys.argv) - 1 :]]
 SEMANTICS = parse(semantics_text)
@@ -59,6 +60,8 @@ class Wired(Recorded):
 def perform(asked: conform.Operation, below: conform.Below) -> conform.Performed:
     if how == "skip" and asked.op == "lookup":
         raise NotImplementedError("lookups are not ported yet")
+    if how == "skip-shared" and asked.args.get("how", 0) & Resolve.SHARED:
+        raise NotImplementedError("shared locks are not ported yet")
     given = world_of(msgspec.convert(asked.world, GivenWorld, str_keys=True))
     world = Replay(given, SEMANTICS, Wired(given, below, asked.op), accepts_misuse=True)  # a port has no contracts
     args = msgspec.convert(asked.args, records.STEPS[asked.op].__annotations__["args"])

@@ -98,3 +98,11 @@ def test_a_baseline_allows_its_violations_and_no_others():
 def test_a_port_without_resolve_has_no_properties():
     result = run("conform", "--properties-only", "--", sys.executable, str(PORTS / "operations_port.py"))
     assert result.exit_code == ExitStatus.BAD_INPUT
+
+
+def test_a_report_does_not_overwrite_the_baseline():
+    Path("known.json").write_text("{}")
+    assert (
+        run("conform", "--baseline", "known.json", "--junit", "known.json", *port()).exit_code == ExitStatus.BAD_INPUT
+    )
+    assert Path("known.json").read_text() == "{}"

@@ -180,6 +180,8 @@ def conform(  # noqa: PLR0913 - one for each option
         raise click.UsageError("--update-baseline needs --baseline FILE")
     if baseline and not update_baseline and not baseline.exists():
         raise click.UsageError(f"{baseline} does not exist; create it with --update-baseline")
+    if baseline and baseline.resolve() in [report.resolve() for report in (junit, html) if report]:
+        raise click.UsageError(f"a report would overwrite the baseline {baseline}; give it another name")
     from hammer2_oracle.cli.reports import conform as conform_run
     from hammer2_oracle.cli.reports import conform_votes
     from hammer2_oracle.conform.run import Plan

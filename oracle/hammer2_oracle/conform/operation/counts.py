@@ -34,6 +34,8 @@ class OperationCounts:
         skipped = [name for name in self.implemented if self.results[name][CaseResult.SKIPPED]]
         if self._is_declared and skipped:
             yield unless_accepted(f"declared operations were skipped: {', '.join(skipped)}", Gap.SKIPPED, accepted)
+        elif partly := [name for name in skipped if name not in self.unchecked]:
+            yield Restriction(f"operations that were skipped in part: {', '.join(partly)}")
         if unchecked := self.unchecked:
             what = f"{len(unchecked)} of {len(OPERATIONS)} operations had no agreeing case: {', '.join(unchecked)}"
             is_mostly_skipped = is_most(len({*skipped} & {*unchecked}), len(OPERATIONS))

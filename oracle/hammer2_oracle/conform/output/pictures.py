@@ -162,6 +162,8 @@ def _decision(divergence: Divergence, path: str, replay: list[str]) -> Picture:
     parts = explain(configuration, semantics).parts
     commands = [pasted("resolve", "--semantics", described(semantics), *arguments(configuration)), *replay]
     wrong = f"differs in {', '.join(divergence.fields)}" if divergence.got else str(divergence.detail)
+    if divergence.got and divergence.by_properties:
+        wrong = "violates a property; the expected answer is only the reference's"
     like = f"; this matches {' and '.join(divergence.like)}" if divergence.like else ""
     return Picture(
         title(divergence),

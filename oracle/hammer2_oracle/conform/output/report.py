@@ -47,7 +47,7 @@ from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, c
 from hammer2_oracle.conform.port.examination import Failed
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, Introduction, StepResult, answer, question
-from hammer2_oracle.conform.resolve.properties import PropertyJudge
+from hammer2_oracle.conform.resolve.properties import PropertyJudge, Violating
 from hammer2_oracle.conform.vote.baseline import OF_RESOLVE, Baseline
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
@@ -130,6 +130,7 @@ class Report:
         return [
             *self._of_the_properties(),
             *self.chosen,
+            *([Restriction(f"no answer shows {counted(len(self.untold), 'repair')}")] if self.untold else ()),
             *self._skipped("resolve"),
             *self._skipped("operations"),
             *(self.operations.restrictions(self.accepted) if self.operations else ()),
@@ -212,7 +213,7 @@ class Report:
         if self.properties:
             tallied = Counter(self.properties.verdicts.values())
             violated = ", ".join(f"{tallied[verdict]} {verdict}" for verdict in VERDICTS[1:])
-            cases += f"; {tallied[HOLDS]} properties hold, {violated}"
+            cases += f"; {tallied[HOLDS]} properties hold on these cases, {violated}"
         if self.cluster is None:
             return cases
         verdicts = ", ".join(f"{name} {verdict}" for name, verdict in self.verdicts.items())
@@ -303,7 +304,7 @@ def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
 
 def _failure_message(divergence: AnyDivergence) -> str:
     if isinstance(divergence, Divergence):
-        return divergence.rules[0] if divergence.by_properties else f"{', '.join(divergence.fields)} differ"
+        return "; ".join(divergence.rules[:2]) if divergence.by_properties else f"{', '.join(divergence.fields)} differ"
     if isinstance(divergence, OperationDivergence):
         return f"{divergence.field} differ"
     return f"expected {divergence.expected}, got {divergence.got}"
@@ -318,7 +319,7 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
     elif report.matches is not None:
         yield f"it matches none of the known semantics; the closest is {report.described}"
     if report.untold:
-        yield f"not observable, so assumed as claimed: {', '.join(report.untold)}"
+        yield f"shown by no answer, so assumed as claimed: {', '.join(report.untold)}"
     if _is_compared(report):
         yield f"compared with {report.described}"
     if report.properties:
@@ -334,7 +335,7 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
             yield "the result changed when the case was repeated"
     if report.tally.first:
         yield ""
-    for source, count in report.tally.like.most_common():
+    for source, count in report.tally.like.most_common() if _is_compared(report) else ():
         known = source if source != NOBODY else "neither the original nor the repaired code"
         yield f"{count:,} of the differing answers match {known}"
     for reason, count in report.tally.reasons.most_common():
@@ -376,7 +377,9 @@ def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
 def _drawn_decision(judgement: Judgement, semantics: Semantics) -> Iterator[str]:
     """Yield the slots, the differing fields and the rules that apply."""
     configuration, expected, reply, standing = judgement
-    marks: dict[str, int | None] = {"focus before": configuration.prior, "expected focus": expected.focus}
+    marks: dict[str, int | None] = {"focus before": configuration.prior}
+    if not isinstance(judgement, Violating):  # it need not be the reference's focus
+        marks["expected focus"] = expected.focus
     if isinstance(reply, Answer):
         marks["got focus"] = focus_read(reply.F)
         yield judgement.headline

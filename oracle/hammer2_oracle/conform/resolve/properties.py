@@ -77,19 +77,30 @@ class Violating(Judgement):
         return self.standing, self.violated[0].prop.name
 
     @property
+    def fields(self) -> Iterator[tuple[str, object, object]]:
+        """Nothing, because a difference from the reference is no fault here."""
+        return iter(())
+
+    @property
     def headline(self) -> str:
         """The first line of the report."""
         return f"resolve violates {self.violated[0].prop.name}"
 
     def rules(self, semantics: Semantics) -> Iterator[str]:  # noqa: ARG002 - the port's answers alone show it
-        """Yield each violated property, with its second call if it has one."""
+        """Yield the answer, and each violated property with its second call if it has one."""
+        yield _in_words(self.violated[0].calls[0].verdict)
         for prop, calls in self.violated:
             yield violation_in_words(prop)
             for second, then in calls[1:]:
                 yield f"  the second call, with flags {format_flags(second.flags)} before:"
                 marks = {"focus before": second.prior, "got focus": then.focus}
                 yield from (f"    {line}" for line in draw(second.slots, marks))
-                yield f"    got error {then.error} and flags {format_flags(then.flags)}"
+                yield f"    {_in_words(then)}"
+
+
+def _in_words(verdict: Verdict) -> str:
+    assertion = "" if verdict.outcome is Outcome.OK else "a failed assertion, with "
+    return f"got {assertion}error {verdict.error} and flags {format_flags(verdict.flags)}"
 
 
 class PropertyJudge:

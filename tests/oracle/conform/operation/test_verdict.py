@@ -39,6 +39,12 @@ def test_every_report_names_an_operation_without_an_agreeing_case():
     assert json.loads(conform([*QUICK, "--json"], *PORT, "skip").stdout)["unchecked_operations"] == ["lookup"]
 
 
+def test_a_pass_names_an_operation_that_was_skipped_in_part():
+    result = conform(["--programs", "33", "--examples", "10"], *PORT, "skip-shared")
+    assert result.exit_code == ExitStatus.AGREE
+    assert result.stdout.endswith(": lock\n")
+
+
 def test_a_partial_port_is_asked_only_for_the_operations_that_it_declares():
     report = json.loads(conform([*QUICK, "--json"], *PORT, "skip", "lock", "unlock").stdout)
     assert (report["status"], report["skipped"]) == (ExitStatus.AGREE, 0)
