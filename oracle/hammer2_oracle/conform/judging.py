@@ -130,7 +130,8 @@ def judge_one(
     configuration: Configuration, examination: Examination, semantics: Semantics, criterion: Criterion
 ) -> Judgement:
     """Ask for one call. Return the first failure, or else the result of the call itself. Raise GivenUp."""
-    judgements = [*criterion(examination.ask_all([configuration]), examination, semantics)]
+    [reply] = examination.ask([configuration])
+    judgements = [*criterion([(configuration, reply)], examination, semantics)]
     return next((judgement for judgement in judgements if judgement.standing not in GOOD), judgements[0])
 
 

@@ -31,7 +31,7 @@ TARGETS: Final = {
     "contracts": Target(CONTRACTS, "each function with proved contracts, against CrossHair", 12, 80, "FUNCTION"),
     "operations": Target(OPERATIONS, "the operations, against their contracts", 150, 88),
     "replay": Target(OPERATIONS, "the operations, against the recorded traces", 300, 92),
-    "conform": Target(CONFORM, "resolve and the operations as ports, against the command conform", 60, 60, "SEMANTICS"),
+    "conform": Target(CONFORM, "resolve and the operations as ports, against the command conform", 60, 75, "SEMANTICS"),
     "vote": Target(VOTE, "the vote, against its properties and the cases of conform", 300, 91),
     "port": Target(PORT, "the example port in C, against the cases of conform"),
     "protocol": Target(PROTOCOL, "the models `protocol` and `tree`, against the model checker", 150, 65, "MODEL"),

@@ -177,6 +177,7 @@ def test_repeated_failures_are_all_counted_but_reported_once() -> None:
     assert [(len(judgement.program.scenario.nodes), len(judgement.asked.steps)) for judgement in failures(report)] == [
         (1, 1),
         (3, 1),
+        (4, 1),
         (3, 1),
     ]
 

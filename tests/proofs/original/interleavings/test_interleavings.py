@@ -222,3 +222,23 @@ def test_fuzz_shortens_a_failure_and_keeps_its_replay(monkeypatch):
         turn.run(seconds=600)
     assert turn.failure.report.count("\nmachine.") <= 8
     assert "--replay" in turn.failure.command
+
+
+@pytest.mark.slow
+def test_a_soft_master_is_mounted_again_however_often_soft_writes_interrupt_its_resync():
+    machine = InterleavingMachine()
+    machine.start(Bounds(soft_masters=1))
+    machine.lock(1)
+    machine.resync(3, halfway=True)
+    machine.fail(1, "reply")
+    machine.fail(2, "header")
+    machine.unlock(1)
+    machine.reconnect(2)
+    machine.lock_directory(1, shared=True)
+    machine.soft_write(0, 3)
+    machine.resync(2)
+    machine.soft_write(0, 3)
+    machine.soft_write(0, 3)
+    machine.unlock(1)
+    assert 3 in machine.cluster.mounted_nodes
+    machine.check()

@@ -105,6 +105,8 @@ class SynchronizationThread:
                 self.trouble = ""
                 failures_in_a_row = 0
             except (DeviceError, BadVolumeError, UnavailableError, TooLate) as error:
+                if self._target in self._failures.lent:
+                    continue  # a soft write has taken the node, which has not failed
                 has_freed_space = len(self._resync.removed_snapshots) > removed
                 self.trouble = str(error)
                 failures_in_a_row = 0 if has_freed_space else failures_in_a_row + 1
