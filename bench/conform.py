@@ -29,7 +29,8 @@ PLAN = Plan(slots=3, lives=0)
 BUILD = 'cc -O2 -I oracle/hammer2_oracle/harnesses -o "$0" tests/ports/port.c $(pkg-config --cflags --libs json-c) >&2'
 
 
-DEFAULT_RUN_SECONDS = 20
+TIMES_BARE_PIPES = 30
+"""A guard: the goal of 20 CPU-seconds is about 21 times the bare pipes on a slow machine."""
 TAPE = """
 import sys
 said = open(sys.argv[1], "rb").read().splitlines(keepends=True)
@@ -78,9 +79,11 @@ def operations() -> Iterator[Figure]:
         tape.write_bytes(b"".join(said_of(asked)))
         command = [sys.executable, "-c", TAPE, str(tape)]
         asking = sum(spent(lambda: ask(asked, command)))
-        yield Figure("conform, the default operations", drawing + asking, "CPU s", at_most=DEFAULT_RUN_SECONDS)
+        yield Figure("conform, the default operations", drawing + asking, "CPU s")
         bare = sum(spent(lambda: through_bare_pipes(command, tape.read_bytes().count(b"\n"))))
-        yield Figure("the same, compared with bare pipes", (drawing + asking) / bare, "x slower")
+        yield Figure(
+            "the same, compared with bare pipes", (drawing + asking) / bare, "x slower", at_most=TIMES_BARE_PIPES
+        )
 
 
 def ask(asked: Iterable[OperationCase], command: Sequence[str]) -> None:
