@@ -61,5 +61,5 @@ def test_every_target_has_an_experiment(module):
 
 def test_a_step_that_runs_the_tests_needs_a_checkout():
     parts = [part for step in level() for part in step.parts if "hammer2_oracle.mutation" in part.command]
-    assert {part.command[3] for part in parts if part.runs_tests} == {"failures", "conform"}
+    assert {part.command[3] for part in parts if part.runs_tests} == {"failures"}
     assert all(part.needs_checkout for part in parts if part.runs_tests)

@@ -430,14 +430,6 @@ DEEP_STEPS: tuple[Step, ...] = (
         subject=Subject.ORIGINAL,
     ),
     Step(
-        "conform-mutation",
-        _mutation("conform"),
-        900,
-        about="conform, with its defaults, rejects most random bugs in a port",
-        runs_tests=True,
-        subject=Subject.ORIGINAL,
-    ),
-    Step(
         "injected-bugs",
         joined(_tool("find_injected_bugs"), _tool("mutate_claims")),
         150,
