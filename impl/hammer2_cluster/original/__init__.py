@@ -15,12 +15,14 @@ The parts that they share:
 
     resolve       the vote as a pure function, which z3 proves; ``checked`` is its public entry
     membership    the members that may be read or written
-    matching      the vote on the answers to a lookup
+    writes        the loop of a write, with its failed and late members
+    searches      the same for lookups; ``matching`` counts their votes, and ``ascent`` keeps their lock order
     as_of         reads from one validated member
     objects       chains and clusters
     chain_layer   the interface of the layer below
     runner        the interface that sends steps to the nodes; ``sequential`` sends them as the C does
-    contracts     icontract's decorators, with the exemptions for the original's defects
+    contracts     the runs in which a contract applies; ``call_log`` serves the costly ones
 
 ``on.semantics`` has one switch for each repair. With all of them off, the port behaves as the C does, bug for bug.
+The loop body of each C function is a nested coroutine, because the store runs it on all nodes at once.
 """

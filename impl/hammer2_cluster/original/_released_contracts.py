@@ -1,16 +1,40 @@
 """The decorators of earlier releases, in terms of ``require`` and ``ensure``. The operations no longer use them."""
 
-from collections.abc import Callable
+import inspect
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 import icontract
 
-from hammer2_cluster.original.contracts import Condition, Operation, ensure, is_void_in_the_original, require
+from hammer2_cluster.core import contracts
+from hammer2_cluster.core.contracts import Function as Operation
+from hammer2_cluster.core.enforcement import Condition
+from hammer2_cluster.original.contracts import RUNNERS_SCOPE
 from hammer2_spec.original.cluster_rules import ClusterView
+from hammer2_spec.original.effects.writing import the_result_is_0_without_repairs
 from hammer2_spec.original.semantics import REPAIRED
 
 Rule = Callable[[ClusterView], bool]
 _ALL_REPAIRS: Final = [repair for repair, is_on in REPAIRED._asdict().items() if is_on]
+
+
+def _scoped(declare: Callable[..., Any]) -> Callable[..., Any]:
+    """Let the runner decide whether a contract applies, although the function is not marked as an operation."""
+
+    def decorator(condition: Condition, description: str, needs: Collection[str] = ()) -> Callable[[Any], Any]:
+        def decorate(function: Callable[..., Any]) -> object:
+            if "on" not in inspect.signature(function).parameters:
+                return declare(condition, description)(function)
+            vars(function)["scope"] = vars(inspect.unwrap(function))["scope"] = RUNNERS_SCOPE
+            return declare(condition, description, needs=needs)(function)
+
+        return decorate
+
+    return decorator
+
+
+require = _scoped(contracts.require)
+ensure = _scoped(contracts.ensure)
 
 
 def _of_rules(declare: Callable[..., Any], condition_for: Callable[[Rule], Condition]) -> Callable[..., Any]:
@@ -38,7 +62,9 @@ failure_means = _of_rules(ensure, lambda rule: lambda cluster, result: result ==
 a_chain_means = _of_rules(ensure, lambda rule: lambda cluster, result: result is None or rule(cluster))
 leaves_a_cluster_that = _of_rules(ensure, lambda rule: lambda cluster: rule(cluster))
 returns_a_cluster_that = _of_rules(ensure, lambda rule: lambda result: _result_obeys(rule, result))
-returns_zero_without_repairs = void_in_the_seed = ensure(is_void_in_the_original, "the result is 0 without repairs")
+returns_zero_without_repairs = void_in_the_seed = ensure(
+    the_result_is_0_without_repairs, "the result is 0 without repairs"
+)
 
 
 def always(condition: Condition, sentence: str) -> Callable[[Operation], Operation]:

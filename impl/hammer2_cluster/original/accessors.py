@@ -6,16 +6,20 @@ error counts as absent.
 
 from dataclasses import replace
 
+from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import ensure, require, snapshot
+from hammer2_cluster.original.contracts import (
+    SEQUENTIAL,
+    operation,
+)
 from hammer2_cluster.original.membership import writable
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.effects import accessors as effects
 from hammer2_spec.original.quorum_rules import (
-    rejected_members,
-    rejected_members_are_unchanged,
+    ACCEPTANCE,
 )
 from hammer2_spec.original.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
@@ -32,16 +36,7 @@ def _written(on: Runner, cluster: Cluster) -> list[Chain]:
     return [chain for i, chain in cluster.members() if i in slots]
 
 
-def _flags(cluster: Cluster | None, semantics: Semantics) -> list[int]:
-    return [] if cluster is None else [chain.flags for chain in _members(cluster, semantics)]
-
-
-@ensure(
-    lambda cluster, bytes, semantics, result: (
-        result == (0 if all((chain.bytes - bytes) % 2**32 == 0 for chain in _members(cluster, semantics)) else 1)
-    ),
-    "the result is 0 if every chain has the size, else 1",
-)
+@ensure(effects.the_result_is_1_if_a_member_has_another_size)
 def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED) -> int:
     """Return 1 if any present chain's size differs from ``bytes`` (signed 32-bit), else 0 (L118-133).
 
@@ -59,7 +54,7 @@ def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED
     return int(any(chain.bytes != unsigned for chain in _members(deref(cluster), semantics)))
 
 
-@ensure(lambda cluster, result: result == cluster.focus.bref.type, "the result is the type of the focus")
+@ensure(effects.the_result_is_the_type_of_the_focus)
 def type(cluster: Cluster | None) -> int:
     """Return the focus's BrefType (L135-139).
 
@@ -74,7 +69,7 @@ def type(cluster: Cluster | None) -> int:
     return deref(deref(cluster).focus).bref.type
 
 
-@ensure(lambda cluster, result: result == cluster.focus.flags & 1, "the result is the focus's MODIFIED bit")
+@ensure(effects.the_result_is_1_if_the_focus_is_modified)
 def modified(cluster: Cluster | None) -> int:
     """Return 1 if the focus is MODIFIED, else 0 (L141-145).
 
@@ -89,15 +84,7 @@ def modified(cluster: Cluster | None) -> int:
     return int(bool(deref(deref(cluster).focus).flags & ChainFlag.MODIFIED))
 
 
-@ensure(
-    lambda cluster, result: result.data_off == cluster.focus.bref.data_off % (OFF_MASK_RADIX + 1),
-    "the result has the size radix, but not the node's own disk offset",
-)
-@ensure(
-    lambda cluster, result: replace(result, data_off=0) == replace(cluster.focus.bref, data_off=0),
-    "all other fields are those of the focus",
-)
-@ensure(lambda cluster, result: result is not cluster.focus.bref, "it is a copy, which the caller may change")
+@ensure(effects.the_result_is_a_copy_of_the_focused_blockref_without_its_offset)
 def bref(cluster: Cluster | None) -> Blockref:
     """Return a copy of the focus's blockref with the size radix but without the per-node media offset (L147-159).
 
@@ -113,12 +100,7 @@ def bref(cluster: Cluster | None) -> Blockref:
     return replace(focus.bref, data_off=focus.bref.data_off & OFF_MASK_RADIX)
 
 
-@ensure(
-    lambda cluster, semantics, result: (
-        result == (ChainFlag.UNLINKED if any(flags & ChainFlag.UNLINKED for flags in _flags(cluster, semantics)) else 0)
-    ),
-    "the result is UNLINKED if a chain has that flag, else 0",
-)
+@ensure(effects.the_result_is_the_unlinked_flag_of_any_member)
 def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     """Return the UNLINKED bit (8) if any present chain has it, else 0 (L161-181). The cluster need not be locked.
 
@@ -135,11 +117,8 @@ def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     return ChainFlag.UNLINKED if is_unlinked else 0
 
 
-@snapshot(_flags, name="flags")
-@ensure(
-    lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was | flags for was in OLD.flags],
-    "every chain has the flags, and those that it had",
-)
+@snapshot(effects.chain_flags, name="flags")
+@ensure(effects.each_member_gains_exactly_these_flags)
 def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Set flags (unsigned 32-bit) on every present chain (L183-194).
 
@@ -157,11 +136,8 @@ def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
         chain.flags |= flags
 
 
-@snapshot(_flags, name="flags")
-@ensure(
-    lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was & ~flags for was in OLD.flags],
-    "no chain has the flags, and all keep their others",
-)
+@snapshot(effects.chain_flags, name="flags")
+@ensure(effects.each_member_loses_exactly_these_flags)
 def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Clear flags (unsigned 32-bit) on every present chain (L196-207).
 
@@ -180,11 +156,9 @@ def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
 
 
 @require(rules.is_referenced, "a referenced cluster")
-@ensure(
-    lambda on, cluster: all(flags & ChainFlag.ONFLUSH for flags in _flags(cluster, on.semantics)),
-    "every chain is marked for the flush",
-    runner=Sequential,
-)
+@snapshot(effects.chain_flags, name="flags", needs=SEQUENTIAL)
+@ensure(effects.each_member_is_marked_for_the_flush, needs=SEQUENTIAL)
+@operation
 async def setflush(on: Runner, cluster: Cluster | None) -> None:
     """Schedule every present chain for the next flush (L209-220).
 
@@ -208,16 +182,11 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
     await on.tell(cluster, setflush_member)
 
 
-@snapshot(lambda on, cluster: [chain.bref.methods & 0x0F for chain in _written(on, cluster)], name="compression")
-@snapshot(rejected_members, name="rejected")
-@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
-@ensure(
-    lambda on, cluster, check_algo, OLD: (
-        [chain.bref.methods for chain in _written(on, cluster)]
-        == [enc_check(check_algo) + compression for compression in OLD.compression]
-    ),
-    "every chain that is written has the check algorithm, and keeps its compression",
-)
+@snapshot(effects.methods, name="methods")
+@snapshot(quorum_rules.rejected_members, name="rejected")
+@ensure(effects.each_writable_member_has_the_check_and_keeps_its_compression)
+@ensure(quorum_rules.only_accepted_members_are_written, needs=ACCEPTANCE)
+@operation
 def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> None:
     """Set the check algorithm (the low four bits of check_algo) of every present chain (L222-238).
 

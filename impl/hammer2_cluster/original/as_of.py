@@ -10,7 +10,7 @@ from hammer2_cluster.original.life_cycle import copy
 from hammer2_cluster.original.locking import lock, unlock
 from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Cluster, Pfs
-from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_spec.vocabulary import PfsType, Resolve
 
 
@@ -45,8 +45,7 @@ async def narrowed(
         return bool(good_ones()) and prefer not in late_ones()
 
     if not is_enough():
-        async for _ in on.ask(cluster, look, slots=late_ones(), until=is_enough):
-            pass
+        await wait_for(on.ask(cluster, look, slots=late_ones(), until=is_enough))
     candidates = good_ones()
     focus = cluster.slot_of(cluster.focus)
     chosen = next((i for i in (prefer, focus, *candidates) if i in candidates), None)

@@ -1,7 +1,6 @@
 """The public entry to the decision, with argument validation and contracts."""
 
-import icontract
-
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.original import resolve as kernel
 from hammer2_spec.original.decision import resolve as specification
@@ -28,9 +27,9 @@ def resolve_always_ends_when_repaired(configuration: Configuration, semantics: S
     return not is_repaired(semantics) or served(configuration, result)
 
 
-@icontract.require(the_configuration_is_valid, enabled=True)
-@icontract.ensure(the_verdict_is_the_specified_one, enabled=True)
-@icontract.ensure(resolve_always_ends_when_repaired, enabled=True)
+@contracts.require(the_configuration_is_valid)
+@contracts.ensure(the_verdict_is_the_specified_one)
+@contracts.ensure(resolve_always_ends_when_repaired)
 def decide(configuration: Configuration, semantics: Semantics = REPAIRED) -> Verdict:
     """Decide which members to trust and which is the focus (L379-554). A failed KKASSERT is the verdict's outcome.
 

@@ -1,38 +1,34 @@
-"""``require``, ``ensure`` and ``snapshot`` for the operations: those of icontract, with the exemptions of a port.
+"""The runs in which an operation's contracts apply, and the contracts that several operations share.
 
-The port reproduces the original's defects, so not every contract can hold in every run. ``Scope`` decides that, and no
-condition has to. The contracts stay on under ``python -O``. A violation raises icontract.ViolationError, whose first
-line names the operation and the contract.
+The port reproduces the original's defects, so not every contract can hold in every run. A contract names its ``needs``,
+and the runner's repairs decide whether they are met. No condition has to test that itself.
 """
 
 import inspect
-from collections.abc import Callable, Collection, Mapping, Sequence
-from enum import Enum
-from typing import Any, Final, NamedTuple, TypeVar, cast
+from collections.abc import Callable, Collection, Mapping
+from functools import cache
+from typing import Any, Final
 
-import icontract
-
-from hammer2_cluster.core.slow_contracts import compiled
+from hammer2_cluster.core.contracts import COSTLY, Function, ensure, snapshot
+from hammer2_cluster.core.enforcement import Kind, Scope, needs_of, summary
+from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
-from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics
+from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.effects import conservation, entry, lookups, writing
+from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
+from hammer2_spec.original.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import ClusterFlag
 
-Operation = TypeVar("Operation", bound=Callable[..., Any])
-Condition = Callable[..., object]
-"""It gets those arguments of the operation that it names. A postcondition may also name ``result`` and ``OLD``."""
+ALL_REPAIRS: Final = Semantics._fields
+SEQUENTIAL: Final = ("sequential",)
+"""The need of a contract that reads state which late nodes or other clients may change during or after the call."""
+IDEAL: Final = ALL_REPAIRS + SEQUENTIAL
+"""All repairs, and no late node. Nodes may still fail."""
 
 _CLUSTERS: Final = ("cluster", "cparent", "ocluster")
 """The arguments that may be NULL. Such a call is exempt, and ends as it does in C."""
-
-
-class Kind(Enum):
-    """The kinds of contract, with their words in a message."""
-
-    PRECONDITION = "requires"
-    POSTCONDITION = "failed to ensure:"
 
 
 class Waiving(Sequential):
@@ -40,116 +36,113 @@ class Waiving(Sequential):
 
     def __init__(self, chains: ChainLayer, semantics: Semantics, waived: Collection[Kind]) -> None:
         super().__init__(chains, semantics)
-        self.waived: Final = waived
+        self.waived: Final = frozenset(waived)
 
 
-class Scope(NamedTuple):
-    """The runs in which a contract is checked."""
-
-    kind: Kind
-    needs: Sequence[str] = ()
-    """The repairs without which the operations break it."""
-    runner: type = object
-    """Sequential if it reads state that nodes or other clients may still change when the operation returns."""
-
-    def covers(self, on: Runner) -> bool:
-        """Return whether the contract is checked under this runner."""
-        if not isinstance(on, self.runner) or (isinstance(on, Waiving) and self.kind in on.waived):
-            return False
-        if on.semantics is REPAIRED_2:
-            return True
-        if self.kind is Kind.PRECONDITION and on.semantics == SEED:
-            return False  # the original answers a wrong call with its own warning or assertion
-        return all(getattr(on.semantics, repair) for repair in self.needs)
+def _met_by(arguments: Mapping[str, Any]) -> frozenset[object]:
+    for name in _CLUSTERS:
+        if name in arguments and arguments[name] is None:
+            return frozenset()
+    on = arguments["on"]
+    waived = on.waived if isinstance(on, Waiving) else ()
+    return _met_by_runner(on.semantics, isinstance(on, Sequential), isinstance(on.chains, CallLog), waived)
 
 
-def require(condition: Condition, description: str, *, needs: Sequence[str] = ()) -> Callable[[Operation], Operation]:
-    """Declare a precondition, as ``icontract.require`` does. See ``Scope`` for ``needs``."""
-    return _contract(icontract.require, condition, description, Scope(Kind.PRECONDITION, needs))
+@cache
+def _met_by_runner(
+    semantics: Semantics, is_sequential: bool, has_log: bool, waived: Collection[Kind]
+) -> frozenset[object]:
+    met: list[object] = [repair for repair, is_on in zip(ALL_REPAIRS, semantics, strict=True) if is_on]
+    met.append(Kind.POSTCONDITION)
+    if semantics != SEED:  # the original answers a wrong call with its own warning or assertion
+        met.append(Kind.PRECONDITION)
+    if is_sequential:
+        met += SEQUENTIAL
+    if has_log:
+        met.append(COSTLY)
+    return frozenset(met).difference(waived)
 
 
-def ensure(
-    condition: Condition, description: str, *, needs: Sequence[str] = (), runner: type = object
-) -> Callable[[Operation], Operation]:
-    """Declare a postcondition, as ``icontract.ensure`` does. See ``Scope`` for ``needs`` and ``runner``."""
-    return _contract(icontract.ensure, condition, description, Scope(Kind.POSTCONDITION, needs, runner))
+RUNNERS_SCOPE: Final = Scope(IDEAL, _met_by)
 
 
-def snapshot(capture: Condition, name: str) -> Callable[[Operation], Operation]:
-    """Capture a value on entry, for postconditions to read as ``OLD.name``, as ``icontract.snapshot`` does."""
+def operation(function: Function) -> Function:
+    """Mark a function whose runner ``on`` decides which contracts apply. This must be its innermost decorator.
 
-    def decorate(operation: Operation) -> Operation:
-        scoped = _within(Scope(Kind.POSTCONDITION), capture, operation)
-        return compiled(icontract.snapshot(scoped, name=name, enabled=True))(operation)
+    A coroutine sends steps to the nodes, so it also gets ``OLD.entry`` and the rules of conservation.
+    """
+    vars(function)["scope"] = RUNNERS_SCOPE
+    if not inspect.iscoroutinefunction(function):
+        return function
+    return _all_of(
+        snapshot(entry.Entry, name="entry", costly=True),
+        ensure(conservation.references_are_conserved, needs=IDEAL, costly=True),
+        ensure(conservation.locks_are_conserved, needs=IDEAL, costly=True),
+        ensure(conservation.a_cluster_is_freed_with_its_last_reference, needs=IDEAL, costly=True),
+        ensure(conservation.each_cluster_keeps_its_pfs_and_its_other_flags, costly=True),
+    )(function)
+
+
+def quorum_contracts(*repairs: str) -> Callable[[Function], Function]:
+    """Ensure that ``cluster`` has access exactly with a quorum, given the repairs by which it is resolved."""
+    return _all_of(
+        ensure(quorum_rules.hard_access_has_a_quorum_at_the_focus, needs=QUORUM + repairs),
+        ensure(quorum_rules.a_sound_majority_is_served, needs=MAJORITY + repairs),
+    )
+
+
+def write_contracts(repair: str) -> Callable[[Function], Function]:
+    """Ensure the rules of every write to ``cluster`` that returns an Error with this repair, and is void in C."""
+    return _all_of(
+        snapshot(quorum_rules.rejected_members, name="rejected"),
+        ensure(writing.a_write_fails_exactly_if_it_loses_its_access, needs=IDEAL, costly=True),
+        ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True),
+        quorum_contracts(repair),
+        ensure(quorum_rules.only_accepted_members_are_written, needs=quorum_rules.ACCEPTANCE),
+        ensure(writing.success_leaves_write_access, needs=[repair]),
+        ensure(writing.the_result_is_0_without_repairs),
+    )
+
+
+def search_contracts(*repairs: str) -> Callable[[Function], Function]:
+    """Ensure the rules that lookup and next share, given the repairs by which the members of a result agree."""
+    return _all_of(
+        ensure(lookups.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True),
+        ensure(lookups.a_search_fails_exactly_without_an_agreed_answer, needs=IDEAL, costly=True),
+        ensure(lookups.exactly_the_readable_members_that_agree_stay, needs=IDEAL, costly=True),
+        ensure(lookups.an_ascent_keeps_the_mode_of_the_locks, needs=IDEAL, costly=True),
+        ensure(lookups.its_members_have_the_same_type_key_and_size, needs=repairs),
+        ensure(lookups.an_element_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM),
+        ensure(lookups.an_element_with_a_sound_majority_is_served, needs=MAJORITY),
+        ensure(lookups.an_element_has_members_and_no_foreign_focus),
+    )
+
+
+def _all_of(*decorators: Callable[[Any], Any]) -> Callable[[Function], Function]:
+    def decorate(function: Function) -> Function:
+        for decorator in reversed(decorators):
+            function = decorator(function)
+        return function
 
     return decorate
 
 
-def is_void_in_the_original(on: Runner, result: int) -> bool:
-    """Check that an operation whose C function returns nothing reports no error without repairs."""
-    return on.semantics != SEED or (result == 0 and type(result) is int)
-
-
-def descriptions(operation: Callable[..., Any], kind: Kind) -> list[str]:
-    """Return the descriptions of an operation's contracts of one kind, in the order of the source."""
+def descriptions(function: Callable[..., Any], kind: Kind, *, costly: bool = False) -> list[str]:
+    """Return the descriptions of a function's cheap or costly contracts of one kind, in the order of the source."""
     if kind is Kind.PRECONDITION:
-        declared = [contract for group in getattr(operation, "__preconditions__", ()) for contract in group]
+        declared = [contract for group in getattr(function, "__preconditions__", ()) for contract in group]
     else:
-        declared = getattr(operation, "__postconditions__", [])
-    return [contract.description for contract in reversed(declared)]
+        declared = getattr(function, "__postconditions__", [])
+    return [each.description for each in reversed(declared) if (COSTLY in needs_of(each.condition)) == costly]
 
 
-def _contract(
-    declare: Callable[..., Any], condition: Condition, description: str, scope: Scope
-) -> Callable[[Operation], Operation]:
-    if unknown := set(scope.needs) - set(Semantics._fields):
-        raise ValueError(f"the contract {description!r} needs unknown repairs: {', '.join(sorted(unknown))}")
-
-    def decorate(operation: Operation) -> Operation:
-        def violation(**values: object) -> icontract.ViolationError:
-            headline = f"{operation.__name__} {scope.kind.value} {description}"
-            details = _details(values) if scope.kind is Kind.POSTCONDITION else []
-            return icontract.ViolationError("\n".join([headline, *details]))
-
-        cast("Any", violation).__signature__ = inspect.signature(condition)  # so icontract passes the same values
-        scoped = _within(scope, condition, operation)
-        return compiled(declare(scoped, description, enabled=True, error=violation))(operation)
-
-    return decorate
+@summary.register
+def _summary_of_chain(chain: Chain) -> str:
+    return f"tid {chain.bref.mirror_tid}, key {chain.bref.key:#x}, error {chain.error}"
 
 
-def _within(scope: Scope, condition: Condition, operation: Callable[..., Any]) -> Condition:
-    """Return a condition that also holds for NULL and outside the scope. An operation without a runner has no scope."""
-    offered = _parameters(operation)
-    if "on" not in offered:
-        return condition
-    wanted = _parameters(condition)
-    clusters = [name for name in _CLUSTERS if name in offered]
-    parameters = ", ".join(dict.fromkeys(["on", *clusters, *wanted]))
-    exempt = " or ".join([*(f"{name} is None" for name in clusters), "not scope.covers(on)"])
-    # icontract reads the names of the parameters, and passing them on as **keywords would double the cost.
-    source = f"def scoped({parameters}): return {exempt} or condition({', '.join(wanted)})"
-    namespace: dict[str, Any] = {"scope": scope, "condition": condition}
-    exec(source, namespace)  # noqa: S102 - the text holds only the names of parameters
-    return cast("Condition", namespace["scoped"])
-
-
-def _parameters(function: Callable[..., object]) -> list[str]:
-    return list(inspect.signature(function).parameters)
-
-
-def _details(values: Mapping[str, object]) -> list[str]:
-    return [f"{name} was {_summary(value)}" for name, value in values.items() if name not in ("on", "semantics", "OLD")]
-
-
-def _summary(value: object) -> str:
-    """Describe a value in one line. The ``repr`` of a cluster would include every block."""
-    if isinstance(value, tuple):
-        return f"({', '.join(map(_summary, value))})"
-    if isinstance(value, Chain):
-        return f"tid {value.bref.mirror_tid}, error {value.error}"
-    if isinstance(value, Cluster):
-        flags = "|".join(flag.name for flag in ClusterFlag if value.flags & flag) or "no flags"
-        state = f"{flags}, focus {value.slot_of(value.focus)}, error {value.error}, refs {value.refs}"
-        return "; ".join([state, *(f"slot {slot}: {_summary(chain)}" for slot, chain in value.members())])
-    return repr(value)
+@summary.register
+def _summary_of_cluster(cluster: Cluster) -> str:
+    flags = "|".join(flag.name for flag in ClusterFlag if cluster.flags & flag) or "no flags"
+    state = f"{flags}, focus {cluster.slot_of(cluster.focus)}, error {cluster.error}, refs {cluster.refs}"
+    return "; ".join([state, *(f"slot {slot}: {summary(chain)}" for slot, chain in cluster.members())])

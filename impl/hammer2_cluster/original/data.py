@@ -2,17 +2,23 @@
 
 from collections.abc import Callable
 
+from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors
-from hammer2_cluster.original.contracts import ensure, require
+from hammer2_cluster.original.contracts import (
+    ALL_REPAIRS,
+    operation,
+)
 from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.effects import data as effects
+from hammer2_spec.original.effects import entry
 from hammer2_spec.vocabulary import ChainFlag, Error
 
 
-@ensure(lambda cluster, result: result is cluster.focus, "the result is the focus")
+@ensure(effects.the_result_is_the_focus)
 def rdata(cluster: Cluster | None) -> Chain:
     """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
 
@@ -28,8 +34,8 @@ def rdata(cluster: Cluster | None) -> Chain:
     return deref(deref(cluster).focus)
 
 
-@ensure(lambda cluster, result: result is cluster.focus, "the result is the focus")
-@ensure(lambda result: result.flags & ChainFlag.MODIFIED != 0, "it is MODIFIED")
+@ensure(effects.the_result_is_the_focus)
+@ensure(effects.the_result_is_modified)
 def wdata(cluster: Cluster | None) -> Chain:
     """Return the chain to write data to: the focus (L1271-1276).
 
@@ -66,10 +72,13 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
 
 
 @require(rules.is_referenced, "a referenced cluster")
-@ensure(
-    lambda cluster, ptr: cluster.iocb is not None and cluster.iocb.cluster is cluster and cluster.iocb.ptr is ptr,
-    "the cluster's control block is this caller's",
-)
+@snapshot(entry.Entry, name="entry", costly=True)
+@snapshot(effects.sources, name="sources", costly=True)
+@ensure(effects.a_load_fails_only_after_reading_every_source, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.data_in_memory_is_delivered_at_once, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.the_data_comes_from_a_trusted_member_with_the_last_write, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.the_control_block_belongs_to_this_call)
+@operation
 def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], None], ptr: object) -> None:
     """Load the cluster's data and call back exactly once (L1278-1372), immediately if a member already has the data.
 

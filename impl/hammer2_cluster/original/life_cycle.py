@@ -1,24 +1,24 @@
 """Creating, referencing, copying and releasing clusters (L240-325, L556-584)."""
 
+from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import ensure, require, snapshot
+from hammer2_cluster.original.contracts import (
+    SEQUENTIAL,
+    operation,
+)
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.effects import entry
+from hammer2_spec.original.effects import life_cycle as effects
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag
 
 
+@ensure(effects.the_chain_is_the_focus_and_the_only_member)
+@ensure(effects.only_a_chain_without_an_error_gives_access, needs=["reported_chain"])
+@ensure(effects.ddflag_marks_an_inode, needs=["known_ddflag"])
 @ensure(lambda result: rules.is_locked(result), "the cluster is locked")
-@ensure(
-    lambda chain, result: result.focus is chain and rules.chains_of(result) == [chain],
-    "the chain is the focus and the only member",
-)
-@ensure(
-    lambda result: rules.without_an_error_there_is_a_focus_without_error(result),
-    "there is an error or a sound focus",
-    needs=["reported_chain"],
-)
+@operation
 def from_chain(on: Runner, chain: Chain | None) -> Cluster:
     """Wrap one chain in a locked, focused cluster with one reference (L240-269).
 
@@ -53,8 +53,9 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
 
 
 @require(rules.is_referenced, "a referenced cluster")
-@snapshot(lambda cluster: cluster.refs, name="refs")
-@ensure(lambda cluster, OLD: cluster.refs == OLD.refs + 1, "one reference is added")
+@snapshot(effects.refs, name="refs")
+@ensure(effects.one_reference_is_added)
+@operation
 async def ref(on: Runner, cluster: Cluster | None) -> None:
     """Add a reference to the cluster and to each of its chains, so that it can be locked again (L271-289).
 
@@ -83,9 +84,11 @@ async def ref(on: Runner, cluster: Cluster | None) -> None:
     "a cluster that is unlocked, or has another reference",
     needs=["carried_references"],
 )
-@snapshot(lambda cluster: cluster.refs, name="refs")
-@ensure(lambda cluster, OLD: cluster.refs == OLD.refs - 1, "one reference is released")
-@ensure(lambda cluster: cluster.refs > 0 or cluster.focus is None, "a freed cluster has no focus")
+@snapshot(effects.refs, name="refs")
+@snapshot(lambda cluster: cluster.focus, name="focus")
+@ensure(effects.the_focus_stays_until_the_cluster_is_freed)
+@ensure(effects.one_reference_is_released)
+@operation
 async def drop(on: Runner, cluster: Cluster | None) -> None:
     """Drop a reference from the cluster and from each of its chains. The last one frees it (L291-319).
 
@@ -116,6 +119,9 @@ async def drop(on: Runner, cluster: Cluster | None) -> None:
 
 
 @require(rules.is_referenced, "a referenced cluster")
+@snapshot(entry.Entry, name="entry", costly=True)
+@ensure(effects.the_caller_sleeps_on_the_focus_for_one_tick, costly=True)
+@operation
 def wait(on: Runner, cluster: Cluster | None) -> None:
     """Sleep for a clock tick, on the focus (L321-325).
 
@@ -132,12 +138,10 @@ def wait(on: Runner, cluster: Cluster | None) -> None:
 
 
 @require(lambda ocluster: rules.is_referenced(ocluster), "a referenced cluster")
-@ensure(lambda result: rules.is_not_locked(result) and result.focus is None, "the copy is unlocked, and has no focus")
-@ensure(
-    lambda ocluster, result: rules.chains_of(result) == rules.chains_of(ocluster),
-    "it has the same members",
-    runner=Sequential,
-)
+@ensure(effects.the_copy_is_an_unresolved_cluster_of_the_same_pfs)
+@ensure(effects.the_copy_has_the_same_members, needs=SEQUENTIAL)
+@ensure(effects.the_copy_has_the_same_ddflag, needs=["known_ddflag"])
+@operation
 async def copy(on: Runner, ocluster: Cluster | None) -> Cluster:
     """Return a referenced, unlocked cluster of the same chains, without a focus (L556-584).
 

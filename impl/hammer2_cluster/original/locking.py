@@ -1,23 +1,24 @@
 """Locking, resolving and unlocking a cluster (L327-554, L586-618)."""
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelAssert, deref, kkassert
-from hammer2_cluster.original.contracts import ensure, is_void_in_the_original, require, snapshot
+from hammer2_cluster.original.contracts import (
+    IDEAL,
+    SEQUENTIAL,
+    operation,
+)
 from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.resolve import resolve as decide
-from hammer2_cluster.original.runner import Runner
-from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
+from hammer2_spec.original.effects import life_cycle, writing
+from hammer2_spec.original.effects import locking as effects
 from hammer2_spec.original.quorum_rules import (
     MAJORITY,
     QUORUM,
-    a_sound_majority_is_served,
-    access_follows_the_focus,
-    hard_access_has_a_majority,
-    hard_access_has_a_quorum_at_the_focus,
-    the_focus_is_at_the_quorum,
 )
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
 
@@ -34,23 +35,7 @@ def inode_of(chain: Chain) -> Chain:
     return chain
 
 
-@slow_contracts.ensure(
-    lambda on, chain, result: result == chain.bref.mirror_tid or on.semantics.inode_tids, "its own tid without repairs"
-)
-@slow_contracts.ensure(
-    lambda chain, result: result == chain.bref.mirror_tid or chain.bref.type == BrefType.INDIRECT,
-    "the chain's own, unless it is a block table",
-)
-@slow_contracts.ensure(
-    lambda on, chain, result: (
-        not on.semantics.inode_tids
-        or chain.bref.type != BrefType.INDIRECT
-        or chain.parent is None
-        or chain.parent.bref.type == BrefType.INDIRECT
-        or result == chain.parent.bref.mirror_tid
-    ),
-    "a block table has the tid of the inode above it",
-)
+@ensure(effects.only_a_block_table_votes_with_another_tid, costly=True)
 def tid_of(on: Runner, chain: Chain) -> int:
     """Return the tid that a member votes with. Block tables differ between nodes, so they use their inode's."""
     return (inode_of(chain) if on.semantics.inode_tids else chain).bref.mirror_tid
@@ -80,16 +65,14 @@ def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
     ]
 
 
-@ensure(
-    rules.without_an_error_there_is_a_focus_without_error,
-    "there is an error or a sound focus",
-    needs=["fresh_focus", "no_focus_error"],
-)
-@ensure(rules.the_focus_is_none_or_a_member, "the focus is none or a member", needs=["fresh_focus"])
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=MAJORITY)
-@ensure(access_follows_the_focus, "the access flags are those of a sound focus", needs=["fresh_focus", "honest_access"])
-@ensure(the_focus_is_at_the_quorum, "the focus is at the quorum's tid", needs=["fresh_focus", "sound_votes"])
-@ensure(hard_access_has_a_majority, "hard access has a sound majority, or a super-root", needs=["sound_votes"])
+@ensure(effects.the_verdict_is_the_specified_one, needs=IDEAL, costly=True)
+@ensure(rules.without_an_error_there_is_a_focus_without_error, needs=["fresh_focus", "no_focus_error"])
+@ensure(rules.the_focus_is_none_or_a_member, needs=["fresh_focus"])
+@ensure(quorum_rules.a_sound_majority_is_served, needs=MAJORITY)
+@ensure(quorum_rules.access_follows_the_focus, needs=["fresh_focus", "honest_access"])
+@ensure(quorum_rules.the_focus_is_at_the_quorum, needs=["fresh_focus", "sound_votes"])
+@ensure(quorum_rules.hard_access_has_a_majority, needs=["sound_votes"])
+@operation
 def resolve(on: Runner, cluster: Cluster | None) -> None:
     """Decide which members to trust, and set the focus, the error and the six ZFLAGS (L379-554).
 
@@ -104,9 +87,12 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
         NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
-    kept, prior = (None, None) if on.semantics.fresh_focus or cluster.focus is None else (cluster.focus, FOREIGN)
+    if on.semantics.fresh_focus:
+        cluster.focus = None
+    prior = None if cluster.focus is None else FOREIGN  # the decision needs to know only that there is a focus
     verdict = decide(slots_of(on, cluster), nmasters_of(on, cluster), prior, cluster.flags, on.semantics)
-    cluster.focus = kept if verdict.focus == prior else cluster.array[deref(verdict.focus)].chain
+    if verdict.focus != prior:
+        cluster.focus = cluster.array[deref(verdict.focus)].chain
     cluster.error = verdict.error
     cluster.flags = verdict.flags
     if verdict.outcome is not Outcome.OK:
@@ -116,22 +102,19 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
 
 @require(rules.is_a_copy, "a cluster that is not an inode's own")
 @require(rules.is_not_locked, "an unlocked cluster")
-@ensure(
-    lambda on, cluster, result: result != 0 or hard_access_has_a_quorum_at_the_focus(on, cluster),
-    "hard access has a quorum at the focus's tid",
-    needs=QUORUM,
-)
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=MAJORITY, runner=Sequential)
+@snapshot(life_cycle.refs, name="refs")
+@ensure(effects.each_member_is_locked_in_the_requested_mode, costly=True)
+@ensure(effects.only_a_successful_lock_without_noref_adds_a_reference)
+@ensure(effects.a_locked_cluster_is_resolved, needs=IDEAL, costly=True)
+@ensure(effects.a_lock_with_hard_access_has_a_quorum_at_the_focus, needs=QUORUM)
+@ensure(quorum_rules.a_sound_majority_is_served, needs=MAJORITY + SEQUENTIAL)
 @ensure(lambda cluster, result: result == cluster.error, "the result is the vote's error", needs=["failed_lock"])
-@ensure(lambda cluster, result: rules.is_locked(cluster) == (result == 0), "the cluster is locked exactly on success")
+@ensure(effects.the_cluster_is_locked_exactly_on_success)
 @ensure(rules.what_is_locked_holds_its_chains_locked, "on success, its chains are locked")
-@ensure(rules.an_unlocked_cluster_has_no_focus, "on failure, there is no focus")
-@ensure(
-    rules.without_an_error_there_is_a_focus_without_error,
-    "there is an error or a sound focus",
-    needs=["fresh_focus", "no_focus_error"],
-)
-@ensure(is_void_in_the_original, "the result is 0 without repairs")
+@ensure(rules.an_unlocked_cluster_has_no_focus)
+@ensure(rules.without_an_error_there_is_a_focus_without_error, needs=["fresh_focus", "no_focus_error"])
+@ensure(writing.the_result_is_0_without_repairs)
+@operation
 async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     """Lock and reference the cluster and its chains, then resolve it (L327-377).
 
@@ -161,8 +144,7 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     async def lock_member(i: int) -> None:
         await on.chains.lock(deref(items[i].chain), how)
 
-    async for _ in on.ask(cluster, lock_member, until=on.quorum_of(cluster)):
-        pass
+    await wait_for(on.ask(cluster, lock_member, until=on.quorum_of(cluster)))
     resolve(on, cluster)
     if not on.semantics.failed_lock or not cluster.error:
         return 0
@@ -175,11 +157,12 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
 
 @require(rules.is_locked, "a locked cluster")
 @require(rules.is_referenced, "a referenced cluster")
-@snapshot(lambda cluster: cluster.refs, name="refs")
+@snapshot(life_cycle.refs, name="refs")
 @ensure(rules.is_not_locked, "the cluster is unlocked")
-@ensure(lambda cluster: cluster.focus is None, "there is no focus")
+@ensure(rules.an_unlocked_cluster_has_no_focus)
 @ensure(rules.access_needs_a_focus, "no access is left", needs=["cleared_access"])
-@ensure(lambda cluster, OLD: cluster.refs == OLD.refs - 1, "one reference is released")
+@ensure(life_cycle.one_reference_is_released)
+@operation
 async def unlock(on: Runner, cluster: Cluster | None) -> None:
     """Unlock and dereference the cluster and its chains; the focus is cleared, the last reference frees (L586-618).
 

@@ -135,6 +135,12 @@ def decide_anew(on: Runner, cluster: Cluster) -> None:
     follow(on, cluster, slot)
 
 
+async def recheck(on: Runner, cluster: Cluster) -> None:
+    """Resolve a cluster again after steps on another cluster may have changed its members."""
+    await on.known(cluster)
+    decide_anew(on, cluster)
+
+
 def follow(on: Runner, cluster: Cluster, i: int | None) -> None:
     """Move the focus to member i if that is as good as the member that resolve chose."""
     if not on.semantics.followed_focus or i is None or cluster.array[i].chain is cluster.focus:

@@ -2,31 +2,40 @@
 
 from typing import NamedTuple
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelPanic, deref, kkassert
-from hammer2_cluster.original.contracts import ensure, is_void_in_the_original, require, snapshot
+from hammer2_cluster.original.contracts import (
+    ALL_REPAIRS,
+    IDEAL,
+    operation,
+    quorum_contracts,
+    write_contracts,
+)
 from hammer2_cluster.original.data import wdata
 from hammer2_cluster.original.membership import (
     decide_anew,
     refusal,
-    settle_write,
     takes_writes,
-    writable,
-    write_access,
 )
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.writes import (
+    begin_copy,
+    begin_write,
+    begin_write_under,
+    end_write,
+    write_members,
+)
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.effects import modifying as effects
+from hammer2_spec.original.effects import writing
 from hammer2_spec.original.quorum_rules import (
-    MAJORITY,
+    ACCEPTANCE,
     QUORUM,
-    a_sound_majority_is_served,
-    hard_access_has_a_quorum_at_the_focus,
-    rejected_members,
-    rejected_members_are_unchanged,
 )
 from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, ChainFlag, Error, InodeFlag, Modify, OpFlag
+from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, ChainFlag, Error, InodeFlag, OpFlag
 
 INODE_PFS_SUBTYPE = 0x003
 INODE_OP_FLAGS = 0x051
@@ -46,25 +55,12 @@ TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
 
 @require(rules.is_locked, "a locked cluster")
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
-@snapshot(rejected_members, name="rejected")
-@ensure(
-    hard_access_has_a_quorum_at_the_focus,
-    "hard access has a quorum at the focus's tid",
-    needs=[*QUORUM, "rechecked_write"],
-)
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "rechecked_write"])
-@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
-@ensure(
-    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
-    "on success, the cluster can be written",
-    needs=["rechecked_write"],
-)
-@ensure(
-    lambda cluster, result: result != 0 or rules.the_focus_is_modified(cluster),
-    "on success, the focus is MODIFIED",
-    needs=[*QUORUM, "rechecked_write"],
-)
-@ensure(is_void_in_the_original, "the result is 0 without repairs")
+@snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
+@ensure(effects.each_writable_member_has_the_new_size, needs=ALL_REPAIRS, costly=True)
+@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
+@ensure(effects.success_leaves_the_focus_modified, needs=[*QUORUM, "rechecked_write"])
+@write_contracts("rechecked_write")
+@operation
 async def resize(
     on: Runner, ip: Inode | None, cparent: Cluster | None, cluster: Cluster | None, nradix: int, flags: int
 ) -> int:
@@ -85,114 +81,34 @@ async def resize(
     Raises:
         KernelAssert: L632 or L633 if the two clusters differ in PFS or size, and L638 for a member without a parent.
     """
-    parents = deref(cparent)
-    cluster = deref(cluster)
-    items = cluster.array
-    kkassert(parents.pmp is cluster.pmp, "L632")
-    kkassert(on.semantics.uneven_clusters or parents.nchains == cluster.nchains, "L633")
-    await on.known(cluster, parents)
+    cparent, cluster = deref(cparent), deref(cluster)
+    kkassert(cparent.pmp is cluster.pmp, "L632")
+    kkassert(on.semantics.uneven_clusters or cparent.nchains == cluster.nchains, "L633")
 
     async def resize_member(i: int) -> bool:
-        above = parents.array[i].chain
-        if on.semantics.believed_writes:
-            if not takes_writes(above) or deref(items[i].chain).parent is not above:
-                return False
-        else:
-            kkassert(above is not None, "L638")
-        await on.chains.resize(ip, deref(above), deref(items[i].chain), nradix, flags)
-        return True
+        parent, chain = cparent.array[i].chain, deref(cluster.array[i].chain)
+        if on.semantics.believed_writes and (chain.parent is not parent or not takes_writes(parent)):
+            return False
+        kkassert(parent is not None, "L638")
+        await on.chains.resize(ip, deref(parent), chain, nradix, flags)
+        return True  # an error of the chain shows in the vote
 
-    granted = write_access(cluster, parents)
-    slots = writable(on, cluster, under=parents)
-    failed = [i for i in writable(on, cluster) if i not in slots]
-    until = on.quorum_of(cluster, failed)
-    async for i, resized in on.ask(cluster, resize_member, slots=slots, until=until):
-        if not resized:
-            failed.append(i)
-    return await settle_write(on, failed, granted, cluster) if on.semantics.rechecked_write else 0
+    write = await begin_write_under(on, cparent, cluster)
+    await write_members(on, write, resize_member)
+    return await end_write(on, write) if on.semantics.rechecked_write else 0
 
 
 @require(rules.is_locked, "a locked cluster")
-@snapshot(rejected_members, name="rejected")
-@ensure(
-    hard_access_has_a_quorum_at_the_focus,
-    "hard access has a quorum at the focus's tid",
-    needs=[*QUORUM, "rechecked_write"],
-)
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "rechecked_write"])
-@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
-@ensure(
-    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
-    "on success, the cluster can be written",
-    needs=["rechecked_write"],
-)
-@ensure(
-    lambda cluster, result: result != 0 or rules.the_focus_is_modified(cluster),
-    "on success, the focus is MODIFIED",
-    needs=[*QUORUM, "rechecked_write"],
-)
-@ensure(
-    lambda cluster, flags, result: result != 0 or flags & Modify.OPTDATA or rules.the_focus_can_be_written(cluster),
-    "on success, its data is loaded, unless that is optional",
-    needs=[*QUORUM, "rechecked_write"],
-)
-@ensure(is_void_in_the_original, "the result is 0 without repairs")
-async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
-    """Make the chains writable, and resolve again if the focus fails (L668-697).
-
-    Returns 0 or, when repaired, an Error if too few members were modified. The caller must not edit the data then.
-
-    The port of hammer2_cluster_modify.
-
-    Args:
-        on: the runner.
-        cluster: a locked cluster.
-        flags: Modify bits.
-
-    Raises:
-        NullDereference: the cluster is NULL.
-    """
-    cluster = deref(cluster)
-    items = cluster.array
-    await on.known(cluster)
-    resolve_again = False
-
-    async def modify_member(i: int) -> Chain:
-        chain = deref(items[i].chain)
-        await on.chains.modify(chain, flags)
-        return chain
-
-    granted = write_access(cluster)
-    slots = writable(on, cluster)
-    async for _, chain in on.ask(cluster, modify_member, slots=slots, until=on.quorum_of(cluster)):
-        if chain.error and cluster.focus is chain:
-            resolve_again = True  # resolve overwrites the error that L690 stores
-    if resolve_again or on.semantics.rechecked_write:
-        decide_anew(on, cluster)
-    return refusal(cluster, granted) if on.semantics.rechecked_write else 0
-
-
-@require(rules.is_locked, "a locked cluster")
-@snapshot(rejected_members, name="rejected")
-@ensure(
-    hard_access_has_a_quorum_at_the_focus,
-    "hard access has a quorum at the focus's tid",
-    needs=[*QUORUM, "rechecked_write"],
-)
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "rechecked_write"])
-@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
-@ensure(
-    lambda cluster, result: result is None or (rules.can_be_written(cluster) and rules.the_focus_is_modified(cluster)),
-    "on success, the cluster can be written, and the focus is MODIFIED",
-    needs=[*QUORUM, "rechecked_write"],
-)
-@ensure(
-    lambda cluster, flags, result: result is None or flags & Modify.OPTDATA or rules.the_focus_can_be_written(cluster),
-    "on success, its data is loaded, unless that is optional",
-    needs=[*QUORUM, "rechecked_write"],
-)
+@snapshot(quorum_rules.rejected_members, name="rejected")
+@snapshot(effects.inode_flags, name="inode_flags")
+@ensure(effects.there_is_a_result_exactly_if_the_cluster_is_modified, needs=IDEAL, costly=True)
+@ensure(effects.only_success_repoints_the_inode_and_dirties_its_vnode, costly=True)
+@ensure(effects.the_inode_is_marked_even_on_failure)
+@ensure(effects.a_result_is_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
 @ensure(lambda cluster, result: result is None or result is cluster.focus, "the result is the focus, or None")
-@ensure(lambda ip: ip.flags & InodeFlag.MODIFIED != 0, "the inode is marked, even on failure (L659)")
+@ensure(quorum_rules.only_accepted_members_are_written, needs=ACCEPTANCE)
+@quorum_contracts("rechecked_write")
+@operation
 async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags: int) -> Chain | None:
     """Mark the inode modified, modify its cluster, and repoint the inode to it (L646-666).
 
@@ -220,6 +136,92 @@ async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags
     return wdata(cluster)
 
 
+@require(rules.is_locked, "a locked cluster")
+@snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
+@ensure(effects.each_writable_member_is_modified, needs=ALL_REPAIRS, costly=True)
+@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
+@ensure(effects.success_leaves_the_focus_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
+@write_contracts("rechecked_write")
+@operation
+async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
+    """Make the chains writable, and resolve again if the focus fails (L668-697).
+
+    Returns 0 or, when repaired, an Error if too few members were modified. The caller must not edit the data then.
+
+    The port of hammer2_cluster_modify.
+
+    Args:
+        on: the runner.
+        cluster: a locked cluster.
+        flags: Modify bits.
+
+    Raises:
+        NullDereference: the cluster is NULL.
+    """
+    cluster = deref(cluster)
+
+    async def modify_member(i: int) -> bool:
+        chain = deref(cluster.array[i].chain)
+        await on.chains.modify(chain, flags)
+        return not chain.error
+
+    write = await begin_write(on, cluster)
+    await write_members(on, write, modify_member)
+    has_focus_failed = cluster.focus in [cluster.array[i].chain for i in write.failed]
+    if on.semantics.rechecked_write or has_focus_failed:
+        decide_anew(on, cluster)  # this overwrites the error that L690 stores
+    return refusal(cluster, write.granted) if on.semantics.rechecked_write else 0
+
+
+@require(rules.is_locked, "a locked cluster")
+@require(rules.the_focus_can_be_written, "a cluster whose focus is modified, loaded and free of errors")
+@snapshot(effects.blocks, name="blocks", needs=ALL_REPAIRS, costly=True)
+@snapshot(effects.editable_members, name="able", needs=IDEAL, costly=True)
+@ensure(effects.each_writable_member_has_the_edit_but_its_own_block_table_and_identity, needs=ALL_REPAIRS, costly=True)
+@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
+@write_contracts("tolerant_modsync")
+@operation
+async def modsync(on: Runner, cluster: Cluster | None) -> int:
+    """Copy the focus's data to every other chain, except for block tables (L699-755).
+
+    Returns 0 or, when repaired, an Error if too few members have the data.
+
+    The port of hammer2_cluster_modsync.
+
+    Args:
+        on: the runner.
+        cluster: a locked cluster whose focus was modified and edited.
+
+    Raises:
+        KernelAssert: L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type differs.
+        KernelPanic: the type cannot be copied.
+        NullDereference: there is no focus, or no data.
+    """
+    cluster = deref(cluster)
+    focus = deref(cluster.focus)
+    kkassert(focus.flags & ChainFlag.MODIFIED, "L720")
+    edited = Edited(focus.bref.type, focus.bytes, None if focus.data is None else bytearray(focus.data))
+
+    async def copy_to_member(i: int) -> bool:
+        scan = deref(cluster.array[i].chain)
+        if on.semantics.tolerant_modsync and not _takes_the_edit(scan, edited):
+            return False
+        kkassert(scan.flags & ChainFlag.MODIFIED, "L726")
+        kkassert(edited.fits(scan), "L727")
+        if edited.extent():
+            copy_edited(on.semantics, edited, deref(scan.data))
+        return True
+
+    write = begin_copy(on, cluster)
+    await write_members(on, write, copy_to_member)
+    return await end_write(on, write) if on.semantics.tolerant_modsync else 0
+
+
+def _all_is_copied_but_a_block_table(self: "Edited", result: int) -> bool:
+    has_table = self.type == BrefType.INODE and deref(self.data)[INODE_OP_FLAGS] % 2 == 0
+    return result == (INODE_U if has_table else self.bytes)
+
+
 class Edited(NamedTuple):
     """A copy of the edited focus, which the other nodes read instead of the focus itself."""
 
@@ -227,18 +229,17 @@ class Edited(NamedTuple):
     bytes: int
     data: bytearray | None
 
+    def fits(self, chain: Chain) -> bool:
+        """Return whether a chain has the same type and size."""
+        return (chain.bref.type, chain.bytes) == (self.type, self.bytes)
+
     def has_block_table(self) -> bool:
         """Return whether this inode has a block table, not embedded data. Raises NullDereference without data."""
         return not deref(self.data)[INODE_OP_FLAGS] & OpFlag.DIRECTDATA
 
-    @slow_contracts.require(lambda self: self.data is None or len(self.data) >= INODE_U)
-    @slow_contracts.ensure(lambda self: self.type in (BrefType.INODE, BrefType.DATA))
-    @slow_contracts.ensure(
-        lambda self, result: (
-            result == (INODE_U if self.type == BrefType.INODE and self.data[INODE_OP_FLAGS] % 2 == 0 else self.bytes)
-        ),
-        "all, unless it is an inode with a block table",
-    )
+    @require(lambda self: self.data is None or len(self.data) >= INODE_U, costly=True)
+    @ensure(lambda self: self.type in (BrefType.INODE, BrefType.DATA), costly=True)
+    @ensure(_all_is_copied_but_a_block_table, costly=True)
     def extent(self) -> int:
         """Return the number of bytes to copy (L729-753): everything except an inode's block table.
 
@@ -268,64 +269,8 @@ def copy_edited(semantics: Semantics, edited: Edited, data: bytearray) -> None:
                 data[part] = before[part]
 
 
-@require(rules.is_locked, "a locked cluster")
-@require(rules.the_focus_can_be_written, "a cluster whose focus is modified, loaded and free of errors")
-@snapshot(rejected_members, name="rejected")
-@ensure(
-    hard_access_has_a_quorum_at_the_focus,
-    "hard access has a quorum at the focus's tid",
-    needs=[*QUORUM, "tolerant_modsync"],
-)
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "tolerant_modsync"])
-@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
-@ensure(
-    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
-    "on success, the cluster can be written",
-    needs=["tolerant_modsync"],
-)
-@ensure(is_void_in_the_original, "the result is 0 without repairs")
-async def modsync(on: Runner, cluster: Cluster | None) -> int:
-    """Copy the focus's data to every other chain, except for block tables (L699-755).
-
-    Returns 0 or, when repaired, an Error if too few members have the data.
-
-    The port of hammer2_cluster_modsync.
-
-    Args:
-        on: the runner.
-        cluster: a locked cluster whose focus was modified and edited.
-
-    Raises:
-        KernelAssert: L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type differs.
-        KernelPanic: the type cannot be copied.
-        NullDereference: there is no focus, or no data.
-    """
-    cluster = deref(cluster)
-    items = cluster.array
-    focus = deref(cluster.focus)
-    kkassert(focus.flags & ChainFlag.MODIFIED, "L720")
-    edited = Edited(focus.bref.type, focus.bytes, None if focus.data is None else bytearray(focus.data))
-    tolerant = on.semantics.tolerant_modsync
-    failed: list[int] = []
-
-    async def copy_to_member(i: int) -> bool:
-        scan = deref(items[i].chain)
-        alike = (scan.bytes, scan.bref.type) == (edited.bytes, edited.type)
-        if tolerant:
-            if scan.data is None:  # modify did not load it; the error also removes a late member
-                scan.error = Error.IO
-            if scan.error or not (scan.flags & ChainFlag.MODIFIED and alike):
-                return False
-        else:
-            kkassert(scan.flags & ChainFlag.MODIFIED, "L726")
-            kkassert(alike, "L727")
-        if edited.extent():
-            copy_edited(on.semantics, edited, deref(scan.data))
-        return True
-
-    granted = write_access(cluster)
-    slots = [i for i in writable(on, cluster) if items[i].chain is not focus]
-    async for i, copied in on.ask(cluster, copy_to_member, slots=slots, until=on.quorum_of(cluster, failed)):
-        if not copied:
-            failed.append(i)
-    return await settle_write(on, failed, granted, cluster) if tolerant else 0
+def _takes_the_edit(chain: Chain, edited: Edited) -> bool:
+    """Return whether the edit can be copied to a chain. One that modify has not loaded gets an error."""
+    if chain.data is None:
+        chain.error = Error.IO  # the error also removes a late member
+    return not chain.error and chain.flags & ChainFlag.MODIFIED != 0 and edited.fits(chain)

@@ -4,8 +4,9 @@ Each operation that calls the chain layer is one coroutine: a prologue, a fan-ou
 
     async for i, answer in on.ask(cluster, step): fold the answer
 
-and an epilogue that decides. ``step(i)`` runs on node i and may make several calls there. A step whose result is not
-needed is sent with ``await on.tell(cluster, step)``. These rules let the same coroutine work under every runner:
+and an epilogue that decides. ``step(i)`` runs on node i and may make several calls there. A step without a result is
+awaited with ``wait_for(on.ask(...))``, or only sent with ``on.tell``. These rules let the same coroutine work under
+every runner:
 
 - A step runs for slot i only if the slot holds a chain when the node gets to it. Otherwise there is no answer.
 - The sequential runner runs step i when the loop asks for answer i, so an assertion in the loop body prevents the later
@@ -89,3 +90,9 @@ class Runner(Protocol):
 
     def decided(self, cluster: Cluster) -> None:
         """Note that the cluster was resolved. Its refs and LOCKED flag already include the steps still in flight."""
+
+
+async def wait_for(answers: AsyncIterator[object]) -> None:
+    """Wait for the answers of ``ask``, and discard them."""
+    async for _ in answers:
+        pass

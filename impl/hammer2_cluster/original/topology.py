@@ -3,30 +3,41 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import ensure, is_void_in_the_original, require, snapshot
+from hammer2_cluster.original.contracts import (
+    ALL_REPAIRS,
+    IDEAL,
+    operation,
+    write_contracts,
+)
 from hammer2_cluster.original.locking import resolve, unlock
 from hammer2_cluster.original.membership import (
-    carry,
     decide_anew,
     follow,
-    follow_moved_parent,
-    settle_write,
+    recheck,
     takes_writes,
     writable,
-    write_access,
 )
-from hammer2_cluster.original.objects import Chain, Cluster, Pfs
+from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.writes import (
+    Write,
+    begin_creation,
+    begin_write,
+    begin_write_under,
+    end_write,
+    insert_members,
+    write_members,
+)
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.effects import topology as effects
+from hammer2_spec.original.effects import writing
 from hammer2_spec.original.quorum_rules import (
+    ACCEPTANCE,
     MAJORITY,
     QUORUM,
-    a_sound_majority_is_served,
-    hard_access_has_a_quorum_at_the_focus,
-    rejected_children,
-    rejected_members,
-    rejected_members_are_unchanged,
 )
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
 
@@ -48,27 +59,21 @@ def _cluster_to_create(
 
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
-@snapshot(rejected_children, name="rejected")
-@ensure(
-    lambda on, result: result[0] != 0 or hard_access_has_a_quorum_at_the_focus(on, result[1]),
-    "hard access has a quorum at the focus's tid",
-    needs=QUORUM,
-)
-@ensure(
-    lambda on, result: result[0] != 0 or a_sound_majority_is_served(on, result[1]),
-    "a sound majority is not refused",
-    needs=MAJORITY,
-)
-@ensure(
-    lambda result, OLD: result[1] is None or rejected_members_are_unchanged(result[1], OLD),
-    "only accepted members are written",
-    needs=["sound_votes", "believed_writes"],
-)
-@ensure(
-    lambda result: result[0] != 0 or rules.can_be_written(result[1]),
-    "on success, the element can be written",
-    needs=["reported_create"],
-)
+@snapshot(quorum_rules.rejected_children, name="rejected")
+@snapshot(effects.writable_parents, name="able", needs=IDEAL, costly=True)
+@ensure(effects.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True)
+@ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@ensure(effects.each_writable_member_is_under_the_parent_at_the_key, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_writable_member_is_created_as_requested, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.the_result_is_the_supplied_cluster_or_a_new_locked_one, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.a_writable_parent_stays_exactly_if_it_takes_the_element, needs=IDEAL, costly=True)
+@ensure(effects.a_creation_fails_only_if_it_loses_its_access, needs=IDEAL, costly=True)
+@ensure(effects.a_failed_creation_is_undone, needs=IDEAL, costly=True)
+@ensure(effects.an_element_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM)
+@ensure(effects.an_element_with_a_sound_majority_is_served, needs=MAJORITY)
+@ensure(effects.only_accepted_members_are_written, needs=ACCEPTANCE)
+@ensure(effects.success_gives_a_writable_element, needs=["reported_create"])
+@operation
 async def create(
     on: Runner,
     pmp: Pfs | None,
@@ -102,82 +107,47 @@ async def create(
         flags: Insert bits.
     """
     cluster = _cluster_to_create(on, pmp, cparent, supplied, type)
-    parent = deref(cparent)
-    await on.known(parent)
-    items = cluster.array
-    repaired = on.semantics.reported_create
-    focus_slot = parent.slot_of(parent.focus)
-    refs = parent.refs
-    owner = parent.pmp if on.semantics.parents_pfs else pmp
+    cparent = deref(cparent)
+    owner = cparent.pmp if on.semantics.parents_pfs else pmp
+    error = None
 
-    async def create_member(i: int) -> tuple[Chain | None, int | None]:
-        above = parent.array[i].chain
-        if repaired and not takes_writes(above):
-            return above, None
-        error = await on.chains.create(parent.array[i], items[i], owner, key, keybits, type, bytes, flags)
-        carry(on, above, parent.array[i].chain, refs)
-        return above, error
+    async def create_member(i: int) -> bool:
+        return not await on.chains.create(cparent.array[i], cluster.array[i], owner, key, keybits, type, bytes, flags)
 
-    last_error: int | None = None
-    granted = write_access(parent, supplied)
-    slots = writable(on, parent, under=supplied)
-    failed = [] if supplied is None else [i for i in writable(on, supplied) if i not in slots]
-    until = on.quorum_of(cluster, failed)
-    async for i, (above, answer) in on.ask(
-        cluster, create_member, slots=slots, even_empty=supplied is None, fills=parent, until=until
-    ):
-        follow_moved_parent(on, parent, above, i)
-        if repaired:
-            if answer != 0:
-                failed.append(i)
-            continue
-        last_error = answer
-        kkassert(last_error == 0, "L1010")
-        if cluster.focus is None or parent.focus is parent.array[i].chain:
-            cluster.focus = items[i].chain
-    cluster.nchains = max(cluster.nchains, parent.nchains) if on.semantics.uneven_clusters else parent.nchains
-    if repaired:
-        error = await settle_write(on, failed, granted, cluster, parent)
+    def assert_and_focus(i: int, is_created: bool) -> None:
+        nonlocal error
+        kkassert(is_created, "L1010")
+        error = 0
+        if cluster.focus is None or cparent.focus is cparent.array[i].chain:
+            cluster.focus = cluster.array[i].chain
+
+    reported = on.semantics.reported_create
+    write = await begin_creation(on, cparent, cluster, supplied)
+    focus_slot = cparent.slot_of(cparent.focus)
+    await insert_members(
+        on, write, cparent, create_member, checks_parent=reported, then=None if reported else assert_and_focus
+    )
+    cluster.nchains = max(cluster.nchains, cparent.nchains) if on.semantics.uneven_clusters else cparent.nchains
+    if reported:
+        error = await end_write(on, write, cparent)
         if error:
-            await detach(on, cluster, slots, Delete.PERMANENT if supplied is None else 0)
-            decide_anew(on, parent)  # a member that could not undo the creation has an error now
-            error = parent.error or error  # prefer the directory's error: the new element may not exist
-            if supplied is None:
-                await unlock(on, cluster)
-            return error, supplied
+            return await _undo_creation(on, write, cparent, error, is_new=supplied is None), supplied
     else:
         resolve(on, cluster)
     follow(on, cluster, focus_slot)
-    return 0 if repaired else last_error, cluster
-
-
-async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
-    """Delete each attached chain, including late ones, from its parent, which must be locked. flags: Delete bits."""
-
-    async def detach_member(i: int) -> None:
-        chain = deref(cluster.array[i].chain)
-        if chain.parent is not None:
-            await on.chains.delete(chain.parent, chain, flags)
-
-    await on.tell(cluster, detach_member, slots=slots)
+    return error, cluster
 
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @require(rules.is_locked, "a locked cluster")
-@snapshot(rejected_members, name="rejected")
-@ensure(
-    hard_access_has_a_quorum_at_the_focus,
-    "hard access has a quorum at the focus's tid",
-    needs=[*QUORUM, "reported_rename"],
-)
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "reported_rename"])
-@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
-@ensure(
-    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
-    "on success, the cluster can be written",
-    needs=["reported_rename"],
-)
-@ensure(is_void_in_the_original, "the result is 0 without repairs")
+@snapshot(effects.keys, name="keys", needs=ALL_REPAIRS, costly=True)
+@snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
+@ensure(effects.each_writable_member_is_under_the_parent_at_the_new_key, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.a_member_that_fails_leaves_the_parent_too, needs=IDEAL, costly=True)
+@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
+@ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@write_contracts("reported_rename")
+@operation
 async def rename(
     on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int, key: tuple[int, int] | None
 ) -> int:
@@ -197,53 +167,31 @@ async def rename(
     Raises:
         KernelAssert: L1058 if a slot changes.
     """
-    cluster = deref(cluster)
-    items = cluster.array
-    kept = on.semantics.kept_focus
-    if not kept:
-        cluster.focus = None
-    parent = deref(cparent)
-    if not kept:
-        parent.focus = None
+    if not on.semantics.kept_focus:
+        deref(cluster).focus = None
+        deref(cparent).focus = None
+    cparent, cluster = deref(cparent), deref(cluster)
 
-    async def rename_member(i: int) -> tuple[Chain | None, bool]:
-        above, chain = parent.array[i].chain, deref(items[i].chain)
-        if on.semantics.believed_writes and not takes_writes(above):
-            return above, False
+    async def rename_member(i: int) -> bool:
+        chain = deref(cluster.array[i].chain)
         bref = None if key is None else replace(chain.bref, key=key[0], keybits=key[1])
-        await on.chains.rename(parent.array[i], chain, bref, flags)
-        carry(on, above, parent.array[i].chain, refs)
-        kkassert(items[i].chain is chain, "L1058")
-        return above, chain.parent is parent.array[i].chain
+        await on.chains.rename(cparent.array[i], chain, bref, flags)
+        kkassert(cluster.array[i].chain is chain, "L1058")
+        return chain.parent is cparent.array[i].chain
 
-    await on.known(cluster, parent)
-    refs = parent.refs
-    granted = write_access(cluster, parent)
-    slots = writable(on, cluster, under=parent)
-    failed = [i for i in writable(on, cluster) if i not in slots]
-    until = on.quorum_of(cluster, failed)
-    async for i, (above, attached) in on.ask(cluster, rename_member, slots=slots, fills=parent, until=until):
-        follow_moved_parent(on, parent, above, i)
-        if not attached:
-            failed.append(i)
-    return await settle_write(on, failed, granted, cluster, parent) if on.semantics.reported_rename else 0
+    write = await begin_write_under(on, cparent, cluster)
+    await insert_members(on, write, cparent, rename_member, checks_parent=on.semantics.believed_writes)
+    return await end_write(on, write, cparent) if on.semantics.reported_rename else 0
 
 
 @require(rules.is_locked, "a locked cluster")
-@snapshot(rejected_members, name="rejected")
-@ensure(
-    hard_access_has_a_quorum_at_the_focus,
-    "hard access has a quorum at the focus's tid",
-    needs=[*QUORUM, "reported_delete"],
-)
-@ensure(a_sound_majority_is_served, "a sound majority is not refused", needs=[*MAJORITY, "reported_delete"])
-@ensure(rejected_members_are_unchanged, "only accepted members are written", needs=["sound_votes", "believed_writes"])
-@ensure(
-    lambda cluster, result: result != 0 or rules.can_be_written(cluster),
-    "on success, the cluster can be written",
-    needs=["reported_delete"],
-)
-@ensure(is_void_in_the_original, "the result is 0 without repairs")
+@snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
+@ensure(effects.each_writable_member_is_deleted, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.only_writable_children_of_the_parent_are_deleted, needs=IDEAL, costly=True)
+@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
+@ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@write_contracts("reported_delete")
+@operation
 async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int) -> int:
     """Delete each chain whose parent is the given one, and log mismatches (L1063-1093).
 
@@ -261,34 +209,46 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
     if cparent is None:
         on.chains.kprintf_cparent_null()
         return Error.INCOMPLETE if reported else 0
-    parents = cparent
     cluster = deref(cluster)
-    items = cluster.array
+    write = await begin_write(on, cluster)
+    writable_parents = writable(on, cparent)
 
     async def delete_member(i: int) -> bool:
-        chain = deref(items[i].chain)
-        # When repaired, there is no chain beyond nchains.
-        parent = parents.array[i].chain if on.semantics.uneven_clusters or i < parents.nchains else None
-        if chain.parent is not parent:
+        chain = deref(cluster.array[i].chain)
+        parent = cparent.array[i].chain if on.semantics.uneven_clusters or i < cparent.nchains else None
+        if chain.parent is not parent:  # two NULLs match: a chain that another client detached, under an empty slot
             on.chains.kprintf_parent_mismatch(chain, parent)
             return False
-        # The original treats two NULLs as a match: a chain that another client detached, under an empty slot.
         if reported and (i not in writable_parents or not takes_writes(parent)):
             return False
         await on.chains.delete(parent, chain, flags)
         return chain.parent is None and takes_writes(parent)
 
-    await on.known(cluster)
-    failed: list[int] = []
-    granted = write_access(cluster)
-    slots = writable(on, cluster)
-    writable_parents = writable(on, parents)
-    until = on.quorum_of(cluster, failed)
-    async for i, deleted in on.ask(cluster, delete_member, slots=slots, fills=parents, until=until):
-        if not deleted:
-            failed.append(i)
+    await write_members(on, write, delete_member, changes=cparent)
     if not reported:
         return 0
-    await on.known(parents)
-    decide_anew(on, parents)  # a member that could not remove its entry has an error now
-    return await settle_write(on, failed, granted, cluster)
+    await recheck(on, cparent)  # a member that could not remove its entry has an error now
+    return await end_write(on, write)
+
+
+# ---- the repair of a failed creation
+
+
+async def _undo_creation(on: Runner, write: Write, cparent: Cluster, error: int, *, is_new: bool) -> int:
+    """Destroy a new element, or detach a supplied one again. Return the Error to report."""
+    await detach(on, write.cluster, write.slots, Delete.PERMANENT if is_new else 0)
+    decide_anew(on, cparent)  # a member that could not undo the creation has an error now
+    if is_new:
+        await unlock(on, write.cluster)
+    return cparent.error or error  # prefer the directory's error: the new element may not exist
+
+
+async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
+    """Delete each attached chain, including late ones, from its parent, which must be locked. flags: Delete bits."""
+
+    async def detach_member(i: int) -> None:
+        chain = deref(cluster.array[i].chain)
+        if chain.parent is not None:
+            await on.chains.delete(chain.parent, chain, flags)
+
+    await on.tell(cluster, detach_member, slots=slots)

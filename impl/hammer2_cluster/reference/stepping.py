@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.core.retry import FAIL, Cancelled
+from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.store.files.replicas import Copies
@@ -82,6 +83,7 @@ class SteppedEngine(Engine[Inline]):
         self.chains.uuids = lambda _node, _field: next(snapshot_ids).to_bytes(UUID_BYTES, "little")
         for client in self.clients:
             vars(client.on.chains)["inode_create"] = partial(self._create_inode_at_node, client)
+            vars(client.on)["chains"] = CallLog(client.on.chains)
 
     async def _create_inode_at_node(self, client: Client, node: int, name: str, flags: int) -> object:
         """Run a call at its node, where the client's locks count. Only ``snapshot`` calls a node directly."""

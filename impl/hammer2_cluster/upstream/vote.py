@@ -3,8 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
-import icontract
-
+from hammer2_cluster.core import contracts
 from hammer2_cluster.upstream import cluster_check, xop
 from hammer2_cluster.upstream.xop import Xop, done, start
 from hammer2_spec.transition_system import replaced
@@ -38,11 +37,9 @@ def _meets_the_specification(call: Call, repairs: Repairs, result: Result) -> bo
     return not assumed(call) or all(holds(call, result) for holds in promised)
 
 
-@icontract.require(
-    lambda call: len(call.slots) <= MAXCLUSTER and 0 <= (call.nmasters or 0) <= NMASTERS_MAX, enabled=True
-)
-@icontract.require(lambda call: 0 <= call.key <= TOP and all(_fits(slot.chain) for slot in call.slots), enabled=True)
-@icontract.ensure(_meets_the_specification, enabled=True)
+@contracts.require(lambda call: len(call.slots) <= MAXCLUSTER and 0 <= (call.nmasters or 0) <= NMASTERS_MAX)
+@contracts.require(lambda call: 0 <= call.key <= TOP and all(_fits(slot.chain) for slot in call.slots))
+@contracts.ensure(_meets_the_specification)
 def check(call: Call, repairs: Repairs = UPSTREAM) -> Result:
     """Vote on one key, or on the end of a scan.
 
@@ -56,9 +53,9 @@ def check(call: Call, repairs: Repairs = UPSTREAM) -> Result:
     return cluster_check.check(call, repairs)
 
 
-@icontract.require(_is_consistent, enabled=True)
-@icontract.require(lambda state, slot, entry: 0 <= slot < len(state.slots) and _fits(entry.chain), enabled=True)
-@icontract.ensure(lambda state, slot, result: result.queues[slot][:-1] == state.queues[slot], enabled=True)
+@contracts.require(_is_consistent)
+@contracts.require(lambda state, slot, entry: 0 <= slot < len(state.slots) and _fits(entry.chain))
+@contracts.ensure(lambda state, slot, result: result.queues[slot][:-1] == state.queues[slot])
 def feed(state: Xop, slot: int, entry: Entry) -> Xop:
     """Append a chain or an end mark to a node's queue.
 
@@ -76,12 +73,12 @@ def feed(state: Xop, slot: int, entry: Entry) -> Xop:
     return xop.feed(state, slot, entry)
 
 
-@icontract.require(_holds_valid_chains, enabled=True)
-@icontract.require(_is_consistent, enabled=True)
-@icontract.require(lambda state, repairs: 0 <= state.cursor <= TOP + repairs.top_key, enabled=True)
-@icontract.require(lambda mode: mode in (NOWAIT, NOWAIT | WAITALL), enabled=True)
-@icontract.ensure(lambda state, result: result.cursor >= state.cursor, enabled=True)
-@icontract.ensure(lambda state, result: result.answer.code != OK or result.answer.key >= state.cursor, enabled=True)
+@contracts.require(_holds_valid_chains)
+@contracts.require(_is_consistent)
+@contracts.require(lambda state, repairs: 0 <= state.cursor <= TOP + repairs.top_key)
+@contracts.require(lambda mode: mode in (NOWAIT, NOWAIT | WAITALL))
+@contracts.ensure(lambda state, result: result.cursor >= state.cursor)
+@contracts.ensure(lambda state, result: result.answer.code != OK or result.answer.key >= state.cursor)
 def collect(state: Xop, mode: int = NOWAIT, repairs: Repairs = UPSTREAM) -> Xop:
     """Collect the next entry. The result is the ``answer`` of the new state.
 

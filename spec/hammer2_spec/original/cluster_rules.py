@@ -1,7 +1,7 @@
 """Invariants of a cluster that claims C10-C71 require of the operations.
 
 The operations' contracts and their checker call these by name, and the checker prints the docstring of a violated one.
-``quorum_rules`` has the rules of the vote.
+``quorum_rules`` has the rules of the vote, and ``effects`` those of each operation's result.
 
 The ``View`` classes describe the implementation's objects, which the specification does not import. ``array`` holds the
 slots, of which the first ``nchains`` are in use. ``owes`` counts the replies that a slot's node has yet to send.
@@ -25,9 +25,13 @@ class BlockrefView(Protocol):
     @property
     def keybits(self) -> int: ...
     @property
+    def flags(self) -> int: ...
+    @property
     def methods(self) -> int: ...
     @property
     def mirror_tid(self) -> int: ...
+    @property
+    def data_off(self) -> int: ...
 
 
 class ChainView(Protocol):
@@ -49,6 +53,10 @@ class ChainView(Protocol):
     def data(self) -> bytearray | None: ...
     @property
     def parent(self) -> "ChainView | None": ...
+    @property
+    def hmp(self) -> int | None: ...
+    @property
+    def pmp(self) -> "PfsView | None": ...
 
 
 class ItemView(Protocol):
@@ -79,6 +87,8 @@ class ClusterView(Protocol):
     @property
     def nchains(self) -> int: ...
     @property
+    def ddflag(self) -> int: ...
+    @property
     def error(self) -> int: ...
     @property
     def focus(self) -> ChainView | None: ...
@@ -98,6 +108,12 @@ class RunnerView(Protocol):
 def chains_of(cluster: ClusterView) -> list[ChainView]:
     """Return the chains in the member slots. A member whose reply is pending counts as absent."""
     return [item.chain for item in cluster.array[: cluster.nchains] if item.chain is not None and not item.owes]
+
+
+def members_of(cluster: ClusterView) -> dict[int, ChainView]:
+    """Return the same chains as ``chains_of``, by slot."""
+    slots = enumerate(cluster.array[: cluster.nchains])
+    return {slot: item.chain for slot, item in slots if item.chain is not None and not item.owes}
 
 
 def is_locked(cluster: ClusterView) -> bool:

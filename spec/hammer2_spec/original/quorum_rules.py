@@ -4,22 +4,44 @@ Each rule reads a cluster as a configuration and a verdict, and applies properti
 the implementation takes part, so a wrong vote cannot confirm itself. A member whose reply is pending counts as absent.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import lru_cache
-from types import SimpleNamespace
-from typing import Final
+from typing import Final, Protocol
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView
 from hammer2_spec.original.decision import properties
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ChainFlag, PfsType
+from hammer2_spec.original.decision.resolve import resolve
+from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import (
+    CLUSTER_RDOK,
+    CLUSTER_WROK,
+    CLUSTER_ZFLAGS,
+    BrefType,
+    ChainFlag,
+    ClusterFlag,
+    PfsType,
+)
 
 QUORUM: Final = ("fresh_focus", "sound_votes", "honest_access")
 """The repairs that ``hard_access_has_a_quorum_at_the_focus`` needs."""
 MAJORITY: Final = ("sound_votes", "majority_tid")
 """The repairs that ``a_sound_majority_is_served`` needs."""
+ACCEPTANCE: Final = ("sound_votes", "believed_writes")
+"""The repairs that ``only_accepted_members_are_written`` needs."""
 
 
+DECIDING_ALONE: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
+"""The types that need no quorum (C37-C39)."""
+
+_GRANTS: Final[dict[int, int]] = {
+    PfsType.MASTER: ClusterFlag.RDHARD | ClusterFlag.WRHARD,
+    PfsType.SUPROOT: ClusterFlag.RDHARD | ClusterFlag.WRHARD,
+    PfsType.SLAVE: ClusterFlag.RDHARD,
+    PfsType.SOFT_MASTER: ClusterFlag.RDSOFT | ClusterFlag.WRSOFT,
+    PfsType.SOFT_SLAVE: ClusterFlag.RDSOFT,
+}
+"""The access flags under which a trusted member of each type is used."""
 _FOCUS_IS_AT_THE_QUORUM: Final = properties.a_focused_master_or_slave_is_at_the_tid_of_the_quorum
 _HARD_ACCESS: Final = (
     properties.reading_hard_is_for_a_sound_master_slave_or_super_root,
@@ -62,7 +84,56 @@ def _a_plain_majority_is_enough(configuration: Configuration, verdict: Verdict) 
     return properties.a_majority_of_sound_masters_at_one_tid_is_enough(configuration, verdict)
 
 
+def is_resolved(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> bool:
+    """The focus, the error and the flags are those that the specification of resolve gives, with all repairs.
+
+    The focus is in the slot ``follows`` instead, if that member is trusted and has the same type.
+    """
+    specified = _specified(_members_of(on, cluster), _masters_of(on, cluster), follows)
+    return (_focus_of(cluster), cluster.error, cluster.flags & CLUSTER_ZFLAGS) == specified
+
+
+# ---- the members that count
+
+
+def type_in(cluster: ClusterView, slot: int) -> int:
+    """Return the PfsType of a slot."""
+    return PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
+
+
+def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
+    """Return the masters and slaves at the quorum's tid, and the error-free members that decide alone."""
+    return _trusted_slots(_members_of(on, cluster), _masters_of(on, cluster))
+
+
+def readable_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
+    """Return the trusted members that the cluster's flags allow to be read."""
+    return [
+        slot for slot in trusted_slots(on, cluster) if cluster.flags & CLUSTER_RDOK & _GRANTS[type_in(cluster, slot)]
+    ]
+
+
+def writable_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
+    """Return the trusted members that the cluster's flags allow to be written."""
+    return [
+        slot for slot in trusted_slots(on, cluster) if cluster.flags & CLUSTER_WROK & _GRANTS[type_in(cluster, slot)]
+    ]
+
+
+def is_majority(on: RunnerView, cluster: ClusterView, slots: Iterable[int]) -> bool:
+    """Return whether these slots include more than half of the masters."""
+    return 2 * sum(type_in(cluster, slot) == PfsType.MASTER for slot in slots) > (_masters_of(on, cluster) or 0)
+
+
 # ---- writes
+
+
+class Rejected(Protocol):
+    """The snapshot of a write."""
+
+    @property
+    def rejected(self) -> dict[int, object]:
+        """The result of ``rejected_members`` or ``rejected_children`` at its start."""
 
 
 def rejected_members(on: RunnerView, cluster: ClusterView) -> dict[int, object]:
@@ -78,7 +149,7 @@ def rejected_children(on: RunnerView, cparent: ClusterView, supplied: ClusterVie
     return {slot: _written_state(supplied.array[slot].chain) for slot in slots if not supplied.array[slot].owes}
 
 
-def rejected_members_are_unchanged(cluster: ClusterView, OLD: SimpleNamespace) -> bool:
+def only_accepted_members_are_written(cluster: ClusterView, OLD: Rejected) -> bool:
     """The members in ``OLD.rejected`` still have that state. The lock no longer protects one that is leaving."""
     for slot, state in OLD.rejected.items():
         item = cluster.array[slot]
@@ -88,7 +159,7 @@ def rejected_members_are_unchanged(cluster: ClusterView, OLD: SimpleNamespace) -
 
 
 def _rejected_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
-    accepted = _accepted_slots(_members_of(on, cluster), _masters_of(on, cluster))
+    accepted = [slot for slot in trusted_slots(on, cluster) if _GRANTS[type_in(cluster, slot)] & CLUSTER_WROK]
     items = cluster.array[: cluster.nchains]
     if not accepted and any(item.owes for item in items):
         return []  # the pending replies may still complete a quorum
@@ -131,15 +202,24 @@ def _all_hold(
 
 
 @lru_cache(maxsize=4096)
-def _accepted_slots(members: _Members, masters: int | None) -> tuple[int, ...]:
-    """Return the slots that may be written: the masters of the quorum, and error-free soft masters and super-roots."""
+def _trusted_slots(members: _Members, masters: int | None) -> tuple[int, ...]:
     configuration = _configuration(members, masters)
     return tuple(
         i
         for i, slot in enumerate(configuration.slots)
-        if (slot.type == PfsType.MASTER and properties.at_the_quorum(configuration, i))
-        or (slot.type in (PfsType.SOFT_MASTER, PfsType.SUPROOT) and slot.error == 0)
+        if (slot.type in (PfsType.MASTER, PfsType.SLAVE) and properties.at_the_quorum(configuration, i))
+        or (slot.type in DECIDING_ALONE and slot.error == 0)
     )
+
+
+@lru_cache(maxsize=4096)
+def _specified(members: _Members, masters: int | None, follows: int | None) -> tuple[int | None, int, int]:
+    configuration = _configuration(members, masters)
+    _, focus, error, flags = resolve(*configuration, REPAIRED_2)
+    slots = configuration.slots
+    if focus is not None and follows in _trusted_slots(members, masters) and slots[follows].type == slots[focus].type:
+        focus = follows
+    return focus, error, flags
 
 
 def _configuration(members: _Members, masters: int | None) -> Configuration:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.waiting import NeverWaits, Waiting
 from hammer2_cluster.store.device.device import (
     Device,
@@ -76,13 +76,16 @@ class Fault:
     ticks: int = 1
     """SLOW: the delay."""
 
-    @slow_contracts.snapshot(lambda self: (self.times, self.after), name="left")
-    @slow_contracts.ensure(lambda self, result, OLD: self.times == OLD.left[0] - result, "it strikes so many times")
-    @slow_contracts.ensure(
+    @contracts.snapshot(lambda self: (self.times, self.after), name="left", costly=True)
+    @contracts.ensure(
+        lambda self, result, OLD: self.times == OLD.left[0] - result, "it strikes so many times", costly=True
+    )
+    @contracts.ensure(
         lambda self, result, OLD: self.after == OLD.left[1] or (not result and self.after == OLD.left[1] - 1 >= 0),
         "so many operations go well first",
+        costly=True,
     )
-    @slow_contracts.ensure(
+    @contracts.ensure(
         lambda self, operation, offset, length, OLD: (
             (self.times, self.after) != OLD.left
             or OLD.left[0] <= 0
@@ -90,17 +93,19 @@ class Fault:
             or (operation is not Operation.SYNC and (offset + length <= self.where.start or self.where.stop <= offset))
         ),
         "what it applies to, where and while it lasts, counts",
+        costly=True,
     )
-    @slow_contracts.ensure(lambda OLD, result: not result or (OLD.left[0] > 0 and OLD.left[1] <= 0))
-    @slow_contracts.ensure(
+    @contracts.ensure(lambda OLD, result: not result or (OLD.left[0] > 0 and OLD.left[1] <= 0), costly=True)
+    @contracts.ensure(
         lambda self, operation, offset, length, result: (
             not result
             or operation is Operation.SYNC
             or (offset < self.where.stop and self.where.start < offset + length)
         ),
         "it strikes only what overlaps it",
+        costly=True,
     )
-    @slow_contracts.ensure(lambda self, operation, result: not result or operation in _APPLIES[self.kind])
+    @contracts.ensure(lambda self, operation, result: not result or operation in _APPLIES[self.kind], costly=True)
     def strikes(self, operation: Operation, offset: int, length: int) -> bool:
         """Return whether the fault affects this operation, and update its counters."""
         if self.times <= 0 or operation not in _APPLIES[self.kind]:

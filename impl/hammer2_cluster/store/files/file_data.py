@@ -5,18 +5,22 @@ from functools import lru_cache
 from itertools import islice
 from typing import Final
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.accessors import need_resize
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.data import rdata, wdata
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done
-from hammer2_cluster.original.membership import settle_write, writable, write_access
 from hammer2_cluster.original.modifying import modify, modsync, resize
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.topology import create
+from hammer2_cluster.original.writes import (
+    begin_write,
+    end_write,
+    write_members,
+)
 from hammer2_cluster.store.files.directory import (
     NoSpaceError,
     check,
@@ -43,10 +47,12 @@ TABLE_RESERVE_BYTES: Final = BLOCK_BYTES
 """The part of that reserve which must be in extents that can hold block tables."""
 
 
-@slow_contracts.require(lambda length: 0 < length <= BLOCK_BYTES)
-@slow_contracts.ensure(lambda length, result: length <= 2**result <= BLOCK_BYTES, "it fits, and there are such blocks")
-@slow_contracts.ensure(
-    lambda length, result: result == MIN_BLOCK_RADIX or length > 2 ** (result - 1), "it is the smallest"
+@contracts.require(lambda length: 0 < length <= BLOCK_BYTES, costly=True)
+@contracts.ensure(
+    lambda length, result: length <= 2**result <= BLOCK_BYTES, "it fits, and there are such blocks", costly=True
+)
+@contracts.ensure(
+    lambda length, result: result == MIN_BLOCK_RADIX or length > 2 ** (result - 1), "it is the smallest", costly=True
 )
 def radix_for(length: int) -> int:
     """Return the radix of the smallest block that holds ``length`` bytes."""
@@ -170,14 +176,9 @@ async def _append(on: Runner, cluster: Cluster, offset: int, run: Sequence[bytes
     async def at_node(slot: int) -> bool:
         return await _append_at(on.chains, deref(cluster.array[slot].chain), offset, run)
 
-    await on.known(cluster)
-    failed: list[int] = []
-    granted = write_access(cluster)
-    slots = writable(on, cluster)
-    async for slot, is_done in on.ask(cluster, at_node, slots=slots, until=on.quorum_of(cluster, failed)):
-        if not is_done:
-            failed.append(slot)
-    check(await settle_write(on, failed, granted, cluster), cluster)
+    write = await begin_write(on, cluster)
+    await write_members(on, write, at_node)
+    check(await end_write(on, write), cluster)
 
 
 async def _append_at(chains: ChainLayer, inode: Chain, offset: int, run: Sequence[bytes]) -> bool:

@@ -15,7 +15,7 @@ from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done, next  # noqa: A004 - the original's name
 from hammer2_cluster.original.membership import WRITABLE_TYPES
 from hammer2_cluster.original.objects import Cluster, Pfs
-from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import delete, rename
 from hammer2_cluster.store.device.device import ReadError, WriteError
 from hammer2_cluster.store.files import catalog, file_data
@@ -302,8 +302,7 @@ class Filesystem:
         for slot, _ in locked.members():
             await look(slot)
         if refused and not is_enough():
-            async for _ in self._on.ask(locked, look, slots=locked.late(), until=is_enough):
-                pass
+            await wait_for(self._on.ask(locked, look, slots=locked.late(), until=is_enough))
             if not is_enough():
                 raise refused[0]
 

@@ -4,7 +4,7 @@ import struct
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.original.objects import Blockref
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, OFF_MASK_RADIX
 
@@ -50,23 +50,23 @@ class Entry(NamedTuple):
         return size_of(self.data_off)
 
 
-@slow_contracts.require(lambda key, keybits: key >= 0 and 0 <= keybits <= 64)
-@slow_contracts.ensure(lambda key, keybits, result: result >= key and result - key + 1 == 2**keybits)
+@contracts.require(lambda key, keybits: key >= 0 and 0 <= keybits <= 64, costly=True)
+@contracts.ensure(lambda key, keybits, result: result >= key and result - key + 1 == 2**keybits, costly=True)
 def last_key(key: int, keybits: int) -> int:
     """Return the last of the 2^keybits keys that start at ``key``."""
     return key + (1 << keybits) - 1
 
 
-@slow_contracts.require(lambda data_off: data_off >= 0)
-@slow_contracts.ensure(lambda data_off, result: result == (2 ** (data_off % 64) if data_off % 64 else 0))
+@contracts.require(lambda data_off: data_off >= 0, costly=True)
+@contracts.ensure(lambda data_off, result: result == (2 ** (data_off % 64) if data_off % 64 else 0), costly=True)
 def size_of(data_off: int) -> int:
     """Return the size in bytes that a media offset's radix encodes, or 0 for no block."""
     radix = data_off & OFF_MASK_RADIX
     return 1 << radix if radix else 0
 
 
-@slow_contracts.require(lambda data_off: data_off >= 0)
-@slow_contracts.ensure(lambda data_off, result: result % 64 == 0 and 0 <= data_off - result < 64)
+@contracts.require(lambda data_off: data_off >= 0, costly=True)
+@contracts.ensure(lambda data_off, result: result % 64 == 0 and 0 <= data_off - result < 64, costly=True)
 def offset_of(data_off: int) -> int:
     """Return a media offset without its radix bits."""
     return data_off - (data_off & OFF_MASK_RADIX)

@@ -6,7 +6,7 @@ from typing import Final
 
 from fastcrc import crc32, crc64
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_spec.vocabulary import Check
 
 CHECK_BYTES: Final = 24
@@ -33,8 +33,8 @@ _ALGORITHMS: Final[dict[int, Callable[[bytes | bytearray], bytes]]] = {
 }
 
 
-@slow_contracts.require(lambda methods: 0 <= methods <= 255)
-@slow_contracts.ensure(lambda methods, result: methods == 16 * result + methods % 16)
+@contracts.require(lambda methods: 0 <= methods <= 255, costly=True)
+@contracts.ensure(lambda methods, result: methods == 16 * result + methods % 16, costly=True)
 def algorithm(methods: int) -> int:
     """Return the check algorithm in a blockref's methods byte."""
     return methods >> 4

@@ -8,7 +8,7 @@ reused until the next volume header is durable, so nothing reachable from the du
 from collections.abc import AsyncIterator, Collection, Iterable
 from typing import Final
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.store.device.device import Device, FullError
 from hammer2_cluster.store.tree.block_table import BlockTable
 from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, offset_of, size_of
@@ -40,27 +40,33 @@ _NODE_KEYBITS: Final = 30
 _RADIX_OF_UNIT: Final = 10
 
 
-@slow_contracts.require(lambda data_off: data_off >= 0 and MIN_RADIX <= data_off % 64 <= MAX_RADIX)
-@slow_contracts.ensure(lambda data_off, result: result.start == data_off // UNIT_BYTES)
-@slow_contracts.ensure(lambda data_off, result: (result.stop - result.start) * UNIT_BYTES == 2 ** (data_off % 64))
+@contracts.require(lambda data_off: data_off >= 0 and MIN_RADIX <= data_off % 64 <= MAX_RADIX, costly=True)
+@contracts.ensure(lambda data_off, result: result.start == data_off // UNIT_BYTES, costly=True)
+@contracts.ensure(
+    lambda data_off, result: (result.stop - result.start) * UNIT_BYTES == 2 ** (data_off % 64), costly=True
+)
 def units_of(data_off: int) -> slice:
     """Return the units of an extent."""
     first = offset_of(data_off) // UNIT_BYTES
     return slice(first, first + (1 << (data_off & OFF_MASK_RADIX) - _RADIX_OF_UNIT))
 
 
-@slow_contracts.require(lambda data_off, size: data_off >= 0 and size >= 0)
-@slow_contracts.ensure(lambda data_off, result: not result or MIN_RADIX <= data_off % 64 <= MAX_RADIX)
-@slow_contracts.ensure(
-    lambda data_off, result: not result or offset_of(data_off) % size_of(data_off) == 0, "it is aligned"
+@contracts.require(lambda data_off, size: data_off >= 0 and size >= 0, costly=True)
+@contracts.ensure(lambda data_off, result: not result or MIN_RADIX <= data_off % 64 <= MAX_RADIX, costly=True)
+@contracts.ensure(
+    lambda data_off, result: not result or offset_of(data_off) % size_of(data_off) == 0, "it is aligned", costly=True
 )
-@slow_contracts.ensure(
-    lambda data_off, size, result: not result or offset_of(data_off) + size_of(data_off) <= size, "it is on the volume"
+@contracts.ensure(
+    lambda data_off, size, result: not result or offset_of(data_off) + size_of(data_off) <= size,
+    "it is on the volume",
+    costly=True,
 )
-@slow_contracts.ensure(
-    lambda data_off, result: not result or offset_of(data_off) % ZONE_BYTES >= RESERVED_BYTES, "it is not reserved"
+@contracts.ensure(
+    lambda data_off, result: not result or offset_of(data_off) % ZONE_BYTES >= RESERVED_BYTES,
+    "it is not reserved",
+    costly=True,
 )
-@slow_contracts.ensure(
+@contracts.ensure(
     lambda data_off, size, result: (
         result
         or not MIN_RADIX <= data_off % 64 <= MAX_RADIX
@@ -69,6 +75,7 @@ def units_of(data_off: int) -> slice:
         or offset_of(data_off) % ZONE_BYTES < RESERVED_BYTES
     ),
     "whatever is neither of these is one",
+    costly=True,
 )
 def is_an_extent(data_off: int, size: int) -> bool:
     """Return whether a media offset is a valid extent on a volume of ``size`` bytes."""

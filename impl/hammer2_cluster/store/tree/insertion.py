@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from errno import ENOSPC
 from typing import Final, NamedTuple
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.original.objects import Blockref, ClusterItem, Pfs
 from hammer2_cluster.store.device.device import FullError
 from hammer2_cluster.store.tree.blockref import last_key
@@ -30,11 +30,11 @@ class Range(NamedTuple):
         return isinstance(key, int) and self.key <= key <= last_key(self.key, self.keybits)
 
 
-@slow_contracts.require(lambda key, keybits: key >= 0 and 0 <= keybits <= 64)
-@slow_contracts.ensure(
-    lambda key, keybits, result: result.key <= key <= last_key(result.key, keybits) == last_key(*result)
+@contracts.require(lambda key, keybits: key >= 0 and 0 <= keybits <= 64, costly=True)
+@contracts.ensure(
+    lambda key, keybits, result: result.key <= key <= last_key(result.key, keybits) == last_key(*result), costly=True
 )
-@slow_contracts.ensure(lambda keybits, result: result.key % 2**keybits == 0)
+@contracts.ensure(lambda keybits, result: result.key % 2**keybits == 0, costly=True)
 def aligned(key: int, keybits: int) -> Range:
     """Return the aligned range of 2^keybits keys that contains ``key``."""
     return Range(key >> keybits << keybits, keybits)

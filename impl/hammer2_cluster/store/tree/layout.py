@@ -6,7 +6,7 @@ allocated in aligned extents of 1 KiB to 64 KiB, in powers of two. Integers are 
 
 from typing import Final
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 
 MAGIC: Final = b"H2CLUST1"
 FORMAT_VERSION: Final = 2
@@ -45,43 +45,45 @@ INDIRECT_RADIX: Final = 12
 """By default an indirect block has 4 KiB, or 64 entries."""
 
 
-@slow_contracts.require(lambda size: size > 0)
-@slow_contracts.ensure(lambda size, result: (result - 1) * ZONE_BYTES < size <= result * ZONE_BYTES)
+@contracts.require(lambda size: size > 0, costly=True)
+@contracts.ensure(lambda size, result: (result - 1) * ZONE_BYTES < size <= result * ZONE_BYTES, costly=True)
 def zones(size: int) -> int:
     """Return the number of zones in a volume. The last one may be partial."""
     return -(-size // ZONE_BYTES)
 
 
-@slow_contracts.require(lambda slot: 0 <= slot < HEADER_COUNT)
-@slow_contracts.ensure(lambda slot, result: result // HEADER_BYTES == slot and result % HEADER_BYTES == 0)
-@slow_contracts.ensure(
-    lambda result: 0 <= result <= NODE_OFFSET - HEADER_BYTES, "headers end where freemap nodes begin"
+@contracts.require(lambda slot: 0 <= slot < HEADER_COUNT, costly=True)
+@contracts.ensure(lambda slot, result: result // HEADER_BYTES == slot and result % HEADER_BYTES == 0, costly=True)
+@contracts.ensure(
+    lambda result: 0 <= result <= NODE_OFFSET - HEADER_BYTES, "headers end where freemap nodes begin", costly=True
 )
 def header_offset(slot: int) -> int:
     """Return the offset of volume header 0..3."""
     return slot * HEADER_BYTES
 
 
-@slow_contracts.require(lambda zone, copy: zone >= 0 and copy in (0, 1))
-@slow_contracts.ensure(
-    lambda copy, result: result % (2 * LEAF_BYTES) == copy * LEAF_BYTES, "the copies are beside each other"
+@contracts.require(lambda zone, copy: zone >= 0 and copy in (0, 1), costly=True)
+@contracts.ensure(
+    lambda copy, result: result % (2 * LEAF_BYTES) == copy * LEAF_BYTES, "the copies are beside each other", costly=True
 )
-@slow_contracts.ensure(
+@contracts.ensure(
     lambda zone, result: LEAF_OFFSET <= result - zone * ZONE_BYTES <= RESERVED_BYTES - LEAF_BYTES,
     "a leaf lies in the reserved part of its zone, behind the nodes",
+    costly=True,
 )
 def leaf_offset(zone: int, copy: int) -> int:
     """Return the offset of copy 0 or 1 of a zone's freemap leaf."""
     return zone * ZONE_BYTES + LEAF_OFFSET + copy * LEAF_BYTES
 
 
-@slow_contracts.require(lambda node, copy: node >= 0 and copy in (0, 1))
-@slow_contracts.ensure(
-    lambda copy, result: result % (2 * NODE_BYTES) == copy * NODE_BYTES, "the copies are beside each other"
+@contracts.require(lambda node, copy: node >= 0 and copy in (0, 1), costly=True)
+@contracts.ensure(
+    lambda copy, result: result % (2 * NODE_BYTES) == copy * NODE_BYTES, "the copies are beside each other", costly=True
 )
-@slow_contracts.ensure(
+@contracts.ensure(
     lambda node, result: NODE_OFFSET <= result - node * ZONES_PER_NODE * ZONE_BYTES <= LEAF_OFFSET - NODE_BYTES,
     "a node lies in the reserved part of its first zone, between the headers and the leaves",
+    costly=True,
 )
 def node_offset(node: int, copy: int) -> int:
     """Return the offset of copy 0 or 1 of a freemap node."""

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from fastcrc import crc32
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.store.device.device import MIN_BLOCK_BYTES, DeviceError
 from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET
 from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE
@@ -34,9 +34,11 @@ class Receipt(NamedTuple):
     """One bit for each node that this write was sent to."""
 
 
-@slow_contracts.require(lambda first, last, previous, tid: first <= last + 1 and last <= previous < tid)
-@slow_contracts.ensure(lambda tid, result: result[0] <= tid == result[1], "the run includes the write")
-@slow_contracts.ensure(lambda last, previous, result: last == previous or result[0] > previous, "a gap ends a run")
+@contracts.require(lambda first, last, previous, tid: first <= last + 1 and last <= previous < tid, costly=True)
+@contracts.ensure(lambda tid, result: result[0] <= tid == result[1], "the run includes the write", costly=True)
+@contracts.ensure(
+    lambda last, previous, result: last == previous or result[0] > previous, "a gap ends a run", costly=True
+)
 def extend_run(first: int, last: int, previous: int, tid: int) -> tuple[int, int]:
     """Add write ``tid``, which follows write ``previous``, to a node's run."""
     return (first if last == previous else tid), tid

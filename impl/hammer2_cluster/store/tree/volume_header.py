@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from fastcrc import crc32
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.store.device.device import Device, DisconnectedError, ReadError
 from hammer2_cluster.store.tree.layout import (
@@ -112,11 +112,12 @@ class VolumeHeader:
             size, generation, tid, radix, check, volume_id, clid, slot, nodes, sroot, freemap, bytes(block[_LINEAGE])
         )
 
-    @slow_contracts.require(lambda self: self.generation >= 0)
-    @slow_contracts.ensure(lambda result: result[1] == result[0] + HEADER_BYTES)
-    @slow_contracts.ensure(
+    @contracts.require(lambda self: self.generation >= 0, costly=True)
+    @contracts.ensure(lambda result: result[1] == result[0] + HEADER_BYTES, costly=True)
+    @contracts.ensure(
         lambda self, result: result[0] == (0 if self.generation % 2 == 0 else 2 * HEADER_BYTES),
         "two generations that follow each other share no place",
+        costly=True,
     )
     def offsets(self) -> tuple[int, int]:
         """Return the offsets of the copies that prepare and confirm this generation."""

@@ -6,9 +6,7 @@ The thread asks the other nodes for an inode and its children, and changes its o
 from dataclasses import dataclass
 from typing import Final
 
-import icontract
-
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.upstream.sync.chains import Chain, child_after, child_at, link, lookup, resize, save, unlink
 from hammer2_cluster.upstream.sync.host import Halt, Host
 from hammer2_spec.upstream.sync.repairs import UPSTREAM, Repairs
@@ -47,8 +45,8 @@ def _has_room(parent: Chain, key: int) -> bool:
     )
 
 
-@slow_contracts.require(lambda parent, mine: mine in parent.children)
-@slow_contracts.ensure(lambda parent, mine, result: (mine in parent.children) == (result != OK))
+@contracts.require(lambda parent, mine: mine in parent.children, costly=True)
+@contracts.ensure(lambda parent, mine, result: (mine in parent.children) == (result != OK), costly=True)
 def destroy(host: Host, parent: Chain, mine: Chain) -> int:
     """Delete a chain with all below it."""
     code = host.change("delete", mine.key)
@@ -58,16 +56,20 @@ def destroy(host: Host, parent: Chain, mine: Chain) -> int:
     return code
 
 
-@slow_contracts.require(lambda parent: all(child.keybits >= 0 for child in parent.children))
-@slow_contracts.snapshot(lambda parent: [*parent.children], name="children")
-@slow_contracts.ensure(
-    lambda parent, result, OLD: [child for child in parent.children if child is not result[1]] == OLD.children
+@contracts.require(lambda parent: all(child.keybits >= 0 for child in parent.children), costly=True)
+@contracts.snapshot(lambda parent: [*parent.children], name="children", costly=True)
+@contracts.ensure(
+    lambda parent, result, OLD: [child for child in parent.children if child is not result[1]] == OLD.children,
+    costly=True,
 )
-@slow_contracts.ensure(lambda parent, result: result[0] != OK if result[1] is None else result[1] in parent.children)
-@slow_contracts.ensure(lambda theirs, result: result[1] is None or _place(result[1]) == _place(theirs))
-@slow_contracts.ensure(lambda theirs, tid, result: result[0] != OK or _is_copy(result[1], theirs, tid))
-@slow_contracts.ensure(
-    lambda host, result: not host.repairs.stamp_last or result[0] == OK or not (result[1] and result[1].tid)
+@contracts.ensure(
+    lambda parent, result: result[0] != OK if result[1] is None else result[1] in parent.children, costly=True
+)
+@contracts.ensure(lambda theirs, result: result[1] is None or _place(result[1]) == _place(theirs), costly=True)
+@contracts.ensure(lambda theirs, tid, result: result[0] != OK or _is_copy(result[1], theirs, tid), costly=True)
+@contracts.ensure(
+    lambda host, result: not host.repairs.stamp_last or result[0] == OK or not (result[1] and result[1].tid),
+    costly=True,
 )
 def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Chain | None]:
     """Create a copy of a chain, without its children. Return the code and the new chain, or raise Halt."""
@@ -94,17 +96,18 @@ def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Cha
     return code, mine
 
 
-@slow_contracts.require(lambda host, mine, theirs: 0 <= host.case.own < len(host.roots) and mine is not theirs)
-@slow_contracts.snapshot(lambda mine: save(mine), name="tree")  # noqa: PLW0108 - icontract needs the argument's name
-@slow_contracts.ensure(lambda mine, result, OLD: result == OK or save(mine) == OLD.tree)
-@slow_contracts.ensure(lambda mine, OLD: (mine.type, mine.key) == (OLD.tree.type, OLD.tree.key))
-@slow_contracts.ensure(
-    lambda mine, theirs, tid, result, OLD: result != OK or _is_copy(mine, theirs, tid or OLD.tree.tid)
+@contracts.require(lambda host, mine, theirs: 0 <= host.case.own < len(host.roots) and mine is not theirs, costly=True)
+@contracts.snapshot(lambda mine: save(mine), name="tree", costly=True)  # noqa: PLW0108 - icontract needs the argument's name
+@contracts.ensure(lambda mine, result, OLD: result == OK or save(mine) == OLD.tree, costly=True)
+@contracts.ensure(lambda mine, OLD: (mine.type, mine.key) == (OLD.tree.type, OLD.tree.key), costly=True)
+@contracts.ensure(
+    lambda mine, theirs, tid, result, OLD: result != OK or _is_copy(mine, theirs, tid or OLD.tree.tid), costly=True
 )
-@slow_contracts.ensure(
+@contracts.ensure(
     lambda host, mine, theirs, result, OLD: (
         mine.bytes == (theirs.bytes if result == OK and host.repairs.resize else OLD.tree.bytes)
-    )
+    ),
+    costly=True,
 )
 def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
     """Overwrite a chain with their contents. Return the code, or raise Halt."""
@@ -138,14 +141,14 @@ def modify(host: Host, mine: Chain, tid: int) -> int:
     return code
 
 
-@slow_contracts.require(lambda mine, theirs: mine.type != DIRENT or mine.bytes == 0 or theirs.bytes != 0)
-@slow_contracts.snapshot(lambda mine: (mine.key, mine.tid, mine.bytes), name="blockref")
-@slow_contracts.ensure(lambda mine, OLD: (mine.key, mine.tid, mine.bytes) == OLD.blockref)
-@slow_contracts.ensure(lambda mine, theirs: mine.type != DATA or mine.value == theirs.value)
-@slow_contracts.ensure(
-    lambda mine, theirs: mine.type != DIRENT or mine.bytes != theirs.bytes or mine.name == theirs.name
+@contracts.require(lambda mine, theirs: mine.type != DIRENT or mine.bytes == 0 or theirs.bytes != 0, costly=True)
+@contracts.snapshot(lambda mine: (mine.key, mine.tid, mine.bytes), name="blockref", costly=True)
+@contracts.ensure(lambda mine, OLD: (mine.key, mine.tid, mine.bytes) == OLD.blockref, costly=True)
+@contracts.ensure(lambda mine, theirs: mine.type != DATA or mine.value == theirs.value, costly=True)
+@contracts.ensure(
+    lambda mine, theirs: mine.type != DIRENT or mine.bytes != theirs.bytes or mine.name == theirs.name, costly=True
 )
-@slow_contracts.ensure(lambda mine, theirs: mine.type != INODE or mine.attr == theirs.attr)
+@contracts.ensure(lambda mine, theirs: mine.type != INODE or mine.attr == theirs.attr, costly=True)
 def copy_contents(mine: Chain, theirs: Chain) -> None:
     """Copy their contents over the length of my chain."""
     if mine.type == DATA:
@@ -335,13 +338,11 @@ def _is_unchanged(case: Case, outcome: Outcome) -> bool:
     return outcome.tree == case.nodes[case.own]
 
 
-@icontract.require(_is_well_formed, enabled=True)
-@icontract.ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit, enabled=True)
-@icontract.ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes), enabled=True)
-@icontract.ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest, enabled=True)
-@icontract.ensure(
-    lambda case, result: _is_unchanged(case, result) or bool(case.events) or _count(result, "scan") > 0, enabled=True
-)
+@contracts.require(_is_well_formed)
+@contracts.ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit)
+@contracts.ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes))
+@contracts.ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest)
+@contracts.ensure(lambda case, result: _is_unchanged(case, result) or bool(case.events) or _count(result, "scan") > 0)
 def synchronize(case: Case, repairs: Repairs = UPSTREAM, host: type[Host] = Host) -> Outcome:
     """Run the thread of a case."""
     return Thread(host(case, repairs)).run()

@@ -46,5 +46,6 @@ def statements(confirmed: Collection[str], masters: int = MEMBERS) -> list[str]:
             f"lone chain at most {ANCESTORS} ancestors. The PFS is arbitrary, and members may be late. Each must raise "
             "exactly when its rule in raising.py says so."
         ),
+        "Not evaluated: the costly contracts of the operations, which need a log of the chain layer's calls.",
         f"Not covered, {len(uncovered)} of the {len(OPERATIONS)} operations: {', '.join(uncovered)}.",
     ]

@@ -14,12 +14,12 @@ from typing import Any, Final, cast
 import icontract
 from crosshair.core import SymbolicFactory, register_type
 
+from hammer2_cluster.core.enforcement import Check, Contracts, Values
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import locking, modifying
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_proofs.original.contracts.analysis import first_broken
 from hammer2_proofs.original.contracts.bounds import MEMBERS, MODSYNC_REFS
 from hammer2_proofs.original.contracts.symbolic_clusters import WORD_BITS, flag_word, make_cluster, number
 from hammer2_spec.original.semantics import REPAIRED_2
@@ -107,9 +107,8 @@ _EMPTY_INODE: Final = bytearray(INODE_BYTES)
 
 
 def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> Callable[..., str]:
-    """Return a function whose contract holds exactly if all contracts of the operation do."""
-    declared = cast("Any", icontract._checkers.find_checker(operation))  # noqa: SLF001 - icontract documents it for tools
-    preconditions = [contract for group in declared.__preconditions__ for contract in group]
+    """Return a function whose contract holds exactly if all contracts of the operation do, except the costly."""
+    checks = Contracts(operation).checks_of({"on": Sequential(cast("ChainLayer", None), REPAIRED_2)})
     body = inspect.unwrap(operation)
     is_coroutine = inspect.iscoroutinefunction(body)
     parameters = list(inspect.signature(body).parameters)
@@ -122,7 +121,7 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
     def meets_preconditions(nodes: SymbolicNodes) -> bool:
         if body.__name__ == "modsync":  # the others never read a member's earlier data
             nodes.load_some_members()
-        return not first_broken(preconditions, arguments_for(nodes))
+        return not _first_failed(checks.preconditions, arguments_for(nodes))
 
     def arguments_for(nodes: SymbolicNodes) -> dict[str, Any]:
         on = Sequential(cast("ChainLayer", nodes), REPAIRED_2)
@@ -132,13 +131,18 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
     @icontract.ensure(lambda result: result == "", enabled=True)
     def broken_postcondition(nodes: Nodes) -> str:
         arguments = arguments_for(nodes)
-        old = {
-            snapshot.name: snapshot.capture(**{name: arguments[name] for name in snapshot.args})
-            for snapshot in declared.__postcondition_snapshots__
-        }
+        old = {snapshot.declared.name: snapshot.evaluate(arguments) for snapshot in checks.snapshots}
         result = body(**arguments)
         if is_coroutine:
             result = arguments["on"].run(result)
-        return first_broken(declared.__postconditions__, {**arguments, "result": result, "OLD": SimpleNamespace(**old)})
+        return _first_failed(checks.postconditions, {**arguments, "result": result, "OLD": SimpleNamespace(**old)})
 
     return broken_postcondition
+
+
+def _first_failed(checks: list[Check], values: Values) -> str:
+    """Describe the first contract that these values break, or return an empty string."""
+    for check in checks:
+        if not check.evaluate(values):
+            return str(check.declared.description)
+    return ""

@@ -20,6 +20,7 @@ from icontract import ViolationError
 
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.original import lookups, matching
+from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.original.objects import Chain, Cluster
@@ -140,7 +141,7 @@ class Judge:
         if self.checks_version_2 and nmasters is not None:  # quorums intersect only if every master counts
             nmasters = self.model.nmasters = max(nmasters, sum(spec.type == PfsType.MASTER for spec in specs))
         self.nmasters = nmasters
-        self.on: Runner = LoggingRunner(self.model, semantics, self.model.notes)
+        self.on: Runner = LoggingRunner(CallLog(self.model), semantics, self.model.notes)
         self.observer: Observer = NullObserver()
         self.doing = "nothing"
         self._broken = False

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.runners.simulated import Event, Simulation
@@ -44,7 +45,7 @@ class LateClient(Client):
         """Make node ``late`` the late one. If there is no such node, the late one rotates with each operation."""
         super().__init__(specs, nmasters, semantics, chooser)
         self._sim = Simulation(len(specs), instant_answers=True)
-        self.on = on = self._sim.client(ME, self.model, semantics)
+        self.on = on = self._sim.client(ME, CallLog(self.model), semantics)
         self._sim.shared.report = lambda _, chain: self.model.notes.append(("left", chain))
         self._late = late
         self._begun = 0

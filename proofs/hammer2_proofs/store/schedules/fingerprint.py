@@ -21,9 +21,9 @@ from functools import lru_cache, partial
 from itertools import chain
 from typing import Any, Final
 
-from icontract import _checkers
 from xxhash import xxh3_128_digest
 
+from hammer2_cluster.core import enforcement
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.files.filesystem import Filesystem
@@ -65,7 +65,7 @@ ITERATORS: Final = frozenset(map(type, _EXAMPLES)) | {enumerate, zip, map, filte
 FIXED: Final = frozenset(
     {
         World, Simulation, Nodes, StoredChains, Control, Recorded, Failures, Judge, Client, Filesystem, FaultyDevice,
-        Served, WriterQueue, nullcontext, types.ModuleType,
+        Served, WriterQueue, enforcement.Contracts, nullcontext, types.ModuleType,
     }
 )  # fmt: skip
 """Objects that exist once per world, node or client. ``form_of`` visits their mutable parts."""
@@ -107,15 +107,13 @@ class Canon:
         """Return the form of a coroutine or generator: its position, live locals, cells and value stack."""
         if frame is None:
             return "ended"
-        if code.co_filename == _CONTRACTS:  # an icontract wrapper: only the wrapped coroutine matters
-            return [self(value) for value in gc.get_referents(it) if type(value) is types.CoroutineType]
+        if code.co_filename == enforcement.__file__ and it.cr_await:  # no step reads the values of the contracts
+            return self(it.cr_await)
         layout, values = state_of(it, code, frame)
         if len(values) > len(layout.names) and values[-1] is None:  # left by an exception that has been handled
             values.pop()
         return (layout.place, self.each(values))
 
-
-_CONTRACTS: Final = _checkers.__file__
 
 Handler = Callable[[Canon, Any], Form]
 
@@ -230,7 +228,7 @@ def _find_handler(kind: type) -> Handler:
         return lambda _, value: ("class", value.__qualname__)
     if issubclass(kind, BaseException):
         return lambda canon, value: (kind.__name__, canon(value.args))
-    if kind in FIXED or kind is types.SimpleNamespace:  # the second is a contract's OLD, which no step reads
+    if kind in FIXED:
         return lambda _, __: (kind.__name__,)
     if is_dataclass(kind):
         return _object(kind)

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.original.runner import wait_for
 from hammer2_cluster.store.device.device import WriteError
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.session import flushing
@@ -77,10 +78,9 @@ class Opener:
         promise = partial(self._promise, context.client.epoch)
         voters = [node for node in range(context.root.nchains) if node not in plan.outvoted]
         with context.on.at_most(context.recovery_ticks):  # a node may have a write to flush first
-            async for _ in context.on.ask(
-                context.root, promise, slots=voters, until=partial(self._has_enough_promises, plan)
-            ):
-                pass
+            await wait_for(
+                context.on.ask(context.root, promise, slots=voters, until=partial(self._has_enough_promises, plan))
+            )
         if not context.may(Action.WIN) and not context.on.is_past_deadline():  # the late nodes had time to answer
             for node in context.root.late():
                 context.failures.disconnected(node, Cause.STALL)  # it may answer after a remount
@@ -130,8 +130,7 @@ class Opener:
         with on.at_most(context.recovery_ticks):
             while True:
                 with on.at_most(on.spare(context.grace)):
-                    async for _ in on.ask(context.root, restamp_node):
-                        pass
+                    await wait_for(on.ask(context.root, restamp_node))
                 if context.is_majority_reachable():  # nodes with part of an unfinished write are being remounted
                     with on.at_most(context.grace):
                         await on.wait(lambda: not context.may(Action.GIVE_UP), "nodes that come back")

@@ -7,6 +7,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.locking import lock, tid_of, unlock
 from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.runner import wait_for
 from hammer2_cluster.store.files.directory import wrong_with
 from hammer2_cluster.store.files.voted import Vote
 from hammer2_cluster.store.replication.session.planning import masters_of
@@ -50,8 +51,7 @@ async def vote_on_root(on: FrontEnd, root: Cluster) -> Vote:
     if await lock(on, root, Resolve.NEVER | Resolve.SHARED):
         raise QuorumLostError(wrong_with(root))
     # A lock returns as soon as a quorum agrees. The other members are wanted too, in case the focus is slow or damaged.
-    async for _ in on.ask(root, answer, slots=root.late()):
-        pass
+    await wait_for(on.ask(root, answer, slots=root.late()))
     focus = root.slot_of(root.focus)
     vote = None if focus is None else Vote(tid_of(on, deref(root.focus)), focus, tuple(believed(on, root)))
     await unlock(on, root)

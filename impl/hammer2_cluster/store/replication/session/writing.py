@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.original.runner import wait_for
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.session import flushing
 from hammer2_cluster.store.replication.session.session_context import SessionContext
@@ -140,8 +141,7 @@ class Writer:
         client = context.client
         sent_to = tuple(filter(self._takes_part, range(context.control.setup.masters)))
         deliver = partial(self._deliver_at, client.epoch, client.tid, decided, sent_to)
-        async for _ in context.on.ask(context.root, deliver, until=until):
-            pass
+        await wait_for(context.on.ask(context.root, deliver, until=until))
 
     async def _deliver_at(
         self, epoch: int, tid: int, decided: bytes | None, sent_to: Collection[int], node: int

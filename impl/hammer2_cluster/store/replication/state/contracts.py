@@ -3,13 +3,15 @@
 They count votes without the protocol's own helpers, and stay true whatever other threads do next.
 """
 
-from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core import contracts
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.volume import Volume
 
 
-@slow_contracts.require(lambda votes, masters: 0 <= votes <= masters)
-@slow_contracts.ensure(lambda votes, masters, result: result == (masters - votes < votes), "the others are fewer")
+@contracts.require(lambda votes, masters: 0 <= votes <= masters, costly=True)
+@contracts.ensure(
+    lambda votes, masters, result: result == (masters - votes < votes), "the others are fewer", costly=True
+)
 def is_majority(votes: int, masters: int) -> bool:
     """Return whether any two sets of so many masters intersect."""
     return votes > masters // 2

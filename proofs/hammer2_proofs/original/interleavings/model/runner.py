@@ -7,6 +7,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import locking, membership
+from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
@@ -31,7 +32,7 @@ class CheckingRunner(Sequential):
     """The sequential runner on the model's memory."""
 
     def __init__(self, memory: Memory) -> None:
-        super().__init__(memory, _semantics_of(memory.world.semantics))
+        super().__init__(CallLog(memory), _semantics_of(memory.world.semantics))
         self._memory: Final = memory
         self._focus_crashed: Final = [
             cluster

@@ -1,0 +1,175 @@
+"""Check the contracts that icontract has stored on a function.
+
+icontract's own wrapper matches arguments to conditions at every call, which costs more than most of our functions. It
+also skips the contracts of a coroutine while another call of it is suspended. ``enforced`` replaces that wrapper.
+"""
+
+import copy
+import functools
+import inspect
+import sys
+from collections.abc import Callable, Collection, Mapping
+from enum import Enum
+from operator import itemgetter
+from types import SimpleNamespace
+from typing import Any, Final, NamedTuple
+
+import icontract
+from icontract._checkers import _create_violation_error, find_checker
+
+Condition = Callable[..., object]
+Values = dict[str, Any]
+"""The arguments of a call by name, and later also ``OLD`` and ``result``."""
+
+_NO_NEEDS: Final = frozenset[object]()
+
+
+class Kind(Enum):
+    """The kinds of contract, with their words in a message."""
+
+    PRECONDITION = "requires"
+    POSTCONDITION = "failed to ensure:"
+
+
+class Scope(NamedTuple):
+    """The attribute ``scope`` of a function whose contracts apply only to some calls."""
+
+    possible: Collection[str]
+    """The needs that a contract may name."""
+    met_by: Callable[[Mapping[str, Any]], frozenset[object]]
+    """Returns the needs that a call's arguments meet."""
+
+
+class Check(NamedTuple):
+    """One of icontract's contracts or snapshots, ready to be evaluated."""
+
+    declared: Any
+    condition: Condition
+    evaluate: Callable[[Values], object]
+
+
+class Checks(NamedTuple):
+    """The checks that apply to a call."""
+
+    preconditions: list[Check]
+    snapshots: list[Check]
+    postconditions: list[Check]
+
+
+class Contracts:
+    """The contracts of one function."""
+
+    def __init__(self, decorated: Callable[..., Any]) -> None:
+        self._checker: Final[Any] = find_checker(decorated)
+        self.function: Final = self._checker.__wrapped__
+        self._signature: Final = inspect.signature(self.function)
+        parameters = self._signature.parameters.values()
+        self._names: Final = [parameter.name for parameter in parameters]
+        self._defaults: Final = {each.name: each.default for each in parameters if each.default is not each.empty}
+        self._scope: Final[Scope | None] = getattr(self.function, "scope", None)
+        self._checks: Final[dict[object, Checks]] = {}
+
+    def checks_of(self, values: Values) -> Checks:
+        """Return the checks whose needs a call meets."""
+        met = self._scope.met_by(values) if self._scope else _NO_NEEDS
+        groups, postconditions = self._checker.__preconditions__, self._checker.__postconditions__
+        preconditions = groups[0] if groups else ()  # only icontract's base class makes further groups
+        key = met, len(preconditions) + len(postconditions)  # a program may add contracts with icontract at any time
+        checks = self._checks.get(key)
+        if checks is None:
+            checks = self._checks[key] = Checks(
+                self._select(preconditions, "condition", met),
+                self._select(self._checker.__postcondition_snapshots__, "capture", met),
+                self._select(postconditions, "condition", met),
+            )
+        return checks
+
+    def _select(self, declarations: Collection[Any], attribute: str, met: frozenset[object]) -> list[Check]:
+        checks = []
+        for declared in declarations:
+            condition = getattr(declared, attribute)
+            if needs_of(condition) <= met:
+                condition = getattr(condition, "unguarded", condition)
+                checks.append(Check(declared, condition, _evaluator(condition, [*self._names, "OLD", "result"])))
+        return checks
+
+    def enter(self, arguments: tuple[object, ...], keywords: Values) -> tuple[Checks, Values]:
+        """Check the preconditions of a call, and take its snapshots."""
+        values = dict(zip(self._names, arguments))  # noqa: B905 - any keyword makes zip much slower
+        if len(arguments) != len(self._names):
+            values = self._defaults | values | keywords
+            if values.keys() != self._signature.parameters.keys():
+                self._signature.bind(*arguments, **keywords)  # raises the TypeError
+        checks = self.checks_of(values)
+        for check in checks.preconditions:
+            if not check.evaluate(values):
+                raise self._violation(Kind.PRECONDITION, check, values)
+        if checks.snapshots:
+            values["OLD"] = SimpleNamespace(**{old.declared.name: old.evaluate(values) for old in checks.snapshots})
+        return checks, values
+
+    def leave(self, checks: Checks, values: Values, result: object) -> object:
+        """Check the postconditions of a call, and return its result."""
+        values["result"] = result
+        for check in checks.postconditions:
+            if not check.evaluate(values):
+                raise self._violation(Kind.POSTCONDITION, check, values)
+        return result
+
+    def _violation(self, kind: Kind, check: Check, values: Values) -> BaseException:
+        headline = f"{self.function.__qualname__} {kind.value} {check.declared.description or ''}".rstrip(": ")
+        read = {name: values[name] for name in inspect.signature(check.condition).parameters if name in values}
+        if is_lambda(check.declared.condition) or check.declared.error:  # icontract shows the value of each part
+            retitled = copy.copy(check.declared)
+            retitled.location, retitled.description = headline, None
+            return _create_violation_error(retitled, values if check.declared.error else read)
+        shown = [] if self._scope and kind is Kind.PRECONDITION else read.keys() - {"on", "semantics", "OLD"}
+        details = [f"{name} was {summary(value)}" for name, value in read.items() if name in shown]
+        return icontract.ViolationError("\n".join([headline, *details]))
+
+
+def enforced(decorated: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a function that checks the same contracts as one that icontract has decorated."""
+    if "crosshair.core_and_libs" in sys.modules:  # it switches icontract's checks off, to make them itself
+        return decorated
+    contracts = Contracts(decorated)
+
+    def checked(*arguments: object, **keywords: object) -> object:
+        checks, values = contracts.enter(arguments, keywords)
+        return contracts.leave(checks, values, contracts.function(*arguments, **keywords))
+
+    async def checked_coroutine(*arguments: object, **keywords: object) -> object:
+        checks, values = contracts.enter(arguments, keywords)
+        result = await contracts.function(*arguments, **keywords)
+        return contracts.leave(checks, values, result)
+
+    wrapper = checked_coroutine if inspect.iscoroutinefunction(contracts.function) else checked
+    return functools.update_wrapper(wrapper, decorated)
+
+
+def needs_of(condition: Condition) -> frozenset[object]:
+    """Return the needs of a condition that icontract holds."""
+    return getattr(condition, "needs", _NO_NEEDS)
+
+
+def is_lambda(condition: Condition) -> bool:
+    """Return whether a condition has no name."""
+    return condition.__name__ == "<lambda>"
+
+
+def _evaluator(condition: Condition, offered: Collection[str]) -> Callable[[Values], object]:
+    """Return a function that passes a condition the values that it names, by position if possible."""
+    parameters = inspect.signature(condition).parameters
+    names = [name for name in parameters if name in offered]
+    if not names or names != list(parameters):
+        return lambda values: condition(**{name: values[name] for name in names})
+    pick = itemgetter(*names)
+    if len(names) == 1:
+        return lambda values: condition(pick(values))
+    return lambda values: condition(*pick(values))
+
+
+@functools.singledispatch
+def summary(value: object) -> str:
+    """Describe a value in one line of a violation. A type with a long ``repr`` registers its own form."""
+    return f"({', '.join(map(summary, value))})" if type(value) is tuple else repr(value)

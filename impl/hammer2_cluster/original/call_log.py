@@ -1,0 +1,171 @@
+"""A chain layer that logs one client's calls of another. The costly contracts of the operations read the log.
+
+The state of a cluster does not show a node's answer to a lookup, or the mode of a lock. The log does, for any chain
+layer. It also counts the references and locks that each call gives to the client, as ``ChainLayer`` guarantees them.
+"""
+# ruff: noqa: D102 - the methods are documented in ChainLayer
+
+import weakref
+from collections.abc import Callable
+from typing import Any, Final
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
+from hammer2_spec.original.effects.entry import Call, Gain
+from hammer2_spec.vocabulary import Lookup, Resolve
+
+
+class CallLog:
+    """Wrap a runner's chain layer in this class to switch the costly contracts on. A call is logged when it returns."""
+
+    def __init__(self, below: ChainLayer) -> None:
+        self._below: Final = below
+        self._oldest_reader: Callable[[], object] = lambda: None
+        self.calls: list[Call] = []
+        self.gains: list[Gain] = []
+
+    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - delegates any attribute
+        return getattr(self._below, name)
+
+    def keep_for(self, reader: object) -> None:
+        """Keep the log while a reader exists. Readers nest as operations do, so the outermost starts a new log."""
+        if self._oldest_reader() is None:
+            self._oldest_reader = weakref.ref(reader)
+            self.calls, self.gains = [], []
+
+    def _note_move(self, previous: Chain | None, parent: ClusterItem) -> None:
+        if parent.chain is not previous:
+            self.gains += [(deref(previous), -1, -1), (deref(parent.chain), 1, 1)]
+
+    # ---- clusters, references and locks
+
+    def kmalloc(self) -> Cluster:
+        cluster = self._below.kmalloc()
+        self.calls.append(Call("kmalloc", cluster))
+        return cluster
+
+    def kfree(self, cluster: Cluster) -> None:
+        self._below.kfree(cluster)
+        self.calls.append(Call("kfree", cluster))
+
+    def tsleep(self, ident: Chain | None, ticks: int) -> None:
+        self._below.tsleep(ident, ticks)
+        self.calls.append(Call("tsleep", ident, (ticks,)))
+
+    def ref(self, chain: Chain) -> None:
+        self._below.ref(chain)
+        self.gains.append((chain, 1, 0))
+
+    def drop(self, chain: Chain) -> None:
+        self._below.drop(chain)
+        self.gains.append((chain, -1, 0))
+
+    async def lock(self, chain: Chain, how: int) -> None:
+        await self._below.lock(chain, how)
+        self.gains.append((chain, 0 if how & Resolve.NOREF else 1, 1))
+        self.calls.append(Call("lock", chain, (how,), chain.error != 0))
+
+    def unlock(self, chain: Chain) -> None:
+        self._below.unlock(chain)
+        self.gains.append((chain, -1, -1))
+
+    # ---- lookups
+
+    async def lookup(
+        self, parent: ClusterItem, key_next: int, key_beg: int, key_end: int, flags: int
+    ) -> tuple[Chain | None, int]:
+        previous = parent.chain
+        result = await self._below.lookup(parent, key_next, key_beg, key_end, flags)
+        self._note_search(previous, parent, (key_beg, key_end, flags), result)
+        return result
+
+    async def next(
+        self, parent: ClusterItem, chain: Chain, key_next: int, key_beg: int, key_end: int, flags: int
+    ) -> tuple[Chain | None, int]:
+        previous = parent.chain
+        result = await self._below.next(parent, chain, key_next, key_beg, key_end, flags)
+        self.gains.append((chain, -1, 0 if flags & Lookup.NOLOCK else -1))
+        self._note_search(previous, parent, (key_beg, key_end, flags), result)
+        return result
+
+    def _note_search(
+        self, previous: Chain | None, parent: ClusterItem, query: tuple[int, int, int], result: tuple[Chain | None, int]
+    ) -> None:
+        _, _, flags = query
+        found, _ = result
+        self._note_move(previous, parent)
+        if found is not None:
+            self.gains.append((found, 1, 0 if flags & Lookup.NOLOCK else 1))
+        self.calls.append(Call("search", parent, query, deref(parent.chain).error != 0, result))
+
+    # ---- modifying
+
+    async def create(
+        self,
+        parent: ClusterItem,
+        item: ClusterItem,
+        pmp: Pfs | None,
+        key: int,
+        keybits: int,
+        type: int,
+        bytes: int,
+        flags: int,
+    ) -> int:
+        previous, supplied = parent.chain, item.chain
+        error = await self._below.create(parent, item, pmp, key, keybits, type, bytes, flags)
+        self._note_move(previous, parent)
+        if supplied is None and item.chain is not None:
+            self.gains.append((item.chain, 1, 1))
+        self.calls.append(Call("create", parent, (pmp, type, bytes, flags), error != 0, item.chain))
+        return error
+
+    async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
+        previous = parent.chain
+        await self._below.rename(parent, chain, bref, flags)
+        self._note_move(previous, parent)
+        self.calls.append(Call("rename", chain, (flags,), chain.parent is not parent.chain))
+
+    async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
+        await self._below.delete(parent, chain, flags)
+        has_failed = chain.parent is not None or parent is None or parent.error != 0
+        self.calls.append(Call("delete", chain, (flags,), has_failed))
+
+    async def modify(self, chain: Chain, flags: int) -> None:
+        await self._below.modify(chain, flags)
+        self.calls.append(Call("modify", chain, (flags,), chain.error != 0))
+
+    async def resize(self, ip: Inode | None, parent: Chain, chain: Chain, nradix: int, flags: int) -> None:
+        await self._below.resize(ip, parent, chain, nradix, flags)
+        self.calls.append(Call("resize", chain, (ip, nradix, flags), chain.error != 0))
+
+    async def flush(self, chain: Chain) -> None:
+        written = bytes(chain.data or b""), chain.bref.mirror_tid
+        await self._below.flush(chain)
+        self.calls.append(Call("flush", chain, written))
+
+    # ---- inodes and device buffers
+
+    def inode_repoint(self, ip: Inode, cluster: Cluster) -> None:
+        self._below.inode_repoint(ip, cluster)
+        self.calls.append(Call("inode_repoint", ip, (cluster,)))
+
+    def vsetisdirty(self, ip: Inode) -> None:
+        self._below.vsetisdirty(ip)
+        self.calls.append(Call("vsetisdirty", ip))
+
+    async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
+        ip, cluster, error = await self._below.inode_create(hmp, name, flags)
+        if cluster is not None:
+            self.calls.append(Call("kmalloc", cluster))
+            self.gains += [(chain, 1, 1) for _, chain in cluster.members()]
+        self.calls.append(Call("inode_create", hmp, (name, flags), error != 0, cluster and cluster.focus))
+        return ip, cluster, error
+
+    def io_getblk(self, iocb: Iocb) -> None:
+        self.calls.append(Call("io_getblk", iocb.chain))  # at once, because the callback may start the next read
+        self._below.io_getblk(iocb)
+
+    def callback(self, iocb: Iocb) -> None:
+        self.calls.append(Call("callback", iocb.chain))
+        self._below.callback(iocb)

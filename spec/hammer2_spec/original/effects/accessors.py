@@ -1,0 +1,79 @@
+"""The results of the accessors, and the effects of the flag updates."""
+
+from dataclasses import replace
+from typing import Any
+
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
+from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.original.quorum_rules import writable_slots
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag
+
+
+def _counts(chain: ChainView, semantics: Semantics) -> bool:
+    """With isolated_errors, a member that has an error is neither consulted nor changed."""
+    return not semantics.isolated_errors or chain.error == 0
+
+
+def the_result_is_1_if_a_member_has_another_size(
+    cluster: ClusterView, bytes: int, semantics: Semantics, result: int
+) -> bool:
+    """Otherwise it is 0. Sizes are compared as 32-bit numbers."""
+    differs = any(_counts(chain, semantics) and (chain.bytes - bytes) % 2**32 != 0 for chain in chains_of(cluster))
+    return result == (1 if differs else 0)
+
+
+def the_result_is_the_type_of_the_focus(cluster: ClusterView, result: int) -> bool:
+    """The other members are not consulted."""
+    return cluster.focus is not None and result == cluster.focus.bref.type
+
+
+def the_result_is_1_if_the_focus_is_modified(cluster: ClusterView, result: int) -> bool:
+    """Otherwise it is 0."""
+    return cluster.focus is not None and result == (1 if cluster.focus.flags & ChainFlag.MODIFIED else 0)
+
+
+def the_result_is_a_copy_of_the_focused_blockref_without_its_offset(cluster: ClusterView, result: object) -> bool:
+    """The offset differs between nodes. The size radix in its low bits stays."""
+    own: Any = cluster.focus and cluster.focus.bref
+    return result is not own and result == replace(own, data_off=own.data_off % (OFF_MASK_RADIX + 1))
+
+
+def the_result_is_the_unlinked_flag_of_any_member(cluster: ClusterView, semantics: Semantics, result: int) -> bool:
+    """It is 0 if no member has the flag."""
+    is_unlinked = any(_counts(chain, semantics) and chain.flags & ChainFlag.UNLINKED for chain in chains_of(cluster))
+    return result == (ChainFlag.UNLINKED if is_unlinked else 0)
+
+
+def chain_flags(cluster: ClusterView | None) -> list[tuple[ChainView, int]]:
+    """Return each member with its flags."""
+    return [] if cluster is None else [(chain, chain.flags) for chain in chains_of(cluster)]
+
+
+def each_member_gains_exactly_these_flags(flags: int, semantics: Semantics, OLD: Old) -> bool:
+    """A member that does not count keeps its flags."""
+    return all(chain.flags == (old | flags if _counts(chain, semantics) else old) for chain, old in OLD.flags)
+
+
+def each_member_loses_exactly_these_flags(flags: int, semantics: Semantics, OLD: Old) -> bool:
+    """A member that does not count keeps its flags."""
+    return all(chain.flags == (old & ~flags if _counts(chain, semantics) else old) for chain, old in OLD.flags)
+
+
+def each_member_is_marked_for_the_flush(on: RunnerView, OLD: Old) -> bool:
+    """A member that does not count keeps its flags."""
+    return each_member_gains_exactly_these_flags(ChainFlag.ONFLUSH, on.semantics, OLD)
+
+
+def methods(cluster: ClusterView) -> dict[int, int]:
+    """Return the check and compression methods of each member."""
+    return {slot: chain.bref.methods for slot, chain in members_of(cluster).items()}
+
+
+def each_writable_member_has_the_check_and_keeps_its_compression(
+    on: RunnerView, cluster: ClusterView, check_algo: int, OLD: Old
+) -> bool:
+    """Without believed_writes, every member is writable."""
+    now = methods(cluster)
+    slots = writable_slots(on, cluster) if on.semantics.believed_writes else now
+    return all(divmod(now[slot], 16) == (check_algo % 16, OLD.methods[slot] % 16) for slot in slots)

@@ -1,0 +1,267 @@
+"""The effects of lookup_init, lookup, next and parent.
+
+The chain layer answers a search with its node's least element in the range. If a majority gives one answer, no lesser
+key is on a majority, because any two majorities share a node. So that answer is the least agreed element.
+"""
+
+from collections.abc import Hashable, Mapping
+
+from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
+from hammer2_spec.original.effects.entry import Call, Old
+from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived
+from hammer2_spec.original.effects.locking import is_locked_as
+from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, is_resolved, readable_slots, type_in
+from hammer2_spec.vocabulary import BrefFlag, BrefType, Lookup, Resolve
+
+Found = tuple[ClusterView | None, int]
+"""The element and the key_next that a search returns."""
+
+
+def _identity(chain: ChainView | None) -> Hashable:
+    return chain and (chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
+
+
+def _winners(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> list[int]:
+    """Return the slots that vote as a majority of the masters does, or as a focus that decides alone."""
+    decides_alone = focus is not None and type_in(cluster, focus) in DECIDING_ALONE
+    for candidate in votes.values():
+        slots = [slot for slot, vote in votes.items() if vote == candidate]
+        if focus in slots if decides_alone else is_majority(on, cluster, slots):
+            return slots
+    return []
+
+
+def _focus_slot(cluster: ClusterView) -> int | None:
+    for slot, item in enumerate(cluster.array):
+        if item.chain is not None and item.chain is cluster.focus:
+            return slot
+    return None
+
+
+def _shared(flags: int) -> int:
+    return Resolve.SHARED if flags & Lookup.SHARED else 0
+
+
+# ---- lookup_init
+
+
+def the_result_is_a_new_locked_cluster_or_the_parent_has_an_error(
+    cparent: ClusterView, result: ClusterView | None
+) -> bool:
+    """A new cluster has one reference, and the parent's PFS."""
+    if result is None:
+        return cparent.error != 0
+    return rules.is_locked(result) and is_derived(result, cparent)
+
+
+def the_result_has_an_error_or_a_sound_focus(result: ClusterView | None) -> bool:
+    """The rule of the focus holds for the result."""
+    return result is None or rules.without_an_error_there_is_a_focus_without_error(result)
+
+
+def a_result_with_hard_access_has_a_quorum_at_its_focus(on: RunnerView, result: ClusterView | None) -> bool:
+    """The rule of the quorum holds for the result."""
+    return result is None or quorum_rules.hard_access_has_a_quorum_at_the_focus(on, result)
+
+
+def a_parent_with_a_sound_majority_is_served(on: RunnerView, cparent: ClusterView, result: ClusterView | None) -> bool:
+    """The rule of the majority holds for the result or, without one, for the parent."""
+    return quorum_rules.a_sound_majority_is_served(on, result or cparent)
+
+
+def the_result_has_the_members_of_the_parent(cparent: ClusterView, result: ClusterView | None) -> bool:
+    """Each chain is in the same slot."""
+    return result is None or members_of(result) == members_of(cparent)
+
+
+def each_member_is_loaded_and_locked_in_the_requested_mode(flags: int, result: ClusterView | None, OLD: Old) -> bool:
+    """The lock is shared exactly with LOOKUP_SHARED."""
+    return result is None or is_locked_as(result, Resolve.ALWAYS | _shared(flags), OLD)
+
+
+# ---- lookup and next
+
+
+def _searches(cparent: ClusterView, old: Old) -> dict[int, Call]:
+    """Return the search of each node by slot."""
+    calls = old.entry.last_calls("search")
+    return {slot: calls[item] for slot, item in enumerate(cparent.array) if item in calls}
+
+
+def _agreed(
+    on: RunnerView, cparent: ClusterView, searches: Mapping[int, Call]
+) -> dict[int, tuple[ChainView | None, int]]:
+    """Return the chain and key_next of the nodes whose answer wins. One that cannot read its directory abstains."""
+    votes = {slot: _identity(call.result[0]) for slot, call in searches.items() if not call.has_failed}
+    return {slot: searches[slot].result for slot in _winners(on, cparent, _focus_slot(cparent), votes)}
+
+
+def an_element_has_members_and_no_foreign_focus(result: Found) -> bool:
+    """A search that finds nothing returns None, not an empty cluster."""
+    element, _ = result
+    return element is None or (rules.has_members(element) and rules.the_focus_is_none_or_a_member(element))
+
+
+def its_members_have_the_same_type_key_and_size(result: Found) -> bool:
+    """The original asserts this (C63)."""
+    element, _ = result
+    return element is None or rules.members_agree_on_what_they_found(element)
+
+
+def an_element_with_hard_access_has_a_quorum_at_its_focus(on: RunnerView, result: Found) -> bool:
+    """The rule of the quorum holds for the result."""
+    element, _ = result
+    return element is None or quorum_rules.hard_access_has_a_quorum_at_the_focus(on, element)
+
+
+def an_element_with_a_sound_majority_is_served(on: RunnerView, result: Found) -> bool:
+    """The rule of the majority holds for the result."""
+    element, _ = result
+    return element is None or quorum_rules.a_sound_majority_is_served(on, element)
+
+
+def the_result_is_the_least_agreed_element_in_the_range(
+    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, flags: int, result: Found, OLD: Old
+) -> bool:
+    """The nodes got the caller's range and flags. None without an error means that they agree on an empty range."""
+    element, _ = result
+    if element is None and cparent.error:
+        return True
+    query = key_beg, key_end, flags
+    searches = {slot: call for slot, call in _searches(cparent, OLD).items() if call.arguments == query}
+    agreed = [chain for chain, _ in _agreed(on, cparent, searches).values()]
+    return None in agreed if element is None else all(chain in agreed for chain in chains_of(element))
+
+
+def a_search_fails_exactly_without_an_agreed_answer(on: RunnerView, cparent: ClusterView, OLD: Old) -> bool:
+    """The parent then has an error and no access. Otherwise it keeps its focus, and is resolved if it lost a member."""
+    if not _agreed(on, cparent, _searches(cparent, OLD)):
+        return cparent.error != 0 and rules.an_error_grants_no_access(cparent)
+    before = OLD.entry.before[cparent]
+    if members_of(cparent).keys() == before.members.keys() and _focus_slot(cparent) == before.focus_slot:
+        return cparent.error == 0
+    return is_resolved(on, cparent, before.focus_slot)
+
+
+def exactly_the_readable_members_that_agree_stay(
+    on: RunnerView, cparent: ClusterView, result: Found, OLD: Old, cluster: ClusterView | None = None
+) -> bool:
+    """Only readable members are asked, in a scan only those with its element. The outvoted leave both clusters."""
+    if cparent.error:
+        return True
+    element, _ = result
+    searches = _searches(cparent, OLD)
+    agreed = _agreed(on, cparent, searches).keys()
+    readable = set(readable_slots(on, cparent))
+    if cluster is not None:
+        readable &= OLD.entry.before[cluster].members.keys()
+    staying = searches.keys() & members_of(cparent).keys()
+    return staying == agreed == readable and (element is None or members_of(element).keys() == agreed)
+
+
+def key_next_skips_no_element_of_any_member(cparent: ClusterView, result: Found, OLD: Old) -> bool:
+    """It is the least key_next of the element's members, and 0 if nothing is found."""
+    element, key_next = result
+    if element is None:
+        return cparent.error != 0 or key_next == 0
+    answers = [call.result for call in OLD.entry.calls("search")]
+    return bool(key_next == min(own for chain, own in answers if chain in chains_of(element)))
+
+
+def the_element_is_resolved_and_follows_the_focus_of_the_parent(
+    on: RunnerView, cparent: ClusterView, result: Found, OLD: Old
+) -> bool:
+    """Parent and child are read from one node if possible (L857-861). ddflag marks an inode."""
+    element, _ = result
+    if element is None:
+        return True
+    # An ascent resolves the parent before the vote, and the loss of a member does so afterwards.
+    focus_slots = OLD.entry.before[cparent].focus_slot, _focus_slot(cparent)
+    return has_its_ddflag(element) and any(is_resolved(on, element, slot) for slot in focus_slots)
+
+
+def an_ascent_keeps_the_mode_of_the_locks(flags: int, OLD: Old) -> bool:
+    """A search that returns to the directory locks it, and a scan's element, shared exactly with LOOKUP_SHARED."""
+    return all(call.arguments[0] & Resolve.SHARED == _shared(flags) for call in OLD.entry.calls("lock"))
+
+
+def an_element_is_a_new_cluster_that_is_locked_unless_nolock(cparent: ClusterView, flags: int, result: Found) -> bool:
+    """It has one reference, and the parent's PFS."""
+    element, _ = result
+    return element is None or (is_derived(element, cparent) and rules.is_locked(element) != bool(flags & Lookup.NOLOCK))
+
+
+def the_cluster_is_reused_or_released(cluster: ClusterView, result: Found, OLD: Old) -> bool:
+    """The end of a scan takes one reference and the lock."""
+    element, _ = result
+    refs = OLD.entry.before[cluster].refs
+    if element is None:
+        return cluster.refs == refs - 1 and rules.is_not_locked(cluster)
+    return element is cluster and cluster.refs == refs
+
+
+# ---- parent
+
+
+def the_focus_of_the_parent_is_none_or_a_member(result: ClusterView) -> bool:
+    """The rule of the focus holds for the result."""
+    return rules.the_focus_is_none_or_a_member(result)
+
+
+def a_readable_parent_has_a_quorum_at_its_focus(on: RunnerView, result: ClusterView) -> bool:
+    """The rule of the quorum holds for a parent that was not refused."""
+    return not rules.can_be_read(result) or quorum_rules.hard_access_has_a_quorum_at_the_focus(on, result)
+
+
+def each_slot_holds_the_parent_of_its_member(cluster: ClusterView, result: ClusterView) -> bool:
+    """This holds after the locks are granted, even if another client has moved the member meanwhile (L1235)."""
+    parents = members_of(result)
+    return all(parents[slot] is chain.parent for slot, chain in members_of(cluster).items() if slot in parents)
+
+
+def parent_and_child_are_loaded_and_locked_exclusively(cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
+    """A member without a parent keeps the lock that it had."""
+    locks = OLD.entry.last_calls("lock")
+    children = [chain for slot, chain in members_of(cluster).items() if slot in members_of(result)]
+    return all(chain in locks and locks[chain].arguments == (Resolve.ALWAYS,) for chain in children + chains_of(result))
+
+
+def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD: Old) -> bool:
+    """Parents are locked before children, on all nodes together. Otherwise two clients can deadlock."""
+    held = {chain for chain in chains_of(cluster) if chain.parent is not None}
+    for chain, _, locks in OLD.entry.gains():
+        if locks > 0:
+            break
+        if locks < 0:
+            held.discard(chain)
+    return not held
+
+
+def _directory_of(above: ChainView) -> Hashable:
+    while above.bref.type == BrefType.INDIRECT and above.parent is not None:
+        above = above.parent
+    return None if above.bref.flags & BrefFlag.PFSROOT else _identity(above)  # a root's key differs between nodes
+
+
+def the_parent_is_the_agreed_directory(on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
+    """Members in another directory leave both clusters. Without agreement, the parent has an error and no access."""
+    before = OLD.entry.before[cluster]
+    parents = {slot: chain.parent for slot, chain in before.members.items() if chain.parent is not None}
+    votes = {slot: _directory_of(above) for slot, above in parents.items() if not above.error}
+    winners = _winners(on, cluster, before.focus_slot, votes)
+    if not winners:
+        return result.error != 0 and rules.an_error_grants_no_access(result)
+    outvoted = votes.keys() - winners
+    return (
+        members_of(result).keys() == parents.keys() - outvoted
+        and members_of(cluster).keys() == before.members.keys() - outvoted
+        and is_resolved(on, result, before.focus_slot)
+    )
+
+
+def the_parent_is_a_new_cluster_of_the_pfs_or_of_super_roots(cluster: ClusterView, result: ClusterView) -> bool:
+    """Above the root of a PFS, it has no PFS. It does not inherit the child's ddflag."""
+    is_above = any(chain.pmp is not cluster.pmp for chain in chains_of(result))
+    return result.pmp is (None if is_above else cluster.pmp) and result.refs == 1 and result.ddflag == 0
