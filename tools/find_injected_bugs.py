@@ -7,7 +7,7 @@ not found in its time.
 import os
 
 if __name__ == "__main__":
-    os.environ["ICONTRACT_SLOW"] = "1"  # as in fuzz; icontract reads it when it is first imported
+    os.environ["ICONTRACT_SLOW"] = "1"  # as in fuzz; the decorators read it when they are first imported
 
 import ast
 import logging

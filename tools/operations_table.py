@@ -7,7 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from hammer2_cluster.original.contracts import Kind, descriptions
+from hammer2_cluster.core.enforcement import Kind
+from hammer2_cluster.original.contracts import descriptions
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.original.contracts import bounds
 from hammer2_proofs.support.paths import RESULTS
@@ -21,7 +22,8 @@ Each function of `hammer2_cluster.c` has one Python function in `hammer2_cluster
 describes them. Lines refer to [the original](../explanation/trusted-base.md#the-original).
 
 The step `operations` of `verify` checks all these contracts on small clusters. CrossHair also confirms the marked ones
-on every path, [within its bounds](#the-bounds-of-crosshair). `make pages` writes this page.
+on every path, [within its bounds](#the-bounds-of-crosshair), but no [costly](reference-cluster.md#contracts) one.
+`make pages` writes this page.
 
 | C function | lines | Python function | contracts | findings |
 |---|---|---|---|---|"""
@@ -49,9 +51,12 @@ def row(operation: Callable[..., Any], contracts: dict[str, Any]) -> str:
 
     listed = contracts[f"{operation.__module__.removeprefix('hammer2_cluster.')}.{name}"]
     sentences = [f"*Requires* {text}." for text in descriptions(operation, Kind.PRECONDITION)]
-    sentences += [f"*Ensures:* {text}." for text in descriptions(operation, Kind.POSTCONDITION)]
-    if "checked_by" not in listed:
-        sentences.append("**Confirmed by CrossHair.**")
+    if cheap := descriptions(operation, Kind.POSTCONDITION):
+        sentences.append(f"*Ensures:* {'; '.join(cheap)}.")
+        if "checked_by" not in listed:
+            sentences.append("**Confirmed by CrossHair.**")
+    if costly := descriptions(operation, Kind.POSTCONDITION, costly=True):
+        sentences.append(f"*Costly:* {'; '.join(costly)}.")
 
     numbers = [number for number, finding in FINDINGS.items() if lines_in(finding.lines) & lines_in(lines)]
     findings = ", ".join(f"[{number}](findings/{number}.md)" for number in numbers)

@@ -24,12 +24,12 @@ class Port(DecisionMachine):
 run_state_machine_as_test(Port, settings=settings(max_examples=1, database=None, phases=["generate"]))
 """
 BROKEN_CONTRACT = """
-from hammer2_cluster.core import {module}
+from hammer2_cluster.core import contracts
 
 def is_positive(result):
     return result > 0
 
-{module}.ensure(is_positive)(lambda: 0)()
+contracts.ensure(is_positive, costly={costly})(lambda: 0)()
 """
 
 
@@ -89,9 +89,9 @@ def test_the_decision_machine_rejects_a_wrong_port_in_its_first_example():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("module", ["contracts", "slow_contracts"])
-def test_contracts_stay_on(module):
-    assert "ViolationError" in optimized("1", "-c", BROKEN_CONTRACT.format(module=module)).stderr
+@pytest.mark.parametrize("costly", [False, True])
+def test_contracts_stay_on(costly):
+    assert "ViolationError" in optimized("1", "-c", BROKEN_CONTRACT.format(costly=costly)).stderr
 
 
 @pytest.mark.slow

@@ -9,13 +9,15 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
 from enum import Enum
-from operator import itemgetter
+from itertools import takewhile
 from types import SimpleNamespace
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 import icontract
 from icontract._checkers import _create_violation_error, find_checker
+from icontract._types import Contract
 
 Condition = Callable[..., object]
 Values = dict[str, Any]
@@ -45,10 +47,12 @@ class Check(NamedTuple):
 
     declared: Any
     condition: Condition
-    evaluate: Callable[[Values], object]
+    names: tuple[str, ...]
+    """The values to pass, by position. An optional one that the function lacks is passed as None."""
 
 
-class Checks(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Checks:
     """The checks that apply to a call."""
 
     preconditions: list[Check]
@@ -60,7 +64,7 @@ class Contracts:
     """The contracts of one function."""
 
     def __init__(self, decorated: Callable[..., Any]) -> None:
-        self._checker: Final[Any] = find_checker(decorated)
+        self._checker: Final = cast("Any", find_checker(decorated))
         self.function: Final = self._checker.__wrapped__
         self._signature: Final = inspect.signature(self.function)
         parameters = self._signature.parameters.values()
@@ -90,8 +94,13 @@ class Contracts:
             condition = getattr(declared, attribute)
             if needs_of(condition) <= met:
                 condition = getattr(condition, "unguarded", condition)
-                checks.append(Check(declared, condition, _evaluator(condition, [*self._names, "OLD", "result"])))
+                checks.append(Check(declared, condition, self._names_for(condition)))
         return checks
+
+    def _names_for(self, condition: Condition) -> tuple[str, ...]:
+        parameters = inspect.signature(condition).parameters
+        offered = {*self._names, "OLD", "result"}
+        return tuple(takewhile(lambda name: name in offered or parameters[name].default is None, parameters))
 
     def enter(self, arguments: tuple[object, ...], keywords: Values) -> tuple[Checks, Values]:
         """Check the preconditions of a call, and take its snapshots."""
@@ -101,28 +110,30 @@ class Contracts:
             if values.keys() != self._signature.parameters.keys():
                 self._signature.bind(*arguments, **keywords)  # raises the TypeError
         checks = self.checks_of(values)
-        for check in checks.preconditions:
-            if not check.evaluate(values):
-                raise self._violation(Kind.PRECONDITION, check, values)
+        for declared, condition, names in checks.preconditions:
+            if not condition(*map(values.get, names)):
+                raise self._violation(Kind.PRECONDITION, declared, names, values)
         if checks.snapshots:
-            values["OLD"] = SimpleNamespace(**{old.declared.name: old.evaluate(values) for old in checks.snapshots})
+            old = values["OLD"] = SimpleNamespace()
+            for declared, capture, names in checks.snapshots:
+                setattr(old, declared.name, capture(*map(values.get, names)))
         return checks, values
 
     def leave(self, checks: Checks, values: Values, result: object) -> object:
         """Check the postconditions of a call, and return its result."""
         values["result"] = result
-        for check in checks.postconditions:
-            if not check.evaluate(values):
-                raise self._violation(Kind.POSTCONDITION, check, values)
+        for declared, condition, names in checks.postconditions:
+            if not condition(*map(values.get, names)):
+                raise self._violation(Kind.POSTCONDITION, declared, names, values)
         return result
 
-    def _violation(self, kind: Kind, check: Check, values: Values) -> BaseException:
-        headline = f"{self.function.__qualname__} {kind.value} {check.declared.description or ''}".rstrip(": ")
-        read = {name: values[name] for name in inspect.signature(check.condition).parameters if name in values}
-        if is_lambda(check.declared.condition) or check.declared.error:  # icontract shows the value of each part
-            retitled = copy.copy(check.declared)
+    def _violation(self, kind: Kind, declared: Contract, names: tuple[str, ...], values: Values) -> BaseException:
+        headline = f"{self.function.__qualname__} {kind.value} {declared.description or ''}".rstrip(": ")
+        read = {name: values[name] for name in names if name in values}
+        if is_lambda(declared.condition) or declared.error:  # icontract shows the value of each part
+            retitled = copy.copy(declared)
             retitled.location, retitled.description = headline, None
-            return _create_violation_error(retitled, values if check.declared.error else read)
+            return _create_violation_error(retitled, values if declared.error else read)
         shown = [] if self._scope and kind is Kind.PRECONDITION else read.keys() - {"on", "semantics", "OLD"}
         details = [f"{name} was {summary(value)}" for name, value in read.items() if name in shown]
         return icontract.ViolationError("\n".join([headline, *details]))
@@ -155,18 +166,6 @@ def needs_of(condition: Condition) -> frozenset[object]:
 def is_lambda(condition: Condition) -> bool:
     """Return whether a condition has no name."""
     return condition.__name__ == "<lambda>"
-
-
-def _evaluator(condition: Condition, offered: Collection[str]) -> Callable[[Values], object]:
-    """Return a function that passes a condition the values that it names, by position if possible."""
-    parameters = inspect.signature(condition).parameters
-    names = [name for name in parameters if name in offered]
-    if not names or names != list(parameters):
-        return lambda values: condition(**{name: values[name] for name in names})
-    pick = itemgetter(*names)
-    if len(names) == 1:
-        return lambda values: condition(pick(values))
-    return lambda values: condition(*pick(values))
 
 
 @functools.singledispatch

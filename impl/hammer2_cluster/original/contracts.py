@@ -45,20 +45,20 @@ def _met_by(arguments: Mapping[str, Any]) -> frozenset[object]:
             return frozenset()
     on = arguments["on"]
     waived = on.waived if isinstance(on, Waiving) else ()
-    return _met_by_runner(on.semantics, isinstance(on, Sequential), isinstance(on.chains, CallLog), waived)
+    return _met_by_runner(on.semantics, on.__class__, on.chains.__class__, waived)
 
 
 @cache
 def _met_by_runner(
-    semantics: Semantics, is_sequential: bool, has_log: bool, waived: Collection[Kind]
+    semantics: Semantics, runner: type, chain_layer: type, waived: Collection[Kind]
 ) -> frozenset[object]:
     met: list[object] = [repair for repair, is_on in zip(ALL_REPAIRS, semantics, strict=True) if is_on]
     met.append(Kind.POSTCONDITION)
     if semantics != SEED:  # the original answers a wrong call with its own warning or assertion
         met.append(Kind.PRECONDITION)
-    if is_sequential:
+    if issubclass(runner, Sequential):
         met += SEQUENTIAL
-    if has_log:
+    if issubclass(chain_layer, CallLog):
         met.append(COSTLY)
     return frozenset(met).difference(waived)
 
@@ -76,8 +76,7 @@ def operation(function: Function) -> Function:
         return function
     return _all_of(
         snapshot(entry.Entry, name="entry", costly=True),
-        ensure(conservation.references_are_conserved, needs=IDEAL, costly=True),
-        ensure(conservation.locks_are_conserved, needs=IDEAL, costly=True),
+        ensure(conservation.references_and_locks_are_conserved, needs=IDEAL, costly=True),
         ensure(conservation.a_cluster_is_freed_with_its_last_reference, needs=IDEAL, costly=True),
         ensure(conservation.each_cluster_keeps_its_pfs_and_its_other_flags, costly=True),
     )(function)

@@ -38,7 +38,9 @@ def inode_of(chain: Chain) -> Chain:
 @ensure(effects.only_a_block_table_votes_with_another_tid, costly=True)
 def tid_of(on: Runner, chain: Chain) -> int:
     """Return the tid that a member votes with. Block tables differ between nodes, so they use their inode's."""
-    return (inode_of(chain) if on.semantics.inode_tids else chain).bref.mirror_tid
+    if on.semantics.inode_tids and chain.bref.type == BrefType.INDIRECT:
+        chain = inode_of(chain)
+    return chain.bref.mirror_tid
 
 
 def type_of(cluster: Cluster, i: int) -> int:

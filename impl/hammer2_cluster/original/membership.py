@@ -25,10 +25,7 @@ def believed(on: Runner, cluster: Cluster) -> list[int]:
         for i, slot in enumerate(slots)
         if slot.present
         and not slot.error
-        and (
-            type_of(cluster, i) in SOFT_AND_SUPROOT
-            or (type_of(cluster, i) in QUORUM_TYPES and agreed.reached and slot.tid == agreed.tid)
-        )
+        and (slot.type in SOFT_AND_SUPROOT or (slot.type in QUORUM_TYPES and agreed.reached and slot.tid == agreed.tid))
     ]
 
 

@@ -136,4 +136,7 @@ class Cluster:
         Returns:
             The slot, or None if the chain is no member or its node is late.
         """
-        return next((slot for slot, member in self.members() if member is chain), None)
+        for slot, member in self.members():
+            if member is chain:
+                return slot
+        return None

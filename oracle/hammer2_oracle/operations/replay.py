@@ -11,10 +11,11 @@ from typing import Any, Final, TypeAlias
 from icontract import ViolationError
 from msgspec import UNSET, Struct
 
+from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.contracts import Kind, Waiving
+from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Cluster, Inode, Iocb
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_oracle.operations.changes import Watch

@@ -39,18 +39,12 @@ UNREACHABLE: Final[Mapping[tuple[str, bool], Mapping[str, str]]] = {
 NO_LATE_NODE: Final = "no node is late in a sequential run"
 UNTOLD: Final = "a trace cannot express that io_getblk failed"
 ONLY_INODES_AND_DATA: Final = "callers edit only inodes and data blocks"
-LOCKED_ABOVE: Final = "locked_superroot: the super-root is always locked"
 UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[tuple[str, str, bool], str]]] = {
     (): {
         ("data", "if iocb.error:", True): UNTOLD,
         ("data", "if another is not None:", True): UNTOLD,
         ("data", "if another is not None:", False): UNTOLD,
-        ("lookups", "if is_focus_late:", True): NO_LATE_NODE,
-        (
-            "snapshot",
-            "slots = [i for i in writable(on, cluster, under=above) if i not in leaving]",
-            False,
-        ): NO_LATE_NODE,
+        ("searches", "if is_focus_late:", True): NO_LATE_NODE,
         ("locking", "for _ in range(KEY_BITS):", False): "block tables form no cycle",
         ("modifying", 'raise KernelPanic("illegal_node_type")', True): ONLY_INODES_AND_DATA,
         ("modifying", 'raise KernelPanic("unknown_node_type")', True): ONLY_INODES_AND_DATA,
@@ -62,11 +56,13 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ("modifying", "if edited.extent():", False): "a block that was edited is not empty",
     },
     (("locked_superroot", True),): {
-        ("snapshot", "if above is not None:", False): LOCKED_ABOVE,
-        ("snapshot", "leaving = [] if above is None else [*above.late(), *cluster.late()]", True): LOCKED_ABOVE,
+        ("writes", "if super_root is not None:", False): "locked_superroot: the super-root is always locked",
     },
     (("locked_superroot", True), ("believed_writes", True)): {
-        ("snapshot", "if whole and source is None:", True): "locking the super-root loads every writable member",
+        ("snapshot", "if whole and ripdata is None:", True): "locking the super-root loads every writable member",
+    },
+    (("fresh_focus", True),): {
+        ("locking", "prior = None if cluster.focus is None else FOREIGN", False): "fresh_focus: no focus is kept",
     },
     (("reported_create", True),): {
         ("topology", "if chain.parent is not None:", False): NO_LATE_NODE,
@@ -88,14 +84,11 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ): "the slot to follow was the focus of the same or more members, so no type outranks it",
     },
     (("believed_writes", True),): {
-        (
-            "modifying",
-            "operand: if not takes_writes(above) or deref(items[i].chain).parent is not above:",
-            True,
-        ): NO_LATE_NODE,
         ("membership", "return above is not None and above.error == 0", False): NO_LATE_NODE,
-        ("topology", "if repaired and not takes_writes(above):", True): NO_LATE_NODE,
-        ("topology", "if on.semantics.believed_writes and not takes_writes(above):", True): NO_LATE_NODE,
+        ("writes", "if checks_parent and not takes_writes(previous):", True): NO_LATE_NODE,
+    },
+    (("believed_writes", False), ("reported_create", False), ("reported_delete", False)): {
+        ("membership", "return above is not None and above.error == 0", False): "callers delete only attached chains",
     },
     (("believed_writes", False),): {
         ("accessors", "return [chain for i, chain in cluster.members() if i in slots]", False): "without "

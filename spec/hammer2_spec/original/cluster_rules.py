@@ -143,7 +143,7 @@ def is_a_copy(cluster: ClusterView) -> bool:
 
 def the_focus_is_none_or_a_member(cluster: ClusterView) -> bool:
     """The focus is none, or one of the cluster's own chains (C30)."""
-    return cluster.focus is None or any(chain is cluster.focus for chain in chains_of(cluster))
+    return cluster.focus is None or cluster.focus in chains_of(cluster)
 
 
 def an_unlocked_cluster_has_no_focus(cluster: ClusterView) -> bool:
@@ -153,12 +153,12 @@ def an_unlocked_cluster_has_no_focus(cluster: ClusterView) -> bool:
 
 def no_slot_holds_a_released_chain(cluster: ClusterView) -> bool:
     """Every chain in a slot is referenced at least as often as the cluster (C21, C22), slots beyond nchains too."""
-    return all(item.chain is None or item.chain.refs >= cluster.refs for item in cluster.array)
+    return not [item for item in cluster.array if item.chain is not None and item.chain.refs < cluster.refs]
 
 
 def slots_beyond_nchains_are_empty(cluster: ClusterView) -> bool:
     """There are no members beyond nchains."""
-    return all(item.chain is None for item in cluster.array[cluster.nchains :])
+    return not [item for item in cluster.array[cluster.nchains :] if item.chain is not None]
 
 
 def what_is_locked_holds_its_chains_locked(cluster: ClusterView) -> bool:

@@ -8,12 +8,12 @@ from icontract import ViolationError
 
 import hammer2_cluster
 from hammer2_cluster import reference
+from hammer2_cluster.core.contracts import ensure
 from hammer2_cluster.core.outcomes import NullDereference
 from hammer2_cluster.original import accessors, life_cycle, locking, lookups, membership, modifying, resolve, topology
-from hammer2_cluster.original.contracts import Kind, Waiving, descriptions, ensure
+from hammer2_cluster.original.contracts import Kind, Waiving
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Inode, Pfs
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import cases
@@ -99,9 +99,9 @@ EVERY_MEMBER_IS_WRITTEN = membership, "writable", "not on.semantics.believed_wri
         ((resolve, "quorum", "pfs_nmasters // 2 + 1", "1"), (5, None, None), "hard access has"),
         (HALF_IS_A_QUORUM, (5, 5, None, None), "hard access has"),
         ((resolve, "choose", "slot.tid == agreed.tid", "slot.tid >= agreed.tid"), (6, 5, 5), "the focus is at"),
-        ((resolve, "quorum", "nvotes >= nquorum", "nvotes > nquorum"), (5, 5, 4), "a sound majority is not refused"),
+        ((resolve, "quorum", "nvotes >= nquorum", "nvotes > nquorum"), (5, 5, 4), "a sound majority is served"),
         ((locking, "slots_of", "tid_of(on, item.chain)", "0"), (4, 5, 6), "hard access has"),
-        ((locking, "resolve", "verdict.flags", "verdict.flags | ClusterFlag.WRSOFT"), (5, 5), "the access flags"),
+        ((locking, "resolve", "verdict.flags", "verdict.flags | ClusterFlag.WRSOFT"), (5, 5), "access follows"),
     ],
     ids=["one is a quorum", "half is a quorum", "ahead is believed", "too strict", "tids are ignored", "extra access"],
 )
@@ -173,12 +173,6 @@ def test_an_operation_that_does_nothing_breaks_its_contract(module, name, statem
         call(on, getattr(module, name), locked(on, masters(5)))
 
 
-def test_only_wait_has_no_postcondition():
-    assert [operation for operation in OPERATIONS if not descriptions(operation, Kind.POSTCONDITION)] == [
-        life_cycle.wait
-    ]
-
-
 def test_a_missing_repair_switches_off_only_the_contracts_that_need_it():
     unnoticed = []
     with bug(*HALF_IS_A_QUORUM):
@@ -212,8 +206,8 @@ def test_a_runner_waives_only_the_named_kind_of_contract():
 
 
 def test_a_misspelled_repair_is_refused():
-    with pytest.raises(ValueError, match="unknown repairs: sound_vote"):
-        ensure(bool, "anything", needs=["sound_vote"])
+    with pytest.raises(ValueError, match="unknown needs: sound_vote"):
+        ensure(bool, "anything", needs=["sound_vote"])(locking.lock)
 
 
 @pytest.mark.slow

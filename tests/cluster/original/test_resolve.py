@@ -169,7 +169,7 @@ def test_public_entry_rejects_a_wrong_verdict(monkeypatch: pytest.MonkeyPatch, f
         "flags": right.flags ^ ClusterFlag.RDHARD,
     }
     monkeypatch.setattr(implementation, "resolve", lambda *_: right._replace(**{field: wrong[field]}))
-    with pytest.raises(ViolationError, match="the_verdict_is_the_specified_one"):
+    with pytest.raises(ViolationError, match="the verdict is the specified one"):
         checked.decide(configuration, SEED)
 
 
@@ -179,7 +179,7 @@ def test_public_entry_rejects_an_assertion_in_the_repaired_decision(
     panics = Verdict(Outcome.KKASSERT_L510, None, 0, 0)
     for module in (implementation, specification):
         monkeypatch.setattr(module, "resolve", lambda *_: panics)
-    with pytest.raises(ViolationError, match="resolve_always_ends_when_repaired"):
+    with pytest.raises(ViolationError, match="resolve always ends when repaired"):
         checked.decide(Configuration((MASTER,), 1, None, 0), REPAIRED)
     assert checked.decide(Configuration((MASTER,), 1, None, 0), SEED) == panics
 

@@ -1,7 +1,7 @@
 """``hammer2-cluster fuzz``: stateful random testing.
 
 This tests the project's own code with its Hypothesis state machines; ``conform`` tests ports. The loop is in
-``selfcheck.fuzz.campaign``. That is imported inside the command, after the slow contracts have been switched on.
+``selfcheck.fuzz.campaign``. That is imported inside the command, after the costly contracts have been switched on.
 """
 
 import os
@@ -82,7 +82,7 @@ def fuzz(  # noqa: PLR0913 - one for each option
         )
     if replay is not None and (len(names) != 1 or as_json):
         raise click.UsageError("--replay needs exactly one --machine, and no --json")
-    os.environ["ICONTRACT_SLOW"] = "1"  # icontract reads it when it is first imported
+    os.environ["ICONTRACT_SLOW"] = "1"  # the decorators read it when they are first imported
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with it ignored
     import msgspec
 

@@ -27,7 +27,7 @@ from typing import Any, Final
 
 import click
 
-os.environ["ICONTRACT_SLOW"] = "1"  # must precede the import of icontract, to enable the slow contracts
+os.environ["ICONTRACT_SLOW"] = "1"  # must precede the imports, to enable the costly contracts of small functions
 
 import icontract
 from crosshair.core import Checkable, ClampedCheckable, ConditionCheckable
@@ -36,6 +36,8 @@ from crosshair.fnutil import FunctionInfo
 from crosshair.options import AnalysisKind, AnalysisOptionSet
 from crosshair.statespace import MessageType
 
+from hammer2_cluster.core.contracts import COSTLY
+from hammer2_cluster.core.enforcement import needs_of
 from hammer2_proofs.engines.mutation.runner import in_workers
 from hammer2_proofs.original.contracts import bounds
 from hammer2_proofs.original.contracts.analysis import analyze
@@ -133,9 +135,16 @@ def target(name: str, owner: type | None, function: object) -> Target | None:
     """Return a function with its contracts, or None if it has none."""
     if not inspect.isfunction(function) or not (checker := icontract._checkers.find_checker(func=function)):  # noqa: SLF001 - as CrossHair does
         return None
+    _remove_costly_contracts_of_an_operation(checker)
     requires = [contract_text(contract) for group in getattr(checker, "__preconditions__", []) for contract in group]
     ensures = [contract_text(contract) for contract in getattr(checker, "__postconditions__", [])]
     return Target(name, owner, function, requires, ensures) if requires or ensures else None
+
+
+def _remove_costly_contracts_of_an_operation(checker: Any) -> None:  # noqa: ANN401 - icontract adds attributes
+    """They need a log of calls, which the symbolic runners lack. So they would count as confirmed without a check."""
+    postconditions = checker.__postconditions__
+    postconditions[:] = [contract for contract in postconditions if COSTLY not in needs_of(contract.condition)]
 
 
 def functions_of(module: ModuleType, prefix: str) -> Iterator[tuple[str, type | None, object]]:
@@ -287,7 +296,7 @@ def write_list(file: Path, entries: dict[str, Entry]) -> None:
     head = [
         "# The contracts of hammer2_cluster. Written by: python -m hammer2_proofs.original.contracts.check --write",
         "# CrossHair confirms the entries without checked_by on all paths. Edit checked_by to name steps of",
-        "# `make verify`, and test files.",
+        "# `make verify`, and test files. The costly contracts of the operations are not counted.",
     ]
     lines = [*head, ""]
     for name in [*sorted(confirmed), *sorted(others)]:

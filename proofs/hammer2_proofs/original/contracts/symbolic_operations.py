@@ -131,7 +131,7 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
     @icontract.ensure(lambda result: result == "", enabled=True)
     def broken_postcondition(nodes: Nodes) -> str:
         arguments = arguments_for(nodes)
-        old = {snapshot.declared.name: snapshot.evaluate(arguments) for snapshot in checks.snapshots}
+        old = {snapshot.declared.name: _evaluate(snapshot, arguments) for snapshot in checks.snapshots}
         result = body(**arguments)
         if is_coroutine:
             result = arguments["on"].run(result)
@@ -140,9 +140,13 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
     return broken_postcondition
 
 
+def _evaluate(check: Check, values: Values) -> object:
+    return check.condition(*[values.get(name) for name in check.names])
+
+
 def _first_failed(checks: list[Check], values: Values) -> str:
     """Describe the first contract that these values break, or return an empty string."""
     for check in checks:
-        if not check.evaluate(values):
+        if not _evaluate(check, values):
             return str(check.declared.description)
     return ""

@@ -655,7 +655,7 @@ class Code:
         facts = Facts(quiet={*self._facts.quiet}, something={*self._facts.something})
         nodes = [
             inner
-            for functions in self._remaining.values()
+            for functions in self._reached([*self._roots]).values()
             for definition in functions.values()
             for inner in ast.walk(definition)
         ]

@@ -45,24 +45,26 @@ def the_result_is_the_unlinked_flag_of_any_member(cluster: ClusterView, semantic
     return result == (ChainFlag.UNLINKED if is_unlinked else 0)
 
 
-def chain_flags(cluster: ClusterView | None) -> list[tuple[ChainView, int]]:
-    """Return each member with its flags."""
-    return [] if cluster is None else [(chain, chain.flags) for chain in chains_of(cluster)]
+def chain_flags(cluster: ClusterView | None) -> list[int]:
+    """Return the flags of each member."""
+    return [] if cluster is None else [chain.flags for chain in chains_of(cluster)]
 
 
-def each_member_gains_exactly_these_flags(flags: int, semantics: Semantics, OLD: Old) -> bool:
+def each_member_gains_exactly_these_flags(cluster: ClusterView, flags: int, semantics: Semantics, OLD: Old) -> bool:
     """A member that does not count keeps its flags."""
-    return all(chain.flags == (old | flags if _counts(chain, semantics) else old) for chain, old in OLD.flags)
+    members = zip(chains_of(cluster), OLD.flags, strict=True)
+    return all(chain.flags == (old | flags if _counts(chain, semantics) else old) for chain, old in members)
 
 
-def each_member_loses_exactly_these_flags(flags: int, semantics: Semantics, OLD: Old) -> bool:
+def each_member_loses_exactly_these_flags(cluster: ClusterView, flags: int, semantics: Semantics, OLD: Old) -> bool:
     """A member that does not count keeps its flags."""
-    return all(chain.flags == (old & ~flags if _counts(chain, semantics) else old) for chain, old in OLD.flags)
+    members = zip(chains_of(cluster), OLD.flags, strict=True)
+    return all(chain.flags == (old & ~flags if _counts(chain, semantics) else old) for chain, old in members)
 
 
-def each_member_is_marked_for_the_flush(on: RunnerView, OLD: Old) -> bool:
+def each_member_is_marked_for_the_flush(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
     """A member that does not count keeps its flags."""
-    return each_member_gains_exactly_these_flags(ChainFlag.ONFLUSH, on.semantics, OLD)
+    return each_member_gains_exactly_these_flags(cluster, ChainFlag.ONFLUSH, on.semantics, OLD)
 
 
 def methods(cluster: ClusterView) -> dict[int, int]:

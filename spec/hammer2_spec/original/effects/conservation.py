@@ -19,34 +19,22 @@ def _clusters(old: Old) -> list[ClusterView]:
     return [*old.entry.before, *old.entry.last_calls("kmalloc")]
 
 
-def references_are_conserved(OLD: Old) -> bool:
-    """The references that the clusters held, and those gained since, are the references that they hold now."""
-    balance = defaultdict[ChainView, int](int)
+def references_and_locks_are_conserved(OLD: Old) -> bool:
+    """For each chain, those that the clusters held and those gained since are the ones that the clusters hold now."""
+    refs: dict[ChainView, int] = defaultdict(int)
+    locks: dict[ChainView, int] = defaultdict(int)
     for before in OLD.entry.before.values():
         for chain in before.members.values():
-            balance[chain] += before.refs
-    for chain, refs, _ in OLD.entry.gains():
-        balance[chain] += refs
+            refs[chain] += before.refs
+            locks[chain] += before.flags & _LOCKED != 0
+    for chain, gained_refs, gained_locks in OLD.entry.gains():
+        refs[chain] += gained_refs
+        locks[chain] += gained_locks
     for cluster in _clusters(OLD):
         for chain in chains_of(cluster):
-            balance[chain] -= cluster.refs
-    return not any(balance.values())
-
-
-def locks_are_conserved(OLD: Old) -> bool:
-    """The locks that the clusters held, and those gained since, are the locks that they hold now."""
-    balance = defaultdict[ChainView, int](int)
-    for before in OLD.entry.before.values():
-        if before.flags & _LOCKED:
-            for chain in before.members.values():
-                balance[chain] += 1
-    for chain, _, locks in OLD.entry.gains():
-        balance[chain] += locks
-    for cluster in _clusters(OLD):
-        if cluster.flags & _LOCKED:
-            for chain in chains_of(cluster):
-                balance[chain] -= 1
-    return not any(balance.values())
+            refs[chain] -= cluster.refs
+            locks[chain] -= cluster.flags & _LOCKED != 0
+    return not any(refs.values()) and not any(locks.values())
 
 
 def a_cluster_is_freed_with_its_last_reference(result: object, OLD: Old) -> bool:

@@ -94,6 +94,7 @@ class Old(Protocol):
     """The snapshots of an operation."""
 
     entry: Entry
+    rejected: dict[int, object]
 
     def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - each operation declares its own
         """Return a further snapshot."""

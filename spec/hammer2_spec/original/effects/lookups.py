@@ -20,7 +20,7 @@ Found = tuple[ClusterView | None, int]
 
 
 def _identity(chain: ChainView | None) -> Hashable:
-    return chain and (chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
+    return None if chain is None else (chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
 
 
 def _winners(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> list[int]:

@@ -1,0 +1,77 @@
+"""Each rule on an operation's effect fails for a bug, and the checkers evaluate the costly ones."""
+
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from hammer2_cluster.core.enforcement import Contracts
+from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
+from hammer2_proofs.original.operations.client import Client, Violation
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Script
+from hammer2_spec.original.semantics import REPAIRED_2, SEED
+
+BUGS = read_bugs(Path(__file__).with_name("effect_bugs.toml"))
+PACKAGE = "hammer2_spec.original.effects."
+VOID = "writing.the_result_is_0_without_repairs"
+
+
+def name_of(contract):
+    """Return the name of a postcondition's rule, or None if that is not about an effect."""
+    rule = getattr(contract.condition, "unguarded", contract.condition)
+    return f"{rule.__module__.removeprefix(PACKAGE)}.{rule.__name__}" if rule.__module__.startswith(PACKAGE) else None
+
+
+def only(rule):
+    """Switch all other postconditions off, so that none of them can fail first."""
+    all_checks = Contracts.checks_of
+
+    def checks_of(contracts, values):
+        checks = all_checks(contracts, values)
+        return replace(
+            checks, postconditions=[each for each in checks.postconditions if name_of(each.declared) == rule]
+        )
+
+    return patch.object(Contracts, "checks_of", checks_of)
+
+
+def run(program, world, script, semantics=REPAIRED_2):
+    client = Client(WORLDS[world].specs, WORLDS[world].nmasters, semantics, script)
+    client.model.lenient = True
+    PROGRAMS[program](client)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rule", BUGS)
+def test_a_bug_breaks_its_rule(rule):
+    program, world, *answers = BUGS[rule].check.split("; ")
+    picks = list(map(int, answers))
+    run(program, world, Script(picks))
+    words = rule.partition(".")[2].replace("_", " ")
+    with (
+        only(rule),
+        BUGS[rule].injected(with_contracts=True),
+        pytest.raises(Violation, match=f"failed to ensure: {words}$"),
+    ):
+        run(program, world, Script(picks))
+
+
+def test_a_void_function_of_the_original_may_return_no_error():
+    edit = Edit("hammer2_cluster.original.locking:lock", "return 0", "return 1")
+    with only(VOID), injected(edit, with_contracts=True), pytest.raises(Violation, match="0 without repairs"):
+        run("scan", "a master", Script(), SEED)
+
+
+def test_a_lost_lock_is_not_hidden_by_balanced_references():
+    edit = Edit("hammer2_cluster.original.locking:unlock", "on.chains.unlock", "on.chains.drop")
+    with injected(edit, with_contracts=True), pytest.raises(Violation, match="locks are conserved"):
+        run("scan", "a master", Script())
+
+
+def test_every_operation_has_a_rule_on_its_effect_and_every_rule_has_a_bug():
+    rules = [set(map(name_of, operation.__postconditions__)) - {None} for operation in OPERATIONS]
+    assert all(rules)
+    assert set().union(*rules) == {*BUGS, VOID}
