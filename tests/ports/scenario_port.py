@@ -19,6 +19,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import hammer2_conform as conform
 
+from hammer2_cluster.core.enforcement import Checks, Contracts
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.store.device.device import DisconnectedError
 from hammer2_cluster.store.device.memory import MemoryDevice
@@ -190,6 +191,8 @@ class SimulatedCluster:
         ]
 
 
+if "flush_before_ack" in sys.argv:
+    Contracts.checks_of = lambda *_: Checks([], [], [])  # a contract would stop the early acknowledgement
 conform.serve(
     "hammer2-cluster in simulation", "1", "repaired", begin=SimulatedCluster, capabilities=["clients", "replace"]
 )

@@ -2,7 +2,7 @@
 
     threaded_cluster.py [quorum-of-one]
 
-quorum-of-one lets a single master stand for a majority; use python -O with it.
+quorum-of-one lets a single master stand for a majority.
 The clients coordinate the nodes, so a partition is applied to the links between them and each node that it separates
 from the majority.
 """
@@ -18,8 +18,9 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 
 import hammer2_conform as conform
 
+from hammer2_cluster.core.enforcement import Checks, Contracts
 from hammer2_cluster.core.retry import RetryPolicy
-from hammer2_cluster.original import contracts, locking
+from hammer2_cluster.original import locking
 from hammer2_cluster.store.device.device import DisconnectedError
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.directory import NotFoundError, UnavailableError
@@ -126,7 +127,7 @@ class Cluster:
 if sys.argv[1:] == ["quorum-of-one"]:  # replacing the code also reaches the modules that imported these functions
     state.majority.__code__ = (lambda _setup: 1).__code__
     locking.nmasters_of.__code__ = (lambda _on, _cluster: 1).__code__
-    contracts.Scope.covers = lambda _scope, _on: False  # they stay on under -O, and would stop the stale read
+    Contracts.checks_of = lambda *_: Checks([], [], [])  # a contract would stop the stale read
 conform.serve(
     "hammer2-cluster on threads", "1", "repaired", begin=Cluster, capabilities=["concurrent", "partition", "pause"]
 )

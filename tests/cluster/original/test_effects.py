@@ -5,7 +5,9 @@ from pathlib import Path
 from unittest.mock import patch
 
 import pytest
+from icontract import ViolationError
 
+from hammer2_cluster import ReferenceCluster
 from hammer2_cluster.core.enforcement import Contracts
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
@@ -75,3 +77,12 @@ def test_every_operation_has_a_rule_on_its_effect_and_every_rule_has_a_bug():
     rules = [set(map(name_of, operation.__postconditions__)) - {None} for operation in OPERATIONS]
     assert all(rules)
     assert set().union(*rules) == {*BUGS, VOID}
+
+
+LOCK_MODE = BUGS["locking.each_member_is_locked_in_the_requested_mode"]
+
+
+def test_the_reference_cluster_evaluates_costly_rules():
+    bug = LOCK_MODE.injected(with_contracts=True)
+    with ReferenceCluster(3) as cluster, bug, pytest.raises(ViolationError, match="requested mode"):
+        cluster.lock(shared=True)

@@ -12,11 +12,14 @@ import tomllib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import cache
+from importlib import import_module
 from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 
 import hammer2_cluster
+from hammer2_cluster.core.enforcement import Kind
+from hammer2_cluster.original.contracts import descriptions
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.claims.marked_tests import (
@@ -123,20 +126,13 @@ def _decision_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         yield prop.claims, Check(Means.PROOF, prop.name, prop.sentence, "properties")
 
 
-def _postconditions(operation: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[str]:
-    """Yield the descriptions in an operation's ``ensure`` decorators."""
-    for decorator in operation.decorator_list:
-        match decorator:
-            case ast.Call(func=ast.Name(id="ensure"), args=[_, ast.Constant(value=str(description))]):
-                yield description
-
-
 def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for number, finding in FINDINGS.items():
         if finding.repair not in RESOLVE_REPAIRS:  # its counterexample passes with all repairs
             check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
-    used = _used_attributes(CLUSTER, "rules") | _used_attributes(paths.RESULTS.parent / "original/operations", "rules")
+    users = CLUSTER, Path(cluster_rules.__file__).with_name("effects"), paths.RESULTS.parent / "original/operations"
+    used = {name for folder in users for name in _used_attributes(folder, "rules")}
     for function in (function for function in _functions(cluster_rules) if function.__name__ in used):
         yield (
             _claims_cited_by(function),
@@ -144,20 +140,17 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         )
     stored = tomllib.loads(CONTRACTS.read_text())
     for module in OPERATIONS:
-        tree_of = ast.parse((CLUSTER / f"original/{module}.py").read_text())
-        for node in tree_of.body:
-            contract = stored.get(f"original.{module}.{getattr(node, 'name', '')}")
-            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and contract is not None:
-                means = Means.EXPLORATION
-                by = "operations"
-                if "checked_by" not in contract:
-                    means = Means.PATHS
-                    by = "contracts"
-                statement = "; ".join(_postconditions(node))
-                yield (
-                    _claims_at_cited_lines(ast.get_docstring(node) or ""),
-                    Check(means, f"{module}.{node.name}", statement, by),
-                )
+        for name, function in vars(import_module(f"hammer2_cluster.original.{module}")).items():
+            contract = stored.get(f"original.{module}.{name}")
+            if contract is None:
+                continue
+            means, step = Means.PATHS, "contracts"
+            promises = descriptions(function, Kind.POSTCONDITION)
+            if "checked_by" in contract:
+                means, step = Means.EXPLORATION, "operations"
+                promises += descriptions(function, Kind.POSTCONDITION, costly=True)
+            claims = _claims_at_cited_lines(function.__doc__ or "")
+            yield claims, Check(means, f"{module}.{name}", "; ".join(promises), step)
 
 
 def _explored() -> dict[object, str]:

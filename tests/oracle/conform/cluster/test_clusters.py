@@ -214,8 +214,7 @@ def assert_stale_read(report, verdicts):
 
 @pytest.mark.slow
 def test_our_cluster_fails_with_a_quorum_of_one():
-    # -O disables the contracts, which would otherwise stop the first commit on a minority.
-    command = [sys.executable, "-O", THREADED, "quorum-of-one"]
+    command = [sys.executable, THREADED, "quorum-of-one"]
     options = "--concurrent-only --fault-rounds 2 --recovery-window 60 --timeout 60 --seed"
     # The stale read depends on timing, so repeat the test until it occurs.
     runs = (conform(f"{options} {seed}", command) for seed in range(20))

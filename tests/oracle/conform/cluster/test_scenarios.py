@@ -117,7 +117,7 @@ def test_our_cluster_passes_with_manual_or_automatic_resync(words: list[str], ru
 
 @pytest.mark.slow
 def test_our_cluster_fails_if_it_acknowledges_before_flushing() -> None:
-    examination = Examination([CLUSTER[0], "-O", CLUSTER[1], "flush_before_ack"], 60)  # -O: without contracts
+    examination = Examination([*CLUSTER, "flush_before_ack"], 60)
     judgement = judge_program(SMOKE["nothing is acknowledged before a majority has flushed it"], examination)
     examination.close()
     assert violated_rules([judgement]) == {"every_majority_of_intact_media_yields_what_was_acknowledged"}
