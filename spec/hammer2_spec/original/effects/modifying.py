@@ -93,8 +93,9 @@ def only_success_repoints_the_inode_and_dirties_its_vnode(
 
 
 def blocks(cluster: ClusterView) -> dict[ChainView, bytes]:
-    """Return the data of each member that has any."""
-    return {chain: bytes(chain.data) for chain in rules.chains_of(cluster) if chain.data is not None}
+    """Return the data of the focus, even a late one, and of each member that has any."""
+    chains = [cluster.focus, *rules.chains_of(cluster)]
+    return {chain: bytes(chain.data) for chain in chains if chain is not None and chain.data is not None}
 
 
 def _can_take_the_edit(chain: ChainView, focus: ChainView | None) -> bool:
