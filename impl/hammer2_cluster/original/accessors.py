@@ -8,19 +8,14 @@ from dataclasses import replace
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import (
-    SEQUENTIAL,
-    operation,
-)
+from hammer2_cluster.original.contracts import SEQUENTIAL, operation
 from hammer2_cluster.original.membership import writable
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects import accessors as effects
-from hammer2_spec.original.quorum_rules import (
-    ACCEPTANCE,
-)
+from hammer2_spec.original.quorum_rules import ACCEPTANCE
 from hammer2_spec.original.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
 

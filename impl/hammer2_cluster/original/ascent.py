@@ -5,19 +5,10 @@ The chain layer would ascend on one node while the client holds blocks on the ot
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.locking import inode_of, resolve
-from hammer2_cluster.original.membership import (
-    carry,
-    follow,
-    readable,
-    remove,
-)
+from hammer2_cluster.original.membership import carry, follow, readable, remove
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_spec.vocabulary import (
-    BrefType,
-    Lookup,
-    Resolve,
-)
+from hammer2_spec.vocabulary import BrefType, Lookup, Resolve
 
 
 async def back_to_the_directory(

@@ -5,10 +5,7 @@ from collections.abc import Callable
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors
-from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
-    operation,
-)
+from hammer2_cluster.original.contracts import ALL_REPAIRS, operation
 from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner

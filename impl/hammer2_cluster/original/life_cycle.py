@@ -2,10 +2,7 @@
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import (
-    SEQUENTIAL,
-    operation,
-)
+from hammer2_cluster.original.contracts import SEQUENTIAL, operation
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules

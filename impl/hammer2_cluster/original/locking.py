@@ -2,11 +2,7 @@
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelAssert, deref, kkassert
-from hammer2_cluster.original.contracts import (
-    IDEAL,
-    SEQUENTIAL,
-    operation,
-)
+from hammer2_cluster.original.contracts import IDEAL, SEQUENTIAL, operation
 from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.resolve import resolve as decide
@@ -16,10 +12,7 @@ from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
 from hammer2_spec.original.effects import life_cycle, writing
 from hammer2_spec.original.effects import locking as effects
-from hammer2_spec.original.quorum_rules import (
-    MAJORITY,
-    QUORUM,
-)
+from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
 
 KEY_BITS = 64

@@ -14,11 +14,7 @@ from hammer2_cluster.original.contracts import (
 from hammer2_cluster.original.life_cycle import copy
 from hammer2_cluster.original.locking import lock, resolve, unlock
 from hammer2_cluster.original.matching import Match
-from hammer2_cluster.original.membership import (
-    follow,
-    readable,
-    recheck,
-)
+from hammer2_cluster.original.membership import follow, readable, recheck
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.searches import (
@@ -32,15 +28,8 @@ from hammer2_cluster.original.searches import (
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import lookups as effects
 from hammer2_spec.original.effects import writing
-from hammer2_spec.original.quorum_rules import (
-    MAJORITY,
-    QUORUM,
-)
-from hammer2_spec.vocabulary import (
-    ClusterFlag,
-    Lookup,
-    Resolve,
-)
+from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
+from hammer2_spec.vocabulary import ClusterFlag, Lookup, Resolve
 
 
 @ensure(effects.each_member_is_loaded_and_locked_in_the_requested_mode, costly=True)

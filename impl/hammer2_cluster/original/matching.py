@@ -6,19 +6,11 @@ from typing import NamedTuple, TypeVar
 
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.locking import inode_of, nmasters_of, type_of
-from hammer2_cluster.original.membership import (
-    SOFT_AND_SUPROOT,
-    follow_moved_parent,
-)
+from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, follow_moved_parent
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.vocabulary import (
-    KEY_MAX,
-    BrefFlag,
-    BrefType,
-    PfsType,
-)
+from hammer2_spec.vocabulary import KEY_MAX, BrefFlag, BrefType, PfsType
 
 Ballot = TypeVar("Ballot")
 

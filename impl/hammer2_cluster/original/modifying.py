@@ -4,36 +4,17 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelPanic, deref, kkassert
-from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
-    IDEAL,
-    operation,
-    quorum_contracts,
-    write_contracts,
-)
+from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation, quorum_contracts, write_contracts
 from hammer2_cluster.original.data import wdata
-from hammer2_cluster.original.membership import (
-    decide_anew,
-    refusal,
-    takes_writes,
-)
+from hammer2_cluster.original.membership import decide_anew, refusal, takes_writes
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
-from hammer2_cluster.original.writes import (
-    begin_copy,
-    begin_write,
-    begin_write_under,
-    end_write,
-    write_members,
-)
+from hammer2_cluster.original.writes import begin_copy, begin_write, begin_write_under, end_write, write_members
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects import modifying as effects
 from hammer2_spec.original.effects import writing
-from hammer2_spec.original.quorum_rules import (
-    ACCEPTANCE,
-    QUORUM,
-)
+from hammer2_spec.original.quorum_rules import ACCEPTANCE, QUORUM
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, ChainFlag, Error, InodeFlag, OpFlag
 

@@ -3,22 +3,10 @@
 from hammer2_cluster.original.life_cycle import drop
 from hammer2_cluster.original.locking import resolve
 from hammer2_cluster.original.matching import Answer, Match, identity_of, winning_answers
-from hammer2_cluster.original.membership import (
-    carry,
-    decide_anew,
-    follow,
-    readable,
-    remove,
-)
+from hammer2_cluster.original.membership import carry, decide_anew, follow, readable, remove
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner, Step, Until
-from hammer2_spec.vocabulary import (
-    CLUSTER_RDOK,
-    CLUSTER_WROK,
-    BrefType,
-    ClusterFlag,
-    Error,
-)
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag, Error
 
 
 async def search_members(on: Runner, cparent: Cluster, cluster: Cluster, match: Match, step: Step[int]) -> None:

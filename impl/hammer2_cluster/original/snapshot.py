@@ -4,12 +4,7 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.contracts import ensure, require
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
-    IDEAL,
-    SEQUENTIAL,
-    operation,
-)
+from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, SEQUENTIAL, operation
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import parent
@@ -27,17 +22,10 @@ from hammer2_cluster.original.modifying import (
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import detach
-from hammer2_cluster.original.writes import (
-    Write,
-    begin_snapshot,
-    end_write,
-)
+from hammer2_cluster.original.writes import Write, begin_snapshot, end_write
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import snapshot as effects
-from hammer2_spec.original.quorum_rules import (
-    MAJORITY,
-    QUORUM,
-)
+from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefFlag, Delete, Error, Insert, OpFlag, PfsSubtype, PfsType
 
 UUID_BYTES = 16

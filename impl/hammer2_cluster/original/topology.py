@@ -5,22 +5,11 @@ from dataclasses import replace
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
-    IDEAL,
-    operation,
-    write_contracts,
-)
+from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation, write_contracts
 from hammer2_cluster.original.locking import resolve, unlock
-from hammer2_cluster.original.membership import (
-    decide_anew,
-    follow,
-    recheck,
-    takes_writes,
-    writable,
-)
+from hammer2_cluster.original.membership import decide_anew, follow, recheck, takes_writes, writable
 from hammer2_cluster.original.objects import Cluster, Pfs
-from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.writes import (
     Write,
     begin_creation,
@@ -34,11 +23,7 @@ from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects import topology as effects
 from hammer2_spec.original.effects import writing
-from hammer2_spec.original.quorum_rules import (
-    ACCEPTANCE,
-    MAJORITY,
-    QUORUM,
-)
+from hammer2_spec.original.quorum_rules import ACCEPTANCE, MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
 
 
@@ -106,34 +91,26 @@ async def create(
         bytes: the size of its block.
         flags: Insert bits.
     """
+    reported = on.semantics.reported_create
     cluster = _cluster_to_create(on, pmp, cparent, supplied, type)
     cparent = deref(cparent)
     owner = cparent.pmp if on.semantics.parents_pfs else pmp
-    error = None
-
-    async def create_member(i: int) -> bool:
-        return not await on.chains.create(cparent.array[i], cluster.array[i], owner, key, keybits, type, bytes, flags)
-
-    def assert_and_focus(i: int, is_created: bool) -> None:
-        nonlocal error
-        kkassert(is_created, "L1010")
-        error = 0
-        if cluster.focus is None or cparent.focus is cparent.array[i].chain:
-            cluster.focus = cluster.array[i].chain
-
-    reported = on.semantics.reported_create
     write = await begin_creation(on, cparent, cluster, supplied)
     focus_slot = cparent.slot_of(cparent.focus)
-    await insert_members(
-        on, write, cparent, create_member, checks_parent=reported, then=None if reported else assert_and_focus
-    )
+
+    async def create_member(i: int) -> int:
+        return await on.chains.create(cparent.array[i], cluster.array[i], owner, key, keybits, type, bytes, flags)
+
+    error = None
+    async for i, error in insert_members(on, write, cparent, create_member, checks_parent=reported):
+        if not reported:
+            kkassert(error == 0, "L1010")
+            if cluster.focus is None or cparent.focus is cparent.array[i].chain:
+                cluster.focus = cluster.array[i].chain
     cluster.nchains = max(cluster.nchains, cparent.nchains) if on.semantics.uneven_clusters else cparent.nchains
     if reported:
-        error = await end_write(on, write, cparent)
-        if error:
-            return await _undo_creation(on, write, cparent, error, is_new=supplied is None), supplied
-    else:
-        resolve(on, cluster)
+        return await _keep_or_undo(on, write, cparent, supplied, focus_slot)
+    resolve(on, cluster)
     follow(on, cluster, focus_slot)
     return error, cluster
 
@@ -172,15 +149,15 @@ async def rename(
         deref(cparent).focus = None
     cparent, cluster = deref(cparent), deref(cluster)
 
-    async def rename_member(i: int) -> bool:
+    async def rename_member(i: int) -> int:
         chain = deref(cluster.array[i].chain)
         bref = None if key is None else replace(chain.bref, key=key[0], keybits=key[1])
         await on.chains.rename(cparent.array[i], chain, bref, flags)
         kkassert(cluster.array[i].chain is chain, "L1058")
-        return chain.parent is cparent.array[i].chain
+        return 0 if chain.parent is cparent.array[i].chain else Error.IO
 
     write = await begin_write_under(on, cparent, cluster)
-    await insert_members(on, write, cparent, rename_member, checks_parent=on.semantics.believed_writes)
+    await wait_for(insert_members(on, write, cparent, rename_member, checks_parent=on.semantics.believed_writes))
     return await end_write(on, write, cparent) if on.semantics.reported_rename else 0
 
 
@@ -231,16 +208,22 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
     return await end_write(on, write)
 
 
-# ---- the repair of a failed creation
+# ---- the repair reported_create
 
 
-async def _undo_creation(on: Runner, write: Write, cparent: Cluster, error: int, *, is_new: bool) -> int:
-    """Destroy a new element, or detach a supplied one again. Return the Error to report."""
-    await detach(on, write.cluster, write.slots, Delete.PERMANENT if is_new else 0)
+async def _keep_or_undo(
+    on: Runner, write: Write, cparent: Cluster, supplied: Cluster | None, focus_slot: int | None
+) -> tuple[int, Cluster | None]:
+    """Keep an element that a quorum has taken. Otherwise destroy a new one, or detach the supplied one again."""
+    error = await end_write(on, write, cparent)
+    if not error:
+        follow(on, write.cluster, focus_slot)
+        return 0, write.cluster
+    await detach(on, write.cluster, write.slots, Delete.PERMANENT if supplied is None else 0)
     decide_anew(on, cparent)  # a member that could not undo the creation has an error now
-    if is_new:
+    if supplied is None:
         await unlock(on, write.cluster)
-    return cparent.error or error  # prefer the directory's error: the new element may not exist
+    return cparent.error or error, supplied  # prefer the directory's error: the new element may not exist
 
 
 async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:

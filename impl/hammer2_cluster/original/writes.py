@@ -4,7 +4,7 @@ An operation calls ``begin_write``, sends its step with ``write_members`` or ``i
 calls ``end_write``. Without repairs and late nodes, that is ``for (i = 0; i < nchains; ++i) if (chain) step(i)``.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 
 from hammer2_cluster.original.membership import (
@@ -17,6 +17,7 @@ from hammer2_cluster.original.membership import (
 )
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner, Step
+from hammer2_spec.vocabulary import Error
 
 
 class Write(NamedTuple):
@@ -85,37 +86,30 @@ async def write_members(on: Runner, write: Write, step: Step[bool], changes: Clu
 
 
 async def insert_members(
-    on: Runner,
-    write: Write,
-    cparent: Cluster,
-    step: Step[bool],
-    checks_parent: bool,
-    then: Callable[[int, bool], None] | None = None,
-) -> None:
-    """Like ``write_members``, for a step that inserts a chain, and so may move the parent's slot to a new block.
+    on: Runner, write: Write, cparent: Cluster, step: Step[int], checks_parent: bool
+) -> AsyncIterator[tuple[int, int]]:
+    """Run a step that inserts a chain, and so may move the parent's slot to a new block. Yield each slot and Error.
 
     checks_parent: whether the step is skipped on a node whose parent has failed.
-    then: gets each slot and its success. Unlike the step, it runs in the client, and never for a late node.
     """
     refs = cparent.refs
 
-    async def insert_member(i: int) -> tuple[Chain | None, bool]:
+    async def insert_member(i: int) -> tuple[Chain | None, int]:
         previous = cparent.array[i].chain
         if checks_parent and not takes_writes(previous):
-            return previous, False
-        is_done = await step(i)
+            return previous, Error.IO
+        error = await step(i)
         carry(on, previous, cparent.array[i].chain, refs)
-        return previous, is_done
+        return previous, error
 
     until = on.quorum_of(write.cluster, write.failed)
-    async for i, (previous, is_done) in on.ask(
+    async for i, (previous, error) in on.ask(
         write.cluster, insert_member, slots=write.slots, even_empty=write.fills_empty_slots, fills=cparent, until=until
     ):
         follow_moved_parent(on, cparent, previous, i)
-        if not is_done:
+        if error:
             write.failed.append(i)
-        if then is not None:
-            then(i, is_done)
+        yield i, error
 
 
 async def end_write(on: Runner, write: Write, *parents: Cluster) -> int:
