@@ -3,13 +3,14 @@
 import weakref
 from functools import partial
 from itertools import count
+from random import Random
 from typing import Final, NoReturn, Self, overload
 
 from hammer2_cluster.core.errors import NoQuorumError, StoreError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.reference.arguments import check_number, check_switches, phase_named
-from hammer2_cluster.reference.contents import FILE_NAME, contents_of, new_disks, pending_in
+from hammer2_cluster.reference.contents import FILE_NAME, contents_of, new_disks, pending_in, snapshots_in
 from hammer2_cluster.reference.directory import LockedDirectory
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
@@ -25,6 +26,7 @@ from hammer2_spec.store.protocol.state import syncing
 from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 MAX_CLIENTS: Final = 4
+MAX_SEED: Final = 2**64 - 1
 
 
 class ReferenceCluster:
@@ -50,6 +52,8 @@ class ReferenceCluster:
         clients: the number of clients, 1 to 4. Each can have one lock at a time.
         semantics: the repairs of the operations. "repaired-2" has all, "original" has none, and
             "repaired-2,-rechecked_write" lacks one. The replication protocol is always the repaired one.
+        crash_seed: with a number, a crash loses, keeps or tears each unsynced write, as on a real disk. The same
+            number gives the same results. With None, a crash loses all of them.
 
     Raises:
         TypeError: an argument has the wrong type. This holds for all methods.
@@ -65,6 +69,7 @@ class ReferenceCluster:
         soft_slaves: int = 0,
         clients: int = 2,
         semantics: Semantics | str = "repaired-2",
+        crash_seed: int | None = None,
     ) -> None:
         check_number("masters", masters, 1, MAXCLUSTER)
         check_number("slaves", slaves, 0, MAXCLUSTER - 1)
@@ -80,6 +85,10 @@ class ReferenceCluster:
             + [PfsType.SOFT_SLAVE] * soft_slaves
         )
         self._disks: Final = new_disks(self._types)
+        if crash_seed is not None:
+            check_number("crash_seed", crash_seed, 0, MAX_SEED)
+            for node, disk in enumerate(self._disks):
+                disk.crash_dice = Random(crash_seed * MAXCLUSTER + node)  # noqa: S311 - no secret
         self._snapshot_ids: Final = count(1)
         self._transactions: Final[dict[int, Transaction]] = {}
         self._locks: Final[dict[int, Lock]] = {}
@@ -182,7 +191,7 @@ class ReferenceCluster:
         return member.merge()
 
     def fail(self, node: int, *, during: str | None = None) -> None:
-        """Crash a node. It loses its memory, its locks and the writes that its disk has not synced.
+        """Crash a node. It loses its memory, its locks and its unsynced writes, or with ``crash_seed`` some of those.
 
         Args:
             node: a node that is up.
@@ -244,7 +253,7 @@ class ReferenceCluster:
         return self._state_of(node) is NodeState.IN_SYNC
 
     def restart(self) -> None:
-        """Crash all clients, and start again from the synced contents of the disks.
+        """Crash all clients, and start again from the disks, which lose unsynced writes as in ``fail``.
 
         Every lock fails with RestartedError, and every resync ends. Failed nodes stay down, and planned failures wait
         for a later step. The nodes are out of sync until the next exclusive lock or ``resync`` opens a session.
@@ -293,6 +302,15 @@ class ReferenceCluster:
         """
         self._check_node(node)
         return dict(contents_of(self._disks[node].durable).entries)
+
+    def snapshots(self, node: int) -> dict[bytes, dict[bytes, bytes]]:
+        """Return the entries of each snapshot on a node's disk, by label.
+
+        Args:
+            node: any node, even a failed one.
+        """
+        self._check_node(node)
+        return {label: dict(entries) for label, entries in snapshots_in(self._disks[node].durable).items()}
 
     @property
     def locks(self) -> list[Lock]:

@@ -12,7 +12,7 @@ from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.store.files.catalog import MARKS
 from hammer2_cluster.store.files.filesystem import mount
 from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.replicas import Block, Replicas
+from hammer2_cluster.store.files.replicas import Block, Copies, Replicas
 from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_cluster.store.replication.outbox.member import flushed_volume, record_types
@@ -85,7 +85,20 @@ def listed_name(key: int, inode: bytes | bytearray) -> bytes:
 @lru_cache(maxsize=2 * MAXCLUSTER)
 def contents_of(image: Image) -> Contents:
     """Return the last version that is confirmed in an image. Raises DamagedError if that is unreadable."""
-    return at_once(_read_contents(Disk(image)))
+    tree, roots = _mounted(image)
+    root = roots[dirhash(LABEL)]
+    return Contents(root[0].mirror_tid, at_once(_read_entries(tree, root)))
+
+
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def snapshots_in(image: Image) -> Mapping[bytes, Mapping[bytes, bytes]]:
+    """Return the entries of each snapshot in the same version, by label. Raises DamagedError if one is unreadable."""
+    tree, roots = _mounted(image)
+    return {
+        listed_name(key, at_once(tree.inode(root))): at_once(_read_entries(tree, root))
+        for key, root in roots.items()
+        if key != dirhash(LABEL)
+    }
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)
@@ -95,16 +108,22 @@ def pending_in(image: Image, node: int) -> Mapping[bytes, bytes]:
     return {name: data_in(at_once(view.replicas.inode(view.find(name)))) for name in view.pending_names()}
 
 
-async def _read_contents(disk: Disk) -> Contents:
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def _mounted(image: Image) -> tuple[Replicas, Mapping[int, Copies]]:
+    """Return a reader of the last confirmed version, and the root of each PFS in it."""
+    disk = Disk(image)
+
     async def read(_node: int, entry: Entry) -> Block:
         data = await disk.read(entry.offset, entry.length)
         return Block(data, matches(entry.methods, entry.check, data))
 
-    headers = await generations(disk)
+    headers = at_once(generations(disk))
     header = headers.current(confirmed_tid([headers]))
     tree = Replicas(read)
-    roots = await tree.roots({0: table_in(BrefType.VOLUME, bytes(header.sroot))[0]})
-    root = roots[dirhash(LABEL)]
+    return tree, at_once(tree.roots({0: table_in(BrefType.VOLUME, bytes(header.sroot))[0]}))
+
+
+async def _read_entries(tree: Replicas, root: Copies) -> dict[bytes, bytes]:
     children = await tree.children(root)
     if children.gaps:
         raise DamagedError("a block of the directory is damaged")
@@ -113,4 +132,4 @@ async def _read_contents(disk: Disk) -> Contents:
         if copies[0].type == BrefType.INODE and key not in MARKS:
             inode = await tree.inode(copies)
             entries[listed_name(key, inode)] = data_in(inode)
-    return Contents(root[0].mirror_tid, entries)
+    return entries

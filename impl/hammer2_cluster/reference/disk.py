@@ -3,8 +3,10 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+from random import Random
 from typing import Final
 
+from hammer2_cluster.store.device.crash import Write, apply, random_losses
 from hammer2_cluster.store.device.device import DisconnectedError, check_block
 from hammer2_cluster.store.tree.layout import HEADER_COUNT, MIN_VOLUME_BYTES, PROMISE_OFFSET, UNIT_BYTES, header_offset
 from hammer2_cluster.store.tree.volume_header import SECOND_COPIES
@@ -40,7 +42,7 @@ class Image:
 
 
 class Disk:
-    """A device with a volatile cache: a loss of power discards all writes since the last sync."""
+    """A device with a volatile cache: a loss of power endangers all writes since the last sync."""
 
     size: Final = MIN_VOLUME_BYTES
 
@@ -49,7 +51,10 @@ class Disk:
         self.has_power = True
         self.fails_during: Phase | None = None
         self.on_power_loss: Callable[[], None] = lambda: None
+        self.crash_dice: Random | None = None
+        """Selects the unsynced sectors that survive a crash. Without it, none does."""
         self._cache: dict[int, bytes] = {}
+        self._unsynced: list[Write] = []
 
     def lose_power(self) -> None:
         """Discard the cache, and refuse all calls until ``has_power`` is set again."""
@@ -59,34 +64,54 @@ class Disk:
         self.on_power_loss()
 
     def discard_cache(self) -> None:
-        """Forget the writes since the last sync."""
+        """Lose each write since the last sync or, with ``crash_dice``, lose, keep or tear it."""
+        writes, self._unsynced = self._unsynced, []
         self._cache.clear()
+        if self.crash_dice is None or not writes:
+            return
+        [loss] = random_losses(writes, self.crash_dice.getrandbits(32), count=1)
+        for write, torn in zip(writes, loss, strict=True):
+            block = bytearray(self._block_at(write.offset, len(write.data)))
+            apply(block, [write._replace(offset=0)], [torn])
+            self._put_in_cache(write.offset, block)
+        self._store_cache()
 
     async def read(self, offset: int, length: int) -> bytes:
         """Read a block."""
         check_block(self.size, offset, length)
         self._enter(Phase.READ)
-        pages = range(offset, offset + length, UNIT_BYTES)
-        return b"".join([self._cache.get(page) or self.durable.pages.get(page, _ZEROS) for page in pages])
+        return self._block_at(offset, length)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Write a block to the cache."""
         check_block(self.size, offset, len(data))
         self._require_power()
-        for start in range(0, len(data), UNIT_BYTES):
-            self._cache[offset + start] = bytes(data[start : start + UNIT_BYTES])
+        self._unsynced.append(Write(offset, bytes(data)))
+        self._put_in_cache(offset, data)
 
     async def sync(self) -> None:
         """Make the cached writes durable."""
         phase = self._phase_of_sync()
         self._enter(phase)
-        self.durable = Image({**self.durable.pages, **self._cache})
-        self._cache.clear()
+        self._store_cache()
         if phase is Phase.CONFIRMATION:
             self._enter(Phase.REPLY)
 
     def close(self) -> None:
         """Do nothing."""
+
+    def _block_at(self, offset: int, length: int) -> bytes:
+        pages = range(offset, offset + length, UNIT_BYTES)
+        return b"".join([self._cache.get(page) or self.durable.pages.get(page, _ZEROS) for page in pages])
+
+    def _put_in_cache(self, offset: int, data: bytes | bytearray) -> None:
+        for start in range(0, len(data), UNIT_BYTES):
+            self._cache[offset + start] = bytes(data[start : start + UNIT_BYTES])
+
+    def _store_cache(self) -> None:
+        self.durable = Image({**self.durable.pages, **self._cache})
+        self._cache.clear()
+        self._unsynced.clear()
 
     def _phase_of_sync(self) -> Phase:
         if PROMISE_OFFSET in self._cache:

@@ -218,6 +218,10 @@ def _summary(campaign: Campaign) -> Iterator[str]:
     if whole_runs := campaign.counts.get("whole runs"):
         share = campaign.counts.get("productive runs", 0) / whole_runs
         yield f"fuzz: share of the runs of interleavings with at least two commits and two crashes: {share:.0%}"
+        from hammer2_proofs.original.interleavings import coverage
+
+        called = [name for name in coverage.NAMES if coverage.CALLERS + name in campaign.counts]
+        yield f"fuzz: the runs of interleavings called {coverage.described(called)}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     subject = "" if campaign.arguments else f"; {ONLY_THE_REFERENCE}"
     yield (

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import click
 
-from hammer2_proofs.original.interleavings import repairs
+from hammer2_proofs.original.interleavings import coverage, repairs
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.original.interleavings.prepared import BASIC, PREPARED, Prepared
@@ -28,9 +28,13 @@ class Explore(NamedTuple):
 
     def run(self, totals: Counter[str]) -> None:
         """Print the result, and add it to the totals."""
-        result = explore(self.world)
+        called: set[str] = set()
+        with coverage.recording(called):
+            result = explore(self.world)
+        is_unlimited = self.world.writes is None and self.world.faults is None
+        totals.update(f"{'unlimited' if is_unlimited else 'bounded'} {name}" for name in called)
         totals["states"] += len(result.points)
-        print(f"model, {self.world}: {result}", flush=True)
+        print(f"model, {self.world}: {result}; {len(called)} operations", flush=True)
 
 
 class Replay(NamedTuple):
@@ -110,7 +114,17 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"fixed points with {totals['states']:,} states in all, where commit and copy are a model")
     if totals["runs"]:
         results.append(f"the real commit and copy in {totals['runs']:,} short runs from prepared states")
+    results += [
+        f"{kind} searches call {len(called)} of {len(coverage.NAMES)} operations"
+        for kind, called in _called(totals).items()
+    ]
     return "; ".join(results) or "passed"
+
+
+def _called(totals: Counter[str]) -> dict[str, list[str]]:
+    """Return the operations that the model has called, for each kind of search that has run."""
+    called = {kind: [name for name in coverage.NAMES if totals[f"{kind} {name}"]] for kind in ("unlimited", "bounded")}
+    return {kind: names for kind, names in called.items() if names}
 
 
 def verify(*, deep: bool, only: int | None, subject: str | None = None) -> ExitStatus:
@@ -127,6 +141,8 @@ def verify(*, deep: bool, only: int | None, subject: str | None = None) -> ExitS
             print(failure.report() if isinstance(failure, Counterexample) else failure)
             print(f"Reproduce with: {COMMAND}{' --deep' if deep else ''} --part {number}")
             return ExitStatus.DIFFER
+    for kind, called in _called(totals).items():
+        print(f"model: {kind} searches call {coverage.described(called)}")
     print(summary(totals))
     return ExitStatus.AGREE
 

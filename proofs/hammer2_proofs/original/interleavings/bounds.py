@@ -8,6 +8,8 @@ from hammer2_proofs.original.interleavings.subject import Feature
 
 MAX_STEPS: Final = 1000
 EXTRAS: Final = tuple(map(str, (Feature.SIZES, Feature.ENTRIES, Feature.ROLLBACK, Feature.RESTART)))
+ALL_EXTRAS: Final = (*EXTRAS, str(Feature.OPERATIONS))
+"""Only the reference cluster has the 33 operations."""
 
 
 class Bounds(NamedTuple):
@@ -25,7 +27,9 @@ class Bounds(NamedTuple):
     phases: tuple[str, ...] = tuple(map(str, Phase))
     """The phases of its own work at which a node may fail. It may always fail between two steps."""
     extras: tuple[str, ...] = ()
-    """The steps beyond the six basic rules: any of "sizes", "entries", "rollback" and "restart"."""
+    """The steps beyond the six basic rules: any of "sizes", "entries", "rollback", "restart" and "operations"."""
+    crash_seed: int | None = None
+    """As for ``ReferenceCluster``: it selects the unsynced writes that survive each crash."""
 
     def __repr__(self) -> str:
         changed = [f"{name}={value!r}" for name, value in self._asdict().items() if value != self._field_defaults[name]]
@@ -42,5 +46,5 @@ def check_bounds(bounds: object) -> None:
         raise TypeError(f"phases must be a tuple of names, not {bounds.phases!r}")
     for name in bounds.phases:
         phase_named(name)
-    if type(bounds.extras) not in (tuple, list) or any(extra not in EXTRAS for extra in bounds.extras):
-        raise ValueError(f"extras must be a tuple of names from {EXTRAS}, not {bounds.extras!r}")
+    if type(bounds.extras) not in (tuple, list) or any(extra not in ALL_EXTRAS for extra in bounds.extras):
+        raise ValueError(f"extras must be a tuple of names from {ALL_EXTRAS}, not {bounds.extras!r}")

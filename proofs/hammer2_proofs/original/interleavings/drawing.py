@@ -11,7 +11,7 @@ from typing import Final
 from hypothesis import strategies as st
 
 from hammer2_cluster.reference import NodeState, Phase
-from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Bounds
+from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, MAX_STEPS, Bounds
 from hammer2_proofs.original.interleavings.invariants import Situation
 from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Feature, Step
@@ -35,7 +35,7 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
     """Draw clusters with all member types. Some runs have few kinds of step, so that those meet more often."""
     rarely_one = st.sampled_from([0, 0, 0, 0, 0, 1])
     all_phases = Bounds().phases
-    without_entries = tuple(extra for extra in EXTRAS if extra != Feature.ENTRIES)
+    only_the_file = tuple(extra for extra in ALL_EXTRAS if extra not in (Feature.ENTRIES, Feature.OPERATIONS))
     return st.builds(
         Bounds,
         masters=st.sampled_from([3, 3, 3, 3, 3, 3, 2, 4, 4, 5, 1]),
@@ -46,7 +46,8 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
         writes=st.just(MAX_STEPS),
         faults=st.just(MAX_STEPS),
         phases=st.sampled_from([all_phases, all_phases, (str(Phase.HEADER), str(Phase.REPLY)), ()]),
-        extras=st.sampled_from([without_entries, EXTRAS, EXTRAS]),
+        extras=st.sampled_from([only_the_file, ALL_EXTRAS, ALL_EXTRAS]),
+        crash_seed=st.integers(0, 999),
     ).filter(lambda bounds: bounds.masters + bounds.slaves + bounds.soft_masters + bounds.soft_slaves <= MAXCLUSTER)
 
 
@@ -125,6 +126,9 @@ def _weights(now: Situation) -> dict[str, float]:
         "restart": RARE / 2,
         "soft_write": SOMETIMES,
         "merge": OFTEN if now.expected.soft_writes and is_lock_next else RARE,
+        "inspect": SOMETIMES,
+        "touch": SOMETIMES,
+        "snapshot": OFTEN,
     }
 
 

@@ -75,6 +75,22 @@ class PlainRegister(Register):
         return PlainRegister((*self.possible, attempt.written), submitted)
 
 
+class Snapshot(NamedTuple):
+    """A snapshot for which the operation has reported success."""
+
+    label: Content
+    client: int
+    possible: tuple[tuple[Content, ...], ...]
+    """By Target: the legal contents when it was taken."""
+    outcome: Reply | None = None
+    """The answer that has ended its lock."""
+
+    def after_lock(self, answer: Answer) -> "Snapshot":
+        """Return the snapshot after an answer that ends some client's lock."""
+        is_its_lock = self.outcome is None and self.client == answer.client
+        return self._replace(outcome=answer.reply) if is_its_lock else self
+
+
 class Expectations(NamedTuple):
     """A summary of all answers so far."""
 
@@ -84,6 +100,7 @@ class Expectations(NamedTuple):
     """By client."""
     soft_writes: tuple[SoftWrite, ...] = ()
     """Those that the quorum is not known to have, the oldest first."""
+    snapshots: tuple[Snapshot, ...] = ()
 
     @classmethod
     def at_start(cls, contents: Iterable[Content], clients: int, kind: type[Register] = Register) -> "Expectations":
@@ -105,6 +122,9 @@ class Expectations(NamedTuple):
             return self._after_merge(cast("Merge", answer.content))
         if answer.client is None:
             return self
+        if answer.reply is Reply.SNAPSHOT_TAKEN:
+            taken = Snapshot(answer.content, answer.client, tuple(register.possible for register in self.registers))
+            return self._replace(snapshots=(*self.snapshots, taken))
         register = self.registers[answer.target]
         attempt = self.attempts[answer.client]
         match answer.reply:
@@ -123,6 +143,7 @@ class Expectations(NamedTuple):
             replaced(self.registers, answer.target, register),
             replaced(self.attempts, answer.client, attempt),
             _without_effective(self.soft_writes, [answer.content]) if is_read else self.soft_writes,
+            self.snapshots if attempt else tuple(snapshot.after_lock(answer) for snapshot in self.snapshots),
         )
 
     def unmerged(self, merge: Merge) -> list[SoftWrite]:

@@ -4,6 +4,7 @@ The search is breadth first, so the first failure has a shortest trace.
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings import invariants
@@ -16,6 +17,8 @@ from hammer2_proofs.original.interleavings.model.values import FIRST, State, Wor
 from hammer2_proofs.original.interleavings.rules import FAULTS, Limits, enabled_steps
 from hammer2_proofs.original.interleavings.subject import Step
 from hammer2_proofs.support.progress import progress_display
+
+RECENT_STATES: Final = 1 << 14
 
 
 class FixedPoint(NamedTuple):
@@ -68,9 +71,10 @@ class _Search:
 
     def __init__(self, world: World, simplified: Callable[[Point], Point]) -> None:
         self._world: Final = world
-        self._simplified: Final = simplified
+        self._simplified: Final = lru_cache(RECENT_STATES)(simplified)
         self._model: Final = Model(world)
-        self._observer: Final = Observer(world)
+        # Many steps lead to the same state, and most of them are close together in the search.
+        self._observe: Final = lru_cache(RECENT_STATES)(Observer(world).observe)
         self._points: Final = [Point(State.at_start(world), Expectations.at_start([FIRST], world.clients))]
         self._numbers: Final = {self._points[0]: 0}
         self._parents: Final = [0]
@@ -125,12 +129,12 @@ class _Search:
                 yield step, outcome, successor
 
     def _situation_at(self, point: Point) -> invariants.Situation:
-        return invariants.Situation(self._observer.observe(point.state), point.expected)
+        return invariants.Situation(self._observe(point.state), point.expected)
 
     def _after(self, before: invariants.Situation, outcome: Outcome) -> Point:
         if outcome.error:
             raise outcome.error
-        seen = self._observer.observe(outcome.state)
+        seen = self._observe(outcome.state)
         now = before.after(outcome.answers, seen)
         invariants.check(now)
         return self._simplified(Point(outcome.state, now.expected))

@@ -7,8 +7,15 @@ from itertools import combinations
 from typing import Final, NamedTuple, TypeVar, cast
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference import NodeState
-from hammer2_proofs.original.interleavings.expectations import Expectations, PlainRegister, Register, last_contents
+from hammer2_proofs.original.interleavings.expectations import (
+    Expectations,
+    PlainRegister,
+    Register,
+    Snapshot,
+    last_contents,
+)
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
     Feature,
@@ -274,6 +281,34 @@ def a_merge_overwrites_only_what_was_seen(now: Situation) -> Iterator[str]:
             yield f"a merge has found a conflict with {present!r}, which its writer saw"
 
 
+# ---- the invariants of snapshots
+
+
+def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:
+    """Every copy keeps the contents from the time of the call. After the commit, a majority of the masters has one."""
+    on_disks = [dict(node.snapshots) for node in now.seen.nodes]
+    for label, _, possible, outcome in now.expected.snapshots:
+        copies = {number: on_disk[label] for number, on_disk in enumerate(on_disks) if label in on_disk}
+        for number, contents in copies.items():
+            if any(content not in legal for content, legal in zip(contents, possible, strict=True)):
+                yield f"{label!r} on node {number} has {contents}, expected one of each of {possible}"
+        if len(set(copies.values())) > 1:
+            yield f"the copies of {label!r} differ: {copies}"
+        if outcome is Reply.ACKNOWLEDGED and len(copies.keys() & now.seen.masters) < now.majority:
+            yield f"{label!r} was acknowledged, but only nodes {list(copies)} have it"
+
+
+def a_failed_snapshot_leaves_nothing(now: Situation) -> Iterator[str]:
+    """No disk has a snapshot that was refused, rolled back or not yet unlocked."""
+    submitted = [
+        taken.label for taken in now.expected.snapshots if taken.outcome in (Reply.ACKNOWLEDGED, Reply.UNKNOWN)
+    ]
+    for number, node in enumerate(now.seen.nodes):
+        for label, _ in node.snapshots:
+            if label not in submitted:
+                yield f"node {number} has {label!r}, which was not committed"
+
+
 # ---- checking
 
 OF_A_VOTE: Final = (the_focus_is_at_the_quorums_tid, the_flags_match_the_vote)
@@ -296,6 +331,7 @@ OF_SOFT_WRITES: Final = (
     a_merge_overwrites_only_what_was_seen,
 )
 """The rules of a merge are ours, so only the model and the reference cluster have steps that these apply to."""
+OF_SNAPSHOTS: Final = (a_snapshot_holds_the_acknowledged_content, a_failed_snapshot_leaves_nothing)
 HEALING: Final = "every_state_can_heal"
 """Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""
 
@@ -318,6 +354,14 @@ def check_vote(vote: Vote) -> None:
         require(invariant, vote)
 
 
+def check_parent(parent: Cluster, child: Cluster) -> None:
+    """Raise AssertionError unless each member of the result of ``parent`` is directly above the child on its node."""
+    children = dict(child.members())
+    for node, chain in parent.members():
+        if node in children and children[node].parent is not chain:
+            raise violation("a_parent_is_above_its_child", f"on node {node}")
+
+
 def check(now: Situation) -> None:
     """Raise AssertionError for the first invariant that is violated."""
     for vote in now.votes:
@@ -325,13 +369,13 @@ def check(now: Situation) -> None:
     has_soft_writes = any(node.soft_content is not None for node in now.seen.nodes)
     for invariant in (*OF_THE_CLIENTS, *OF_SOFT_WRITES) if has_soft_writes else OF_THE_CLIENTS:
         require(invariant, now)
-    _check_disks(now.seen.nodes, now.expected.registers)
+    _check_disks(now.seen.nodes, now.expected.registers, now.expected.snapshots)
 
 
 @lru_cache(maxsize=1 << 14)  # most steps change no disk
-def _check_disks(nodes: tuple[Node, ...], registers: tuple[Register, ...]) -> None:
-    without_clients = Situation(Observation(nodes, locks=()), Expectations(registers, attempts=()))
-    for invariant in OF_THE_DISKS:
+def _check_disks(nodes: tuple[Node, ...], registers: tuple[Register, ...], snapshots: tuple[Snapshot, ...]) -> None:
+    without_clients = Situation(Observation(nodes, locks=()), Expectations(registers, attempts=(), snapshots=snapshots))
+    for invariant in (*OF_THE_DISKS, *OF_SNAPSHOTS):
         require(invariant, without_clients)
 
 

@@ -15,7 +15,7 @@ from hypothesis.stateful import invariant, rule
 
 from hammer2_cluster.reference import NodeState
 from hammer2_proofs.original.interleavings import invariants, rules
-from hammer2_proofs.original.interleavings.bounds import EXTRAS, Bounds
+from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, Bounds
 from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, step_for
 from hammer2_proofs.original.interleavings.expectations import Expectations, Register
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
@@ -49,7 +49,7 @@ class Machine(MachineThatMustRun):
         self.bounds = bounds
         self._subject = subject
         self._opening_lines = opening_lines
-        self._features = subject.offers.difference(set(EXTRAS) - set(bounds.extras))
+        self._features = subject.offers.difference(set(ALL_EXTRAS) - set(bounds.extras))
         self._now = Situation(subject.observe(), Expectations.at_start(EMPTY_CONTENTS, bounds.clients, kind))
         self._unchecked.append(self._now)
 
@@ -104,6 +104,18 @@ class Machine(MachineThatMustRun):
     def rename(self, client: int) -> None:
         """The holder of the directory gives its last entry a new name."""
         self.take(Step.of("rename", client=client))
+
+    def inspect(self, client: int) -> None:
+        """A holder of the file reads its attributes and its data through a second cluster."""
+        self.take(Step.of("inspect", client=client))
+
+    def touch(self, client: int) -> None:
+        """The holder of the file climbs to its parent, resizes it, and sets its flags and its check algorithm."""
+        self.take(Step.of("touch", client=client))
+
+    def snapshot(self, client: int) -> None:
+        """The holder of the directory takes a snapshot, before any other change."""
+        self.take(Step.of("snapshot", client=client))
 
     def soft_write(self, client: int, node: int) -> None:
         """A client locks a soft master alone, writes the text "soft N", and unlocks."""

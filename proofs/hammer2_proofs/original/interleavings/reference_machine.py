@@ -5,10 +5,12 @@ from typing import Final
 from hypothesis.stateful import initialize
 
 from hammer2_cluster.reference import ReferenceCluster
+from hammer2_proofs.original.interleavings import coverage
 from hammer2_proofs.original.interleavings._released import ReleasedMachine
 from hammer2_proofs.original.interleavings.bounds import Bounds, check_bounds
 from hammer2_proofs.original.interleavings.drawing import drawn_bounds
 from hammer2_proofs.original.interleavings.reference_subject import ReferenceSubject
+from hammer2_proofs.original.interleavings.subject import Step
 
 
 class InterleavingMachine(ReleasedMachine):
@@ -24,6 +26,7 @@ class InterleavingMachine(ReleasedMachine):
     def __init__(self, semantics: str = "repaired-2") -> None:
         super().__init__()
         self.semantics: Final = semantics
+        self._called: Final[set[str]] = set()
 
     @initialize(bounds=drawn_bounds())
     def start(self, bounds: Bounds) -> None:
@@ -36,12 +39,20 @@ class InterleavingMachine(ReleasedMachine):
             soft_slaves=bounds.soft_slaves,
             clients=bounds.clients,
             semantics=self.semantics,
+            crash_seed=bounds.crash_seed,
         )
         opening_lines = [
             "from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine",
             f"machine = InterleavingMachine({self.semantics!r})",
         ]
         self._begin(ReferenceSubject(self.cluster), bounds, opening_lines)
+
+    def take(self, step: Step) -> None:
+        """Take one step, and note in ``counts`` the operations that it calls."""
+        with coverage.recording(self._called):
+            super().take(step)
+        for name in self._called:
+            self.counts[coverage.CALLERS + name] = 1
 
     def _restarted(self) -> "InterleavingMachine":
         machine = InterleavingMachine(self.semantics)

@@ -1,7 +1,7 @@
 """The reference cluster as a subject: the real operations, sessions, commit and resync, on disks in memory."""
 
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import count
 from typing import Final, cast
@@ -9,7 +9,7 @@ from typing import Final, cast
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, UnknownOutcomeError, WouldBlockError
-from hammer2_proofs.original.interleavings import reference_soft
+from hammer2_proofs.original.interleavings import reference_calls, reference_soft
 from hammer2_proofs.original.interleavings.invariants import quorum_of
 from hammer2_proofs.original.interleavings.reference_observer import Entries, content_of, observation_of
 from hammer2_proofs.original.interleavings.subject import Answer, Feature, Observation, Reply, Step, Target
@@ -31,6 +31,7 @@ class _Request:
     """The answer if it ends without an error."""
     listing: Entries | None = None
     """The entries that a locked directory has shown since its last change."""
+    is_changed: bool = False
 
 
 class ReferenceSubject:
@@ -42,6 +43,7 @@ class ReferenceSubject:
         self._cluster: Final = cluster
         self._requests: Final[dict[int, _Request]] = {}
         self._entries_created = 0
+        self._snapshot_numbers: Final = count(1)
         self._seen = observation_of(cluster, {})
 
     def take(self, step: Step) -> Sequence[Answer]:
@@ -62,7 +64,8 @@ class ReferenceSubject:
     def look_again(self) -> Observation:
         """Read the cluster, and keep the result for ``observe``."""
         listings = {client: request.listing for client, request in self._requests.items()}
-        self._seen = observation_of(self._cluster, listings)
+        changed = [client for client, request in self._requests.items() if request.is_changed]
+        self._seen = observation_of(self._cluster, listings, changed)
         return self._seen
 
     def cancel_planned_faults(self) -> None:
@@ -131,6 +134,32 @@ class ReferenceSubject:
     def _merge(self, client: int, node: int, halfway: bool = False) -> list[Answer]:
         return reference_soft.merge(self._cluster, client, node, self._masters_in_sync(), halfway=halfway)
 
+    # ---- the rules that call single operations
+
+    def _inspect(self, client: int) -> None:
+        with self._giving_up_on_refusal(client) as lock:
+            reference_calls.inspect(lock)
+
+    def _touch(self, client: int) -> None:
+        with self._giving_up_on_refusal(client) as lock:
+            reference_calls.touch(lock)
+
+    def _snapshot(self, client: int) -> Answer | None:
+        label = b"snapshot %d" % next(self._snapshot_numbers)
+        self._requests[client].is_changed = True
+        with self._giving_up_on_refusal(client) as lock:
+            reference_calls.snapshot(lock, label)
+        return Answer(Reply.SNAPSHOT_TAKEN, client, label) if lock.state is LockState.HELD else None
+
+    @contextmanager
+    def _giving_up_on_refusal(self, client: int) -> Iterator[reference.Lock]:
+        request = self._requests[client]
+        try:
+            yield request.lock
+        except REFUSALS:
+            request.last_reply = Reply.REFUSED
+            request.lock.rollback()
+
     # ---- the rules on the directory. Each also applies its change to the last listing, which gives the expected one.
 
     def _create(self, client: int, entries: int) -> Answer | None:
@@ -165,6 +194,7 @@ class ReferenceSubject:
     ) -> Answer | None:
         request = self._requests[client]
         expected, request.listing = deref(request.listing), None
+        request.is_changed = True
         with suppress(*REFUSALS):
             change(cast("reference.LockedDirectory", request.lock), expected)
             return Answer(Reply.MODIFIED, client, content_of(expected), Target.DIRECTORY)

@@ -14,7 +14,7 @@ from hammer2_spec.vocabulary import EMBEDDED_BYTES
 Choices = dict[str, Sequence[object]]
 """The values that each argument of a rule may take. The simplest value comes first."""
 
-WRITES: Final = ("modify", "create", "delete", "rename", "soft_write")
+WRITES: Final = ("modify", "create", "delete", "rename", "soft_write", "touch", "snapshot")
 FAULTS: Final = ("fail", "restart")
 SIZES: Final = (None, 0, 1, 65, 300, EMBEDDED_BYTES)
 ENTRIES_AT_ONCE: Final = (1, 2, 9)
@@ -57,6 +57,12 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
         rules["create"] = {"client": [lock.client for lock in directories], "entries": ENTRIES_AT_ONCE}
         rules["delete"] = {"client": with_entries, "entries": ENTRIES_AT_ONCE}
         rules["rename"] = {"client": with_entries}
+    if Feature.OPERATIONS in features:
+        flushed = [lock for lock in exclusive if lock.target is Target.DIRECTORY and not lock.is_changed]
+        rules["lock_directory"] = rules["lock"]
+        rules["inspect"] = {"client": [lock.client for lock in seen.held_locks if lock.target is Target.FILE]}
+        rules["touch"] = {"client": rules["modify"]["client"]}
+        rules["snapshot"] = {"client": [lock.client for lock in flushed]}
     if Feature.ROLLBACK in features:
         rules["rollback"] = {"client": [lock.client for lock in exclusive]}
     if Feature.SOFT_WRITES in features:  # idle clients are alike

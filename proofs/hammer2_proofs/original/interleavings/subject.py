@@ -27,6 +27,7 @@ class Feature(StrEnum):
     ROLLBACK = "rollback"
     RESTART = "restart"
     SOFT_WRITES = "soft_writes"
+    OPERATIONS = "operations"
 
     DISKS = "disk"
     VOTES = "vote"
@@ -56,10 +57,12 @@ class Step(NamedTuple):
 
 
 class Reply(Enum):
-    """The kinds of answer. All but the first two end the client's lock, if they have a client."""
+    """The kinds of answer. All but the first three end the client's lock, if they have a client."""
 
     GRANTED = auto()
     MODIFIED = auto()
+    SNAPSHOT_TAKEN = auto()
+    """The content is its label. It shares the outcome of the client's lock."""
     ACKNOWLEDGED = auto()
     """The client's changes are committed."""
     UNKNOWN = auto()
@@ -147,6 +150,8 @@ class Lock(NamedTuple):
     content: Content = None
     target: Target = Target.FILE
     is_waiting: bool = False
+    is_changed: bool = False
+    """Whether its holder has changed the directory, or has taken a snapshot."""
 
 
 class Node(NamedTuple):
@@ -163,6 +168,8 @@ class Node(NamedTuple):
     """The contents of the conflict copies on its disk."""
     soft_content: Content = None
     """For a soft master that takes writes: the result of a soft read."""
+    snapshots: tuple[tuple[Content, tuple[Content, ...]], ...] = ()
+    """The label and the contents of each snapshot on its disk."""
 
 
 @dataclass(frozen=True)

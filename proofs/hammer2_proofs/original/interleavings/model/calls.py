@@ -59,6 +59,7 @@ class Calls:
     def __init__(self, world: World) -> None:
         self._world: Final = world
         self._known_effects: Final = cache(self._effects)
+        self._known_attempt: Final = cache(self._attempt)
 
     def outcomes(self, state: State, client: int, call: Call, route: str = "") -> Iterator[Outcome]:
         """Yield the distinct outcomes of a call. The first is the one without I/O errors."""
@@ -68,7 +69,9 @@ class Calls:
             if holder and other != client and holder.nodes & call.nodes
         }
         visible = call.nodes.union(*(holder.nodes for holder in neighbours.values()))
-        nodes = tuple(node if number in visible else _HIDDEN for number, node in enumerate(state.nodes))
+        nodes = tuple(
+            _without_merges(node) if number in visible else _HIDDEN for number, node in enumerate(state.nodes)
+        )
         view = _View(nodes, state.holders[client], tuple(neighbours.values()))
         if state.faults_left is not None:
             call = call._replace(max_errors=min(call.max_errors, state.faults_left))
@@ -93,16 +96,23 @@ class Calls:
         placements: list[tuple[IoError, ...]] = [()]
         while placements:
             errors = placements.pop(0)
-            plan = ErrorPlan(errors)
-            effect: _Effect | Exception
-            try:
-                effect = self._run(view, call, plan)
-            except Exception as error:  # noqa: BLE001 - a crash of the code under test is a result
-                effect = error
+            # States with fewer faults left repeat the shorter placements.
+            attempt = self._known_attempt if len(errors) < MAX_ERRORS_PER_CALL else self._attempt
+            effect, later_errors = attempt(view, call._replace(max_errors=len(errors)), errors)
             effects.setdefault(effect, tuple(map(str, errors)))
             if len(errors) < call.max_errors:
-                placements += [(*errors, later) for later in plan.later_errors]
+                placements += [(*errors, later) for later in later_errors]
         return effects
+
+    def _attempt(
+        self, view: _View, call: Call, errors: tuple[IoError, ...]
+    ) -> tuple[_Effect | Exception, list[IoError]]:
+        """Return the effect of one placement, and the errors that could follow it."""
+        plan = ErrorPlan(errors)
+        try:
+            return self._run(view, call, plan), plan.later_errors
+        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a result
+            return error, plan.later_errors
 
     def _run(self, view: _View, call: Call, plan: ErrorPlan) -> _Effect:
         memory = Memory(self._world, view.nodes, plan)
@@ -121,3 +131,9 @@ class Calls:
         if clusters:
             raise violation("every_cluster_has_an_owner", f"{call.method.__name__} leaks one")
         return _Effect(answer, tuple(chains), holder, neighbours)
+
+
+def _without_merges(node: NodeValue) -> NodeValue:
+    """No call reads the mark or the conflict copies of a disk."""
+    disk = node.disk
+    return node._replace(disk=Version(disk.tid, disk.stamp)) if disk.mark or disk.copies else node

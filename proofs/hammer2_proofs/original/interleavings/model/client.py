@@ -6,7 +6,10 @@ from typing import Final, cast
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import data, life_cycle, locking, lookups, membership, modifying, topology
 from hammer2_cluster.original.objects import Cluster, Iocb
-from hammer2_proofs.original.interleavings.invariants import quorum_of, violation
+from hammer2_cluster.original.snapshot import snapshot
+from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
+from hammer2_proofs.original.interleavings.invariants import check_parent, quorum_of, violation
+from hammer2_proofs.original.interleavings.model import snapshots
 from hammer2_proofs.original.interleavings.model.memory import FILE_KEY, Memory, block_of, pfs_root_of, stamp_in
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
 from hammer2_proofs.original.interleavings.model.values import Holder
@@ -23,6 +26,7 @@ class LockRoute(StrEnum):
     RELOCK = "after a NOLOCK lookup"
     NO_DATA = "with NODATA"
     PARENT = "and parent"
+    SECOND_CLUSTER = "after lookup_init"
 
 
 class WriteRoute(StrEnum):
@@ -34,6 +38,7 @@ class WriteRoute(StrEnum):
     RENAME = "after rename"
     RESIZE = "after resize"
     PFS_ROOT = "after use as a PFS root"
+    ATTRIBUTES = "with new attributes"
 
 
 class _Refused(Exception):
@@ -61,11 +66,16 @@ class Client:
         how = Resolve.ALWAYS | (Resolve.SHARED if shared else 0)
         try:
             self._expect_success(self._on.call(locking.lock, self.directory, how), self.directory)
+            if route is LockRoute.SECOND_CLUSTER:
+                self._lock_directory_again(shared)
             file = self._find_file(route, shared)
             if route is LockRoute.RELOCK:
                 self._expect_success(self._on.call(locking.lock, file, how | Resolve.NOREF), file)
             if route is LockRoute.PARENT and not shared:
                 self._climb_to_directory(file)
+            if route is LockRoute.SECOND_CLUSTER:
+                tid = self._memory.disks[deref(file.slot_of(file.focus))].tid
+                read_attributes(self._on.apply, file, key=FILE_KEY, tid=tid)
             stamp = self._read(file)
         except _Refused:
             return self._refusal()
@@ -87,6 +97,8 @@ class Client:
                 case WriteRoute.PFS_ROOT:
                     self._use_as_pfs_root()
             self._expect_success(self._on.call(modifying.modify, self.file, flags), self.file)
+            if route is WriteRoute.ATTRIBUTES:
+                set_attributes(self._on.apply, deref(self.file), self._quorum_of(deref(self.file)))
             block = data.wdata(self.file).data
             if block is None and route is WriteRoute.OPTIONAL_DATA:
                 return self.release()
@@ -97,6 +109,22 @@ class Client:
         self._check_written(stamp)
         return self.release() if self._is_soft else Answer(Reply.MODIFIED, None, stamp)
 
+    def snapshot(self) -> Answer:
+        """Lock the directory, take a snapshot, read the file in that, and release the directory."""
+        self._memory.mount_super_roots(self.directory)
+        self._memory.writable_nodes = self._quorum
+        try:
+            self._expect_success(self._on.call(locking.lock, self.directory, Resolve.ALWAYS), self.directory)
+            self._expect_success(self._on.call(snapshot, self.directory, "snapshot"), self.directory)
+        except _Refused:
+            snapshots.check_no_other_copies(self._memory, set())
+            return self._refusal()
+        holders = self._quorum_of(self.directory) | (self._quorum - self._struck_nodes)
+        snapshots.check_no_other_copies(self._memory, holders)
+        stamp = snapshots.read_copies(self._on, self._memory, holders)
+        self.release()
+        return Answer(Reply.GRANTED, None, stamp)
+
     def release(self) -> Answer:
         """Give up the file and the directory."""
         if self.file is not None:
@@ -106,6 +134,16 @@ class Client:
         return Answer(Reply.RELEASED, None)
 
     # ---- reading
+
+    def _lock_directory_again(self, shared: bool) -> None:
+        """Go on with a second cluster of the directory, which must keep the lock when the first is released."""
+        first = self.directory
+        second = self._on.call(lookups.lookup_init, first, Lookup.SHARED if shared else 0)
+        self._expect_success(second is None, second)
+        self.directory = deref(second)
+        self._on.call(life_cycle.ref, second)
+        self._on.call(lookups.lookup_done, first)
+        self._on.call(life_cycle.drop, first)
 
     def _find_file(self, route: LockRoute, shared: bool) -> Cluster:
         flags: int = {LockRoute.RELOCK: Lookup.NOLOCK, LockRoute.NO_DATA: Lookup.NODATA}.get(route, Lookup.ALWAYS)
@@ -135,6 +173,7 @@ class Client:
         self._on.call(life_cycle.ref, self.directory)
         self._expect_success(self.directory.error, self.directory)
         self._expect_success(file.error, file)
+        check_parent(self.directory, file)
 
     def _read(self, file: Cluster) -> int:
         reads: list[Iocb] = []
@@ -150,8 +189,7 @@ class Client:
 
     def _rely_on_directory(self) -> None:
         """A master whose directory is unreadable cannot take part in a change below it."""
-        usable = {member.node for member in quorum_of(self._on.vote_of(self.directory))}
-        self._struck_nodes.update(self._quorum - usable)
+        self._struck_nodes.update(self._quorum - self._quorum_of(self.directory))
 
     def _delete_file(self) -> None:
         self._rely_on_directory()
@@ -216,6 +254,9 @@ class Client:
             raise violation("a_client_reads_its_own_write", "load_async returns the old data")
 
     # ---- results
+
+    def _quorum_of(self, cluster: Cluster) -> set[int]:
+        return {member.node for member in quorum_of(self._on.vote_of(cluster))}
 
     def _expect_success(self, error: int | None, cluster: Cluster | None) -> None:
         if error:

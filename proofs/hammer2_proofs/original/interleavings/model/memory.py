@@ -7,7 +7,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Pfs
+from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Inode, Pfs
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.original.interleavings.model.values import (
     EMPTY,
@@ -23,7 +23,9 @@ from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefType, OpFlag, P
 
 FILE_KEY: Final = 2
 OP_FLAGS_AT: Final = 0x051
-PARTS_OF_A_NODE: Final = ((0x003, 0x004), (0x087, 0x088), (0x090, 0x0B0), (0x200, INODE_BYTES))
+IDS: Final = slice(0x090, 0x0B0)
+TABLE_AT: Final = 0x200
+PARTS_OF_A_NODE: Final = ((0x003, 0x004), (0x087, 0x088), (IDS.start, IDS.stop), (TABLE_AT, INODE_BYTES))
 """In a PFS root: its subtype, its type, its two ids, and its block table."""
 IO_ERRORS: Final = {
     "load": {"read error": "read error"},
@@ -32,6 +34,7 @@ IO_ERRORS: Final = {
     "modify": {"write error": "write error"},
     "data that is optional": {"data left out": "left out"},
     "create": {"no space": "no space"},
+    "inode_create": {"no space": "no space"},
     "delete": {"failed delete": "not done", "directory write error": "write error on the parent"},
     "rename": {"failed rename": "not done"},
 }
@@ -114,18 +117,25 @@ class Memory(chain_model.Model):
         self.pfs = Pfs(0, types, world.pfs_nmasters or world.masters)
         for number, node in enumerate(nodes):
             chains = self._thaw_chains(number, node.chains) if node.chains else self._mount(number)
-            root = chains[0]  # it also stands for the super-root and the other directory, which no call reaches
+            root = chains[0]  # it also stands for the other directory and, until a snapshot, for the super-root
             self.nodes.append(chain_model.Node(number, chain_model.NodeSpec(), root, root, root, chains))
 
     # ---- the differences from the chain layer's model
 
     def stored(self, chain: Chain) -> bytes:
         """Return a chain's block on its disk."""
+        if chain in self.flushed:
+            return self.flushed[chain]
         return block_of(self.disks[deref(chain.hmp)].stamp if chain.bref.key >= FILE_KEY else NO_STAMP)
 
     def may_be_written(self, chain: Chain) -> bool:
         """Return whether the client expects the operations to write to this chain's node."""
         return chain.hmp in self.writable_nodes
+
+    async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
+        """Create a directory below a super-root."""
+        self.plan.node = hmp
+        return await super().inode_create(hmp, name, flags)
 
     def _indirect(self, node: chain_model.Node, parent: Chain, key: int = 0, keybits: int = 62) -> Chain:
         block = super()._indirect(node, parent, key, keybits)
@@ -146,6 +156,19 @@ class Memory(chain_model.Model):
         keys = (FILE_KEY - 1, FILE_KEY) if self.world.all_routes else (FILE_KEY,)  # a scan needs an entry to pass
         entries = [Blockref(BrefType.INODE, key=key, mirror_tid=tid) for key in keys]
         return chains + [self._chain(node, entry, INODE_BYTES, chains[-1]) for entry in entries]
+
+    def mount_super_roots(self, directory: Cluster) -> None:
+        """Make the unlocked directory a PFS root, whose block table names its node and the stamp of its file.
+
+        These chains cannot become values, so the call must release them.
+        """
+        for number, root in directory.members():
+            root.parent = self._chain(number, Blockref(BrefType.INODE, keybits=63), INODE_BYTES, None)
+            root.parent.pmp = self.spmp
+            self.nodes[number].super_root = root.parent
+            block = pfs_root_of(number, is_edited=False)
+            block[TABLE_AT] = self.disks[number].stamp
+            self.flushed[root] = bytes(block)
 
     def _thaw_chains(self, node: int, values: Sequence[ChainValue]) -> list[Chain]:
         chains = [self._chain(node, Blockref(*value.bref), value.bytes, None) for value in values]
@@ -197,7 +220,7 @@ class Memory(chain_model.Model):
             tid=chain.bref.mirror_tid,
             stamp=NO_STAMP if chain.data is None else stamp_in(chain.data),
             has_data=chain.data is not None,
-            bref=_fields_of_blockref(replace(chain.bref, mirror_tid=0)),
+            bref=_without_tid(_fields_of_blockref(chain.bref)),
             parent=indexes[chain.parent],
             has_pfs=chain.pmp is not None,
             is_shared=chain in self.shared,
@@ -219,6 +242,11 @@ class Memory(chain_model.Model):
             error=cluster.error,
             ddflag=cluster.ddflag,
         )
+
+
+@cache
+def _without_tid(bref: tuple[int, ...]) -> tuple[int, ...]:
+    return tuple(_fields_of_blockref(replace(Blockref(*bref), mirror_tid=0)))
 
 
 def _still_needed(chains: Sequence[Chain]) -> list[Chain]:

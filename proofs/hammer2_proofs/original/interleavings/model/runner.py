@@ -1,13 +1,13 @@
 """Run one real operation, and check all clusters after it."""
 
-from collections import Counter
+import inspect
 from collections.abc import Callable, Coroutine
 from functools import cache
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import locking, membership
-from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference import Decision
@@ -23,8 +23,17 @@ from hammer2_spec.vocabulary import BrefType, ClusterFlag, PfsType
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
 
-_FLAGS: Final = {flag.name: flag.value for flag in ClusterFlag}
+_EVEN_WITHOUT_A_FOCUS: Final = (*ALWAYS, cluster_rules.an_error_grants_no_access)
+OF_A_CLUSTER: Final = (*_EVEN_WITHOUT_A_FOCUS, cluster_rules.access_needs_a_focus)
+"""The invariants of every cluster after every operation."""
+
+_signature_of: Final = cache(inspect.signature)
 _semantics_of: Final = cache(semantics_of)
+
+
+@cache
+def _names_of(flags: int) -> tuple[str, ...]:
+    return tuple(flag.name for flag in ClusterFlag if flags & flag)
 
 
 class CheckingRunner(Sequential):
@@ -53,21 +62,33 @@ class CheckingRunner(Sequential):
     ) -> Result:
         """Return an operation's result. Raises AssertionError if it leaves any cluster or chain inconsistent."""
         result = self.run(operation(self, *arguments, **options))
-        refs, locks = Counter[Chain](), Counter[Chain]()
+        self._check_clusters(operation.__name__)
+        return result
+
+    def apply(self, operation: Callable[..., Any], *arguments: object) -> Any:  # noqa: ANN401 - the operation's result
+        """Do the same for any operation, and supply its arguments ``on`` and ``semantics``."""
+        parameters = _signature_of(operation).parameters
+        options = {"semantics": self.semantics} if "semantics" in parameters else {}
+        result = operation(self, *arguments) if "on" in parameters else operation(*arguments, **options)
+        if inspect.iscoroutine(result):
+            result = self.run(result)
+        self._check_clusters(operation.__name__)
+        return result
+
+    def _check_clusters(self, operation: str) -> None:
+        refs = dict.fromkeys(self._memory.chains, 0)
+        locks = refs.copy()
         for cluster in self._memory.clusters.values():
-            rules = [*ALWAYS, cluster_rules.an_error_grants_no_access]
-            if cluster not in self._focus_crashed:
-                rules.append(cluster_rules.access_needs_a_focus)
-            for rule in rules:
+            for rule in _EVEN_WITHOUT_A_FOCUS if cluster in self._focus_crashed else OF_A_CLUSTER:
                 if not rule(cluster):
-                    raise violation(rule.__name__, f"after {operation.__name__}")
+                    raise violation(rule.__name__, f"after {operation}")
+            is_locked = cluster_rules.is_locked(cluster)
             for _, chain in cluster.members():
                 refs[chain] += cluster.refs
-                locks[chain] += cluster_rules.is_locked(cluster)
+                locks[chain] += is_locked
         for chain in self._memory.chains:
-            if (chain.refs, chain.locks) != (refs[chain], locks[chain]):
-                raise violation("every_reference_has_a_cluster", f"on node {chain.hmp} after {operation.__name__}")
-        return result
+            if chain.refs != refs[chain] or chain.locks != locks[chain]:
+                raise violation("every_reference_has_a_cluster", f"on node {chain.hmp} after {operation}")
 
     def vote_of(self, cluster: Cluster) -> Vote:
         """Return a cluster's members, and the decision that the operations have left in it."""
@@ -79,7 +100,7 @@ class CheckingRunner(Sequential):
         decision = Decision(
             quorum=tuple(node for node in membership.believed(self, cluster) if world.type_of(node) == PfsType.MASTER),
             focus=cluster.slot_of(cluster.focus),
-            flags=tuple(name for name, flag in _FLAGS.items() if cluster.flags & flag),
+            flags=_names_of(cluster.flags),
         )
         return Vote(world.masters, tuple(members), decision)
 

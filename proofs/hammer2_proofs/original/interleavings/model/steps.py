@@ -30,6 +30,7 @@ from hammer2_proofs.original.interleavings.subject import (
 from hammer2_spec.transition_system import replaced
 from hammer2_spec.vocabulary import ChainFlag, PfsType
 
+HARD_TYPES: Final = (PfsType.MASTER, PfsType.SLAVE)
 NEW: Final = 100
 """Above every tid and stamp of a renumbered state."""
 
@@ -60,6 +61,14 @@ class Model:
         nodes = _free_nodes(state, shared=shared)
         for route in LockRoute if self.world.all_routes else [LockRoute.LOOKUP]:
             yield from self._calls.outcomes(state, client, Call(Client.lock, (route, shared), nodes, shared), route)
+        if self.world.all_routes and not shared:
+            yield from self._snapshot(state, client, nodes)
+
+    def _snapshot(self, state: State, client: int, nodes: frozenset[int]) -> Iterator[Outcome]:
+        """A snapshot counts as a read of the file, under a lock that ends at once. No state keeps the snapshot."""
+        hard_nodes = frozenset(node for node in nodes if self.world.type_of(node) in HARD_TYPES)
+        for outcome in self._calls.outcomes(state, client, Call(Client.snapshot, (), hard_nodes), "for a snapshot"):
+            yield outcome._replace(answers=(*outcome.answers, Answer(Reply.RELEASED, client)))
 
     def modify(self, state: State, client: int) -> Iterator[Outcome]:
         """Write a new stamp, once for each lock."""
@@ -144,8 +153,7 @@ class Model:
 
     def _begin_copy(self, state: State, node: int, halfway: bool) -> Iterator[Outcome]:
         """The source is the focus of a real shared lock, which an additional client takes."""
-        hard_types = (PfsType.MASTER, PfsType.SLAVE)
-        sources = frozenset(free for free in _free_nodes(state, shared=True) if self.world.type_of(free) in hard_types)
+        sources = frozenset(free for free in _free_nodes(state, shared=True) if self.world.type_of(free) in HARD_TYPES)
         call = Call(Client.lock, (LockRoute.LOOKUP, True), sources, shared=True, max_errors=0)
         [locked] = self._calls.outcomes(state._replace(holders=(None, *state.holders)), 0, call)
         if locked.error:

@@ -3,6 +3,7 @@
 Each node has a directory with the file. The content of the file is a *stamp*: a number that no other write has.
 """
 
+from functools import cache
 from typing import Final, NamedTuple
 
 from hammer2_spec.vocabulary import PfsType
@@ -142,8 +143,13 @@ class Holder(NamedTuple):
     @property
     def nodes(self) -> frozenset[int]:
         """The nodes on which it holds a lock."""
-        slots = zip(self.directory.slots, self.file.slots, strict=True)
-        return frozenset(node for node, indexes in enumerate(slots) if indexes != (EMPTY, EMPTY))
+        return _nodes_in(self.directory.slots, self.file.slots)
+
+
+@cache
+def _nodes_in(directory: tuple[int, ...], file: tuple[int, ...]) -> frozenset[int]:
+    slots = zip(directory, file, strict=True)
+    return frozenset(node for node, indexes in enumerate(slots) if indexes != (EMPTY, EMPTY))
 
 
 class Copy(NamedTuple):

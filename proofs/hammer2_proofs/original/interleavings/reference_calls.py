@@ -1,0 +1,66 @@
+"""The rules ``inspect``, ``touch`` and ``snapshot`` on the reference cluster, which call single operations.
+
+Each raises NoQuorumError if an operation reports an error. The caller must then give up the lock.
+"""
+
+from hammer2_cluster import reference
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.objects import Cluster, Inode, Iocb
+from hammer2_cluster.reference import FILE_NAME, NoQuorumError, operations
+from hammer2_cluster.reference.contents import data_in
+from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
+from hammer2_proofs.original.interleavings.invariants import check_parent, violation
+from hammer2_spec.vocabulary import INODE_BYTES, Resolve
+
+
+def inspect(lock: reference.Lock) -> None:
+    """Lock a copy of the file's cluster, and read the attributes and the data through it."""
+    _expect_success(lock, 0, lock.cluster)
+    version = lock.copies[deref(lock.focus)]
+    copy = lock.call(operations.copy, lock.cluster)
+    lock.call(operations.ref, copy)
+    how = Resolve.ALWAYS | Resolve.NOREF | (Resolve.SHARED if lock.shared else 0)
+    _expect_success(lock, lock.call(operations.lock, copy, how), copy)
+    read_attributes(lock.call, copy, key=operations.dirhash(FILE_NAME), tid=version.tid)
+    reads: list[Iocb] = []
+    lock.call(operations.load_async, copy, reads.append, None)
+    contents = [data_in(deref(deref(read.chain).data)) for read in reads if not read.error]
+    if contents != [version.data]:
+        raise violation("a_client_reads_its_own_write", f"load_async gives {contents}, expected {version.data!r}")
+    lock.call(operations.unlock, copy)
+    lock.call(operations.drop, copy)
+
+
+def touch(lock: reference.Lock) -> None:
+    """Climb to the file's parent, and rewrite the inode with new attributes and the same data."""
+    file = lock.cluster
+    parent = _parent_of(lock, file)
+    same_radix = INODE_BYTES.bit_length() - 1
+    _expect_success(lock, lock.call(operations.resize, None, parent, file, same_radix, 0), file)
+    lock.call(operations.unlock, parent)
+    focus = lock.call(operations.modify_ip, Inode(0, vp=False), file, 0)
+    _expect_success(lock, focus is None, file)
+    set_attributes(lock.call, file, lock.decision.quorum)
+    _expect_success(lock, lock.call(operations.modsync, file), file)
+
+
+def snapshot(lock: reference.Lock, label: bytes) -> None:
+    """Take a snapshot of the locked directory. The unlock commits it."""
+    _expect_success(lock, 0, lock.cluster)
+    _expect_success(lock, lock.call(operations.snapshot, lock.cluster, label.decode()), lock.cluster)
+
+
+def _parent_of(lock: reference.Lock, child: Cluster) -> Cluster:
+    parent: Cluster = lock.call(operations.parent, child)
+    _expect_success(lock, parent.error, parent)
+    _expect_success(lock, child.error, child)
+    check_parent(parent, child)
+    return parent
+
+
+def _expect_success(lock: reference.Lock, error: int, cluster: Cluster) -> None:
+    """Vote again, because a node may have crashed since the operation's own vote."""
+    if not error:
+        lock.call(operations.resolve, cluster)
+    if error or cluster.error:
+        raise NoQuorumError("an operation has reported an error")
