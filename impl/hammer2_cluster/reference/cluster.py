@@ -10,7 +10,7 @@ from hammer2_cluster.core.errors import NoQuorumError, StoreError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.reference.arguments import check_number, check_switches, phase_named
-from hammer2_cluster.reference.contents import FILE_NAME, contents_of, new_disks, pending_in, snapshots_in
+from hammer2_cluster.reference.contents import FILE_NAME, contents_of, damage_in, new_disks, pending_in, snapshots_in
 from hammer2_cluster.reference.directory import LockedDirectory
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
@@ -311,6 +311,15 @@ class ReferenceCluster:
         """
         self._check_node(node)
         return {label: dict(entries) for label, entries in snapshots_in(self._disks[node].durable).items()}
+
+    def damaged_blocks(self, node: int) -> list[int]:
+        """Return the offsets of the bad blocks in the newest version on a node's disk. No crash may leave any.
+
+        Args:
+            node: any node, even a failed one.
+        """
+        self._check_node(node)
+        return list(damage_in(self._disks[node].durable))
 
     @property
     def locks(self) -> list[Lock]:

@@ -21,6 +21,7 @@ from hammer2_cluster.store.tree.chain import table_in
 from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
 from hammer2_cluster.store.tree.check_codes import matches
 from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, MAXCLUSTER, BrefType, PfsType
@@ -99,6 +100,22 @@ def snapshots_in(image: Image) -> Mapping[bytes, Mapping[bytes, bytes]]:
         for key, root in roots.items()
         if key != dirhash(LABEL)
     }
+
+
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def damage_in(image: Image) -> tuple[int, ...]:
+    """Return the offsets of the blocks with a wrong check code in the tree of the newest header, confirmed or not."""
+    disk = Disk(image)
+    damaged = []
+    waiting = list(table_in(BrefType.VOLUME, bytes(at_once(generations(disk)).newest.sroot)))
+    while waiting:
+        entry = waiting.pop()
+        data = at_once(disk.read(entry.offset, entry.length))
+        if matches(entry.methods, entry.check, data):
+            waiting += entries_in(entry.type, data)
+        else:
+            damaged.append(entry.offset)
+    return tuple(damaged)
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)

@@ -21,6 +21,8 @@ class Phase(StrEnum):
 
     READ = "read"
     """The node reads a block."""
+    WRITE = "write"
+    """The node writes a block to its cache, as ``snapshot`` does before any commit."""
     PROMISE = "promise"
     """The node stores its promise to a new session."""
     BLOCKS = "blocks"
@@ -88,6 +90,7 @@ class Disk:
         self._require_power()
         self._unsynced.append(Write(offset, bytes(data)))
         self._put_in_cache(offset, data)
+        self._enter(Phase.WRITE)
 
     async def sync(self) -> None:
         """Make the cached writes durable."""

@@ -24,7 +24,7 @@ class Bounds(NamedTuple):
     """The most steps that change the file or the directory."""
     faults: int = 1
     """The most ``fail`` and ``restart`` steps."""
-    phases: tuple[str, ...] = tuple(map(str, Phase))
+    phases: tuple[str, ...] = tuple(str(phase) for phase in Phase if phase is not Phase.WRITE)
     """The phases of its own work at which a node may fail. It may always fail between two steps."""
     extras: tuple[str, ...] = ()
     """The steps beyond the six basic rules: any of "sizes", "entries", "rollback", "restart" and "operations"."""

@@ -4,7 +4,7 @@ With equal chances, most runs would lose their quorum early and commit nothing. 
 Every enabled step keeps some chance.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from random import Random
 from typing import Final
 
@@ -24,6 +24,9 @@ BLANK: Final = bytes(2)
 PREFERRED_SHARE: Final = 0.6
 """The share of the steps whose arguments follow ``_preferences``."""
 COMMIT_PHASES: Final = (Phase.BLOCKS, Phase.HEADER, Phase.CONFIRMATION, Phase.REPLY)
+PHASES_WITHIN: Final = {"touch": (Phase.READ,), "snapshot": (Phase.READ, Phase.WRITE)}
+STRUCK_SHARE: Final = 0.4
+"""The share of these steps that get a crash of their own. One that was planned earlier strikes in the lock instead."""
 
 RARE: Final = 1
 SOMETIMES: Final = 3
@@ -34,7 +37,7 @@ URGENT: Final = 16
 def drawn_bounds() -> st.SearchStrategy[Bounds]:
     """Draw clusters with all member types. Some runs have few kinds of step, so that those meet more often."""
     rarely_one = st.sampled_from([0, 0, 0, 0, 0, 1])
-    all_phases = Bounds().phases
+    all_phases = tuple(map(str, Phase))
     only_the_file = tuple(extra for extra in ALL_EXTRAS if extra not in (Feature.ENTRIES, Feature.OPERATIONS))
     return st.builds(
         Bounds,
@@ -51,8 +54,8 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
     ).filter(lambda bounds: bounds.masters + bounds.slaves + bounds.soft_masters + bounds.soft_slaves <= MAXCLUSTER)
 
 
-def step_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> Step:
-    """Return the enabled step that a ticket stands for.
+def steps_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> Iterator[Step]:
+    """Yield the enabled step that a ticket stands for, sometimes after a ``fail`` that strikes inside it.
 
     The ticket gives each rule a delay, which its weight shortens, and the earliest enabled rule is taken. A ticket so
     keeps its meaning in similar states, and Hypothesis can delete a step without changing the later ones.
@@ -65,7 +68,10 @@ def step_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> Ste
     for name, values in rules[rule].items():
         narrowed = [value for value in values if value in preferred.get(name, ())]
         arguments[name] = dice.choice(narrowed or values)
-    return Step.of(rule, **arguments)
+    if "fail" in rules and dice.random() < STRUCK_SHARE:
+        if phases := [phase for phase in rules["fail"]["during"] if phase in PHASES_WITHIN.get(rule, ())]:
+            yield Step.of("fail", node=dice.choice(rules["fail"]["node"]), during=dice.choice(phases))
+    yield Step.of(rule, **arguments)
 
 
 def _preferences(now: Situation) -> dict[str, Choices]:

@@ -281,7 +281,14 @@ def a_merge_overwrites_only_what_was_seen(now: Situation) -> Iterator[str]:
             yield f"a merge has found a conflict with {present!r}, which its writer saw"
 
 
-# ---- the invariants of snapshots
+# ---- the invariants of real volumes
+
+
+def a_crash_damages_no_version(now: Situation) -> Iterator[str]:
+    """The newest header on a crashed disk leads only to whole blocks. A mount may adopt it, even if unconfirmed."""
+    for number, node in enumerate(now.seen.nodes):
+        if node.damaged_blocks:
+            yield f"the header of node {number} leads to bad blocks at {', '.join(map(hex, node.damaged_blocks))}"
 
 
 def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:
@@ -331,7 +338,12 @@ OF_SOFT_WRITES: Final = (
     a_merge_overwrites_only_what_was_seen,
 )
 """The rules of a merge are ours, so only the model and the reference cluster have steps that these apply to."""
-OF_SNAPSHOTS: Final = (a_snapshot_holds_the_acknowledged_content, a_failed_snapshot_leaves_nothing)
+OF_VOLUMES: Final = (
+    a_crash_damages_no_version,
+    a_snapshot_holds_the_acknowledged_content,
+    a_failed_snapshot_leaves_nothing,
+)
+"""Only the reference cluster shows blocks and snapshots. The model checks a snapshot within its call."""
 HEALING: Final = "every_state_can_heal"
 """Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""
 
@@ -375,7 +387,7 @@ def check(now: Situation) -> None:
 @lru_cache(maxsize=1 << 14)  # most steps change no disk
 def _check_disks(nodes: tuple[Node, ...], registers: tuple[Register, ...], snapshots: tuple[Snapshot, ...]) -> None:
     without_clients = Situation(Observation(nodes, locks=()), Expectations(registers, attempts=(), snapshots=snapshots))
-    for invariant in (*OF_THE_DISKS, *OF_SNAPSHOTS):
+    for invariant in (*OF_THE_DISKS, *OF_VOLUMES):
         require(invariant, without_clients)
 
 

@@ -16,7 +16,7 @@ from hypothesis.stateful import invariant, rule
 from hammer2_cluster.reference import NodeState
 from hammer2_proofs.original.interleavings import invariants, rules
 from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, Bounds
-from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, step_for
+from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, steps_for
 from hammer2_proofs.original.interleavings.expectations import Expectations, Register
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
@@ -139,7 +139,7 @@ class Machine(MachineThatMustRun):
                 self.check()
 
     def _steps_for(self, ticket: bytes) -> Iterator[Step]:
-        yield step_for(ticket, self._now, self._enabled_rules())
+        return steps_for(ticket, self._now, self._enabled_rules())
 
     def _enabled_rules(self) -> dict[str, rules.Choices]:
         return rules.enabled_rules(self._now.seen, self._limits())

@@ -51,6 +51,7 @@ def _node(cluster: reference.ReferenceCluster, number: int, node: reference.Node
         copies_in(entries),
         soft_content,
         snapshots,
+        tuple(cluster.damaged_blocks(number)) if node.state is NodeState.FAILED else (),
     )
 
 

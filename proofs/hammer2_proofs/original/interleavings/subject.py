@@ -170,6 +170,8 @@ class Node(NamedTuple):
     """For a soft master that takes writes: the result of a soft read."""
     snapshots: tuple[tuple[Content, tuple[Content, ...]], ...] = ()
     """The label and the contents of each snapshot on its disk."""
+    damaged_blocks: tuple[int, ...] = ()
+    """For a failed node: the offsets of the bad blocks in its newest version."""
 
 
 @dataclass(frozen=True)

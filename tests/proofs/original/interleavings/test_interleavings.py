@@ -46,7 +46,7 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
     run_state_machine_as_test(new_machine, settings=limits)
     assert sum(machine.counts["productive runs"] for machine in machines) > len(machines) / 2
     basic = {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
-    extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename"}
+    extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename", "inspect", "touch", "snapshot"}
     assert {step.rule for machine in machines for step in machine.steps} == basic | extra | {"soft_write", "merge"}
 
 
