@@ -21,10 +21,10 @@ class Phase(StrEnum):
 
     READ = "read"
     """The node reads a block."""
-    WRITE = "write"
-    """The node writes a block to its cache, as ``snapshot`` does before any commit."""
     PROMISE = "promise"
     """The node stores its promise to a new session."""
+    WRITE = "write"
+    """The node writes a block to its cache, as ``snapshot`` does before any commit."""
     BLOCKS = "blocks"
     """The node stores the blocks of a new version."""
     HEADER = "header"

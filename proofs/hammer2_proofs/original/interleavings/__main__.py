@@ -80,7 +80,7 @@ Part = Explore | Replay | CompareRenumbering | RemoveRepairs
 STANDARD: Final[Sequence[Part]] = (
     Explore(World("MM")),
     Explore(World("SMMM", clients=1, writes=1, faults=2)),
-    Replay(PREPARED, depth=1),
+    Replay([state for state in PREPARED if state not in BASIC], depth=1),  # depth 2 includes depth 1
     *map(Explore, repairs.SMALL_WORLDS.values()),
     Explore(World("MMMM", writes=1, faults=2)),
     Replay(BASIC, depth=2),

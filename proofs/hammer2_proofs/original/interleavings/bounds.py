@@ -25,7 +25,7 @@ class Bounds(NamedTuple):
     faults: int = 1
     """The most ``fail`` and ``restart`` steps."""
     phases: tuple[str, ...] = tuple(str(phase) for phase in Phase if phase is not Phase.WRITE)
-    """The phases of its own work at which a node may fail. It may always fail between two steps."""
+    """The phases at which a node may fail: by default all but "write". It may always fail between steps."""
     extras: tuple[str, ...] = ()
     """The steps beyond the six basic rules: any of "sizes", "entries", "rollback", "restart" and "operations"."""
     crash_seed: int | None = None

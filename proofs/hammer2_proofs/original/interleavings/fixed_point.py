@@ -75,6 +75,7 @@ class _Search:
         self._model: Final = Model(world)
         # Many steps lead to the same state, and most of them are close together in the search.
         self._observe: Final = lru_cache(RECENT_STATES)(Observer(world).observe)
+        self._known_outcomes: Final = lru_cache(RECENT_STATES)(self._outcomes)
         self._points: Final = [Point(State.at_start(world), Expectations.at_start([FIRST], world.clients))]
         self._numbers: Final = {self._points[0]: 0}
         self._parents: Final = [0]
@@ -117,16 +118,19 @@ class _Search:
             raise
 
     def _successors(self, point: Point, trace: Sequence[str] = ()) -> Iterator[tuple[Step, Outcome, Point]]:
-        state = point.state
-        limits = Limits(self._world.clients, self._model.offers, state.writes_left != 0, state.faults_left != 0)
         before = self._situation_at(point)
-        for step in enabled_steps(before.seen, limits):
-            for outcome in self._model.take(state, step):
-                try:
-                    successor = self._after(before, outcome)
-                except Exception as error:
-                    raise Counterexample(self._world, error, [*trace, _described(step, outcome)]) from error
-                yield step, outcome, successor
+        for step, outcome in self._known_outcomes(point.state):
+            try:
+                successor = self._after(before, outcome)
+            except Exception as error:
+                raise Counterexample(self._world, error, [*trace, _described(step, outcome)]) from error
+            yield step, outcome, successor
+
+    def _outcomes(self, state: State) -> list[tuple[Step, Outcome]]:
+        """Points that differ only in their expectations have the same outcomes."""
+        limits = Limits(self._world.clients, self._model.offers, state.writes_left != 0, state.faults_left != 0)
+        steps = enabled_steps(self._observe(state), limits)
+        return [(step, outcome) for step in steps for outcome in self._model.take(state, step)]
 
     def _situation_at(self, point: Point) -> invariants.Situation:
         return invariants.Situation(self._observe(point.state), point.expected)

@@ -70,11 +70,16 @@ class Situation(NamedTuple):
 
 
 def quorum_of(vote: Vote) -> list[Member]:
+    """Return the quorum that a vote must find."""
+    return quorum_among(vote.members, vote.masters)
+
+
+def quorum_among(members: Sequence[Member], masters: int) -> list[Member]:
     """Return the masters without an error that share a tid, if they are a majority of all masters."""
-    voters = [member for member in vote.members if member.type == PfsType.MASTER and not member.has_error]
+    voters = [member for member in members if member.type == PfsType.MASTER and not member.has_error]
     for candidate in voters:
         agreeing = [member for member in voters if member.tid == candidate.tid]
-        if len(agreeing) >= majority_of(vote.masters):
+        if len(agreeing) >= majority_of(masters):
             return agreeing
     return []
 

@@ -195,7 +195,7 @@ class Observation:
         """The numbers of the masters that are up."""
         return [number for number in self.masters if self.nodes[number].state is not NodeState.FAILED]
 
-    @property
+    @cached_property
     def held_locks(self) -> list[Lock]:
         """The locks that have been granted."""
         return [lock for lock in self.locks if not lock.is_waiting]

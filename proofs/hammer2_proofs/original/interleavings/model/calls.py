@@ -72,7 +72,10 @@ class Calls:
         nodes = tuple(
             _without_merges(node) if number in visible else _HIDDEN for number, node in enumerate(state.nodes)
         )
-        view = _View(nodes, state.holders[client], tuple(neighbours.values()))
+        own = state.holders[client]
+        if own and own.write_tid:  # only the commit reads it
+            own = own._replace(write_tid=0)
+        view = _View(nodes, own, tuple(neighbours.values()))
         if state.faults_left is not None:
             call = call._replace(max_errors=min(call.max_errors, state.faults_left))
 

@@ -8,7 +8,7 @@ from hammer2_cluster.original import data, life_cycle, locking, lookups, members
 from hammer2_cluster.original.objects import Cluster, Iocb
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
-from hammer2_proofs.original.interleavings.invariants import check_parent, quorum_of, violation
+from hammer2_proofs.original.interleavings.invariants import check_parent, violation
 from hammer2_proofs.original.interleavings.model import snapshots
 from hammer2_proofs.original.interleavings.model.memory import FILE_KEY, Memory, block_of, pfs_root_of, stamp_in
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
@@ -53,10 +53,10 @@ class Client:
         self.file = memory.thaw(holder.file) if holder else None
         self._memory: Final = memory
         self._on: Final = CheckingRunner(memory)
-        vote = self._on.vote_of(self.file or self.directory)
-        self._types: Final = {member.node: member.type for member in vote.members}
+        cluster = self.file or self.directory
+        self._types: Final = {node: memory.world.type_of(node) for node, _ in cluster.members()}
         self._is_soft: Final = bool({PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE} & set(self._types.values()))
-        self._quorum: Final = frozenset(() if self._is_soft else (member.node for member in quorum_of(vote)))
+        self._quorum: Final = frozenset(() if self._is_soft else self._on.quorum_in(cluster))
         self._struck_nodes: Final = {error.node for error in memory.plan.errors}
 
     # ---- the calls
@@ -98,7 +98,7 @@ class Client:
                     self._use_as_pfs_root()
             self._expect_success(self._on.call(modifying.modify, self.file, flags), self.file)
             if route is WriteRoute.ATTRIBUTES:
-                set_attributes(self._on.apply, deref(self.file), self._quorum_of(deref(self.file)))
+                set_attributes(self._on.apply, deref(self.file), self._on.quorum_in(deref(self.file)))
             block = data.wdata(self.file).data
             if block is None and route is WriteRoute.OPTIONAL_DATA:
                 return self.release()
@@ -119,7 +119,7 @@ class Client:
         except _Refused:
             snapshots.check_no_other_copies(self._memory, set())
             return self._refusal()
-        holders = self._quorum_of(self.directory) | (self._quorum - self._struck_nodes)
+        holders = self._on.quorum_in(self.directory) | (self._quorum - self._struck_nodes)
         snapshots.check_no_other_copies(self._memory, holders)
         stamp = snapshots.read_copies(self._on, self._memory, holders)
         self.release()
@@ -189,7 +189,7 @@ class Client:
 
     def _rely_on_directory(self) -> None:
         """A master whose directory is unreadable cannot take part in a change below it."""
-        self._struck_nodes.update(self._quorum - self._quorum_of(self.directory))
+        self._struck_nodes.update(self._quorum - self._on.quorum_in(self.directory))
 
     def _delete_file(self) -> None:
         self._rely_on_directory()
@@ -227,7 +227,7 @@ class Client:
         if self._on.call(modifying.modify_ip, self._memory.inodes[0], file, 0) is None:
             raise _Refused
         self._on.check_success(file)
-        chains = {member.node: deref(file.array[member.node].chain) for member in quorum_of(self._on.vote_of(file))}
+        chains = {node: deref(file.array[node].chain) for node in self._on.quorum_in(file)}
         original = deref(data.wdata(file).data)
         for node, chain in chains.items():
             chain.data = pfs_root_of(node, is_edited=chain is file.focus)
@@ -241,9 +241,9 @@ class Client:
         return [entry.bref.key for entry in self._memory.nodes[node].elements() if entry.bref.key >= FILE_KEY]
 
     def _check_file_keys(self, expected: list[int]) -> None:
-        for member in quorum_of(self._on.vote_of(deref(self.file))):
-            if (keys := self._file_keys(member.node)) != expected:
-                raise violation("the_quorum_has_the_same_entries", f"node {member.node} has {keys}, not {expected}")
+        for node in self._on.quorum_in(deref(self.file)):
+            if (keys := self._file_keys(node)) != expected:
+                raise violation("the_quorum_has_the_same_entries", f"node {node} has {keys}, not {expected}")
 
     def _check_written(self, stamp: int) -> None:
         file = deref(self.file)
@@ -254,9 +254,6 @@ class Client:
             raise violation("a_client_reads_its_own_write", "load_async returns the old data")
 
     # ---- results
-
-    def _quorum_of(self, cluster: Cluster) -> set[int]:
-        return {member.node for member in quorum_of(self._on.vote_of(cluster))}
 
     def _expect_success(self, error: int | None, cluster: Cluster | None) -> None:
         if error:

@@ -11,7 +11,7 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference import Decision
-from hammer2_proofs.original.interleavings.invariants import check_vote, violation
+from hammer2_proofs.original.interleavings.invariants import check_vote, quorum_among, violation
 from hammer2_proofs.original.interleavings.model.memory import Memory
 from hammer2_proofs.original.interleavings.subject import Member, Vote
 from hammer2_proofs.original.operations.chain_model import inode_above
@@ -90,19 +90,28 @@ class CheckingRunner(Sequential):
             if chain.refs != refs[chain] or chain.locks != locks[chain]:
                 raise violation("every_reference_has_a_cluster", f"on node {chain.hmp} after {operation}")
 
-    def vote_of(self, cluster: Cluster) -> Vote:
-        """Return a cluster's members, and the decision that the operations have left in it."""
+    def members_of(self, cluster: Cluster) -> tuple[Member, ...]:
+        """Return the input of a cluster's vote."""
         world = self._memory.world
         members = []
         for node, chain in cluster.members():
             inode = deref(inode_above(chain)) if chain.bref.type == BrefType.INDIRECT else chain
             members.append(Member(node, world.type_of(node), inode.bref.mirror_tid, bool(chain.error)))
+        return tuple(members)
+
+    def quorum_in(self, cluster: Cluster) -> set[int]:
+        """Return the masters that form a cluster's quorum, by the invariants' own rule."""
+        return {member.node for member in quorum_among(self.members_of(cluster), self._memory.world.masters)}
+
+    def vote_of(self, cluster: Cluster) -> Vote:
+        """Return a cluster's members, and the decision that the operations have left in it."""
+        world = self._memory.world
         decision = Decision(
             quorum=tuple(node for node in membership.believed(self, cluster) if world.type_of(node) == PfsType.MASTER),
             focus=cluster.slot_of(cluster.focus),
             flags=_names_of(cluster.flags),
         )
-        return Vote(world.masters, tuple(members), decision)
+        return Vote(world.masters, self.members_of(cluster), decision)
 
     def check_success(self, cluster: Cluster) -> None:
         """Check a cluster for which an operation has reported no error."""

@@ -179,6 +179,8 @@ class State(NamedTuple):
 
     def spending(self, *, writes: int = 0, faults: int = 0) -> "State":
         """Count writes and faults against the limits."""
+        if not (writes or faults):
+            return self
         writes_left = None if self.writes_left is None else self.writes_left - writes
         faults_left = None if self.faults_left is None else self.faults_left - faults
         return State(self.nodes, self.holders, self.copy, writes_left, faults_left, self.outbox)
