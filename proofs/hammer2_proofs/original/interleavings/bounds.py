@@ -7,6 +7,7 @@ from hammer2_cluster.reference.arguments import check_number, phase_named
 from hammer2_proofs.original.interleavings.subject import Feature
 
 MAX_STEPS: Final = 1000
+DEFAULT_PHASES: Final = tuple(str(phase) for phase in Phase if phase is not Phase.WRITE)
 EXTRAS: Final = tuple(map(str, (Feature.SIZES, Feature.ENTRIES, Feature.ROLLBACK, Feature.RESTART)))
 ALL_EXTRAS: Final = (*EXTRAS, str(Feature.OPERATIONS))
 """Only the reference cluster has the 33 operations."""
@@ -24,7 +25,7 @@ class Bounds(NamedTuple):
     """The most steps that change the file or the directory."""
     faults: int = 1
     """The most ``fail`` and ``restart`` steps."""
-    phases: tuple[str, ...] = tuple(str(phase) for phase in Phase if phase is not Phase.WRITE)
+    phases: tuple[str, ...] = DEFAULT_PHASES
     """The phases at which a node may fail: by default all but "write". It may always fail between steps."""
     extras: tuple[str, ...] = ()
     """The steps beyond the six basic rules: any of "sizes", "entries", "rollback", "restart" and "operations"."""
