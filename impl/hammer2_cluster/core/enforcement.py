@@ -72,6 +72,7 @@ class Contracts:
         self._defaults: Final = {each.name: each.default for each in parameters if each.default is not each.empty}
         self._scope: Final[Scope | None] = getattr(self.function, "scope", None)
         self._checks: Final[dict[object, Checks]] = {}
+        self.calls = 0
 
     def checks_of(self, values: Values) -> Checks:
         """Return the checks whose needs a call meets."""
@@ -104,6 +105,7 @@ class Contracts:
 
     def enter(self, arguments: tuple[object, ...], keywords: Values) -> tuple[Checks, Values]:
         """Check the preconditions of a call, and take its snapshots."""
+        self.calls += 1
         values = dict(zip(self._names, arguments))  # noqa: B905 - any keyword makes zip much slower
         if len(arguments) != len(self._names):
             values = self._defaults | values | keywords
@@ -155,7 +157,15 @@ def enforced(decorated: Callable[..., Any]) -> Callable[..., Any]:
         return contracts.leave(checks, values, result)
 
     wrapper = checked_coroutine if inspect.iscoroutinefunction(contracts.function) else checked
-    return functools.update_wrapper(wrapper, decorated)
+    functools.update_wrapper(wrapper, decorated)
+    vars(wrapper)["contracts"] = contracts
+    return wrapper
+
+
+def calls_of(function: Callable[..., Any]) -> int:
+    """Return how often a function has been called under its contracts."""
+    contracts: Contracts | None = vars(function).get("contracts")
+    return contracts.calls if contracts else 0
 
 
 def needs_of(condition: Condition) -> frozenset[object]:

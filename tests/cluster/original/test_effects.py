@@ -11,6 +11,8 @@ from hammer2_cluster import ReferenceCluster
 from hammer2_cluster.core.enforcement import Contracts
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
+from hammer2_proofs.original.interleavings.fixed_point import Counterexample, explore
+from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
@@ -86,3 +88,8 @@ def test_the_reference_cluster_evaluates_costly_rules():
     bug = LOCK_MODE.injected(with_contracts=True)
     with ReferenceCluster(3) as cluster, bug, pytest.raises(ViolationError, match="requested mode"):
         cluster.lock(shared=True)
+
+
+def test_the_fixed_point_evaluates_costly_rules():
+    with LOCK_MODE.injected(with_contracts=True), pytest.raises(Counterexample, match="requested mode"):
+        explore(World("M"))

@@ -40,7 +40,7 @@ def test_the_values_have_every_field_of_the_objects():
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", [HALF_IS_A_QUORUM, A_MASTER_AHEAD_IS_BELIEVED])
 def test_the_step_finds_a_wrong_vote_without_contracts(bug, monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.original.contracts.Scope.covers", lambda *_: False)
+    monkeypatch.setattr("hammer2_cluster.original.contracts._met_by_runner", lambda *_: frozenset())
     with injected(bug, with_contracts=True):
         result = CliRunner().invoke(main)
     assert result.exit_code == 1

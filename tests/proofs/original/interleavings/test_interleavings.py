@@ -46,7 +46,7 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
     run_state_machine_as_test(new_machine, settings=limits)
     assert sum(machine.counts["productive runs"] for machine in machines) > len(machines) / 2
     basic = {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
-    extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename"}
+    extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename", "inspect", "touch", "snapshot"}
     assert {step.rule for machine in machines for step in machine.steps} == basic | extra | {"soft_write", "merge"}
 
 
@@ -184,7 +184,7 @@ def test_the_search_merges_nothing():
 
 
 def test_half_of_the_masters_is_no_quorum_even_without_contracts(monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.original.contracts.Scope.covers", lambda *_: False)
+    monkeypatch.setattr("hammer2_cluster.original.contracts._met_by_runner", lambda *_: frozenset())
     with (
         injected(HALF_IS_A_QUORUM, with_contracts=True),
         pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"),
