@@ -112,6 +112,7 @@ class Memory(chain_model.Model):
         self.plan: Final = plan
         self.disks: Final = [node.disk for node in nodes]
         self.writable_nodes: frozenset[int] = frozenset()
+        self.uuids = MAXCLUSTER  # the lower ids are those of the PFS roots
         self.moves = chain_model.MAX_MOVES  # other clients take their own steps here
         types = [TYPES[letter] for letter in world.nodes] + [PfsType.NONE] * (MAXCLUSTER - len(nodes))
         self.pfs = Pfs(0, types, world.pfs_nmasters or world.masters)
