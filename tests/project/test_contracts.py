@@ -147,8 +147,8 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
         ("locking.resolve", " and not item.owes", ""),
         ("locking.resolve", "max(cluster.pmp.pfs_nmasters, ", "max(0, "),
         ("accessors.bref", "replace(focus.bref, ", "replace(focus.bref, modify_tid=0, "),
-        ("modifying.modify", "return refusal(cluster, granted) if", "return 0 if"),
-        ("modifying.modsync", "cluster) if tolerant else 0", "cluster) and 0"),
+        ("modifying.modify", "return refusal(cluster, write.granted) if", "return 0 if"),
+        ("modifying.modsync", "write) if on.semantics.tolerant_modsync else 0", "write) and 0"),
     ],
 )
 def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):

@@ -89,7 +89,7 @@ class Facts:
         if node is None:
             return True
         for inner in ast.walk(node):
-            if isinstance(inner, ast.Await | ast.NamedExpr):
+            if isinstance(inner, ast.Await | ast.NamedExpr | ast.Yield):
                 return False
             if isinstance(inner, ast.Call):
                 function = inner.func
