@@ -131,8 +131,8 @@ def judge_one(
 ) -> Judgement:
     """Ask for one call. Return the first failure, or else the result of the call itself. Raise GivenUp."""
     [reply] = examination.ask([configuration])
-    judgements = [*criterion([(configuration, reply)], examination, semantics)]
-    return next((judgement for judgement in judgements if judgement.standing not in GOOD), judgements[0])
+    *of_further_calls, own = criterion([(configuration, reply)], examination, semantics)
+    return next((judgement for judgement in (own, *of_further_calls) if judgement.standing not in GOOD), own)
 
 
 def _case_result(expected: Verdict, reply: Reply) -> CaseResult:

@@ -11,6 +11,7 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.decision.properties import PROPERTIES
 from tests.support.paths import PORTS
 
@@ -106,3 +107,9 @@ def test_a_report_does_not_overwrite_the_baseline():
         run("conform", "--baseline", "known.json", "--junit", "known.json", *port()).exit_code == ExitStatus.BAD_INPUT
     )
     assert Path("known.json").read_text() == "{}"
+
+
+def test_a_port_that_crashes_until_it_is_given_up_differs(monkeypatch):
+    monkeypatch.setattr(campaigns, "rivals", lambda: [Configuration((), 77, None, flags) for flags in range(30)])
+    command = port(nmasters="__import__('os')._exit(1) if nmasters == 77 else nmasters")
+    assert conform("--properties-only", *command)["status"] == ExitStatus.DIFFER

@@ -4,7 +4,7 @@ A test case is one configuration. The properties that relate two calls get their
 fixed rule, so a failing case can be shrunk, saved and replayed like any other.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice, product
 from typing import Any, Final, NamedTuple
 
@@ -119,25 +119,25 @@ class PropertyJudge:
         self, asked: Iterable[tuple[Configuration, Reply]], examination: Examination, semantics: Semantics
     ) -> Iterator[Judgement]:
         """Judge replies, and ask the port for the second calls. Raise GivenUp."""
-        replies = iter([*asked])  # no request may be in flight when the second calls are sent
+        answered = yield from _failures(asked, semantics)  # no request may be in flight when second calls are sent
+        replies = iter(answered)
         while batch := [*islice(replies, BATCH)]:
             yield from self._judge_batch(batch, examination, semantics)
 
     def _judge_batch(
-        self, batch: Sequence[tuple[Configuration, Reply]], examination: Examination, semantics: Semantics
+        self, batch: Sequence[tuple[Configuration, Answer]], examination: Examination, semantics: Semantics
     ) -> Iterator[Judgement]:
-        calls = {first: _call(first, reply) for first, reply in batch if isinstance(reply, Answer)}
+        calls = {first: _call(first, reply) for first, reply in batch}
         pairs = {first: _pairs(call, semantics) for first, call in calls.items()}
         seconds = dict.fromkeys(_as_sent(second) for _, second in chain.from_iterable(pairs.values()))
-        answers = dict(examination.ask_all(second for second in seconds if not asserts(second, semantics)))
+        asked = examination.ask_all(second for second in seconds if not asserts(second, semantics))
+        answered = yield from _failures(asked, semantics)
+        answers = dict(answered)
         for first, reply in batch:
             judgement = judge(first, reply, semantics)
             if judgement.standing in (CaseResult.AGREES, CaseResult.DIFFERS):
                 judgement = self._judgement(judgement, _instances(calls[first], pairs[first], answers), semantics)
             yield judgement
-        for second, reply in answers.items():
-            if not isinstance(reply, Answer):
-                yield judge(second, reply, semantics)
 
     def _judgement(self, compared: Judgement, instances: Iterable[Instance], semantics: Semantics) -> Judgement:
         violated: dict[str, Instance] = {}
@@ -164,6 +164,19 @@ class PropertyJudge:
         if self.allowed is None:
             return is_unrepaired
         return VERDICTS.index(verdict) <= VERDICTS.index(self.allowed.get(name, HOLDS))
+
+
+def _failures(
+    asked: Iterable[tuple[Configuration, Reply]], semantics: Semantics
+) -> Generator[Judgement, None, list[tuple[Configuration, Answer]]]:
+    """Judge each reply that is no answer at once, because the examination may give up after it. Return the answers."""
+    answered = []
+    for configuration, reply in asked:
+        if isinstance(reply, Answer):
+            answered.append((configuration, reply))
+        else:
+            yield judge(configuration, reply, semantics)
+    return answered
 
 
 def _call(configuration: Configuration, reply: Answer) -> Call:
