@@ -9,6 +9,8 @@ random id. A merge is one ordinary commit. It stores the id of its last batch in
 - A merge overwrites nothing that the writer has not seen: that is ``verdict``.
 
 `hammer2-cluster verify interleavings` checks these four, for every order of the steps within its bounds.
+
+A restore from a backup makes one side forget merges. Then the mark no longer ``fits``, and both sides keep their files.
 """
 
 from collections.abc import Hashable, Sequence
@@ -51,6 +53,19 @@ def droppable(ids: Sequence[Hashable], committed_mark: Hashable, own_mark: Hasha
     return min(covered(ids, committed_mark), covered(ids, own_mark))
 
 
+def fits(ids: Sequence[Hashable], parents: Sequence[Hashable], mark: Hashable) -> bool:
+    """Return whether a node's batches continue a version with this mark, without a gap.
+
+    parents: for each batch, the id of the one before it, or None if that is unknown.
+    """
+    previous = mark
+    for position in range(covered(ids, mark), len(ids)):
+        if parents[position] not in (None, previous):
+            return False
+        previous = ids[position]
+    return True
+
+
 def verdict(write: Write, present: Content) -> Verdict:
     """Decide about a write, given the present content of the quorum's file."""
     if write.content == present:
@@ -62,10 +77,11 @@ def verdict(write: Write, present: Content) -> Verdict:
     return Verdict.CONFLICT
 
 
-def verdicts(writes: Sequence[Write], present: Content) -> list[Verdict]:
+def verdicts(writes: Sequence[Write], present: Content, *, is_restored: bool = False) -> list[Verdict]:
     """Decide about the writes of successive batches to one name.
 
-    A write that has replaced the one before it takes its place, and its base.
+    A write that has replaced the one before it takes its place, and its base. After a restore, a write may have taken
+    effect before, and the file may have been put back since. So it replaces no file.
     """
     results: list[Verdict] = []
     replaced: Write | None = None
@@ -74,6 +90,8 @@ def verdicts(writes: Sequence[Write], present: Content) -> list[Verdict]:
         is_replaced = position + 1 < len(writes) and writes[position + 1].base == write.content
         replaced = write if is_replaced else None
         results.append(Verdict.SKIP if is_replaced else verdict(write, present))
+        if results[-1] is Verdict.APPLY and is_restored and present is not None:
+            results[-1] = Verdict.CONFLICT
         if results[-1] is Verdict.APPLY:
             present = write.content
     return results

@@ -4,7 +4,6 @@ import io
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, Self, TypeVar
@@ -12,7 +11,6 @@ from typing import Final, Self, TypeVar
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import is_interruption, ordinary
 from hammer2_cluster.core.streams import Target, write_all
-from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.arguments import check_name_length, within_memory
 from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.api.client.dropped import close_when_dropped
@@ -27,7 +25,7 @@ from hammer2_cluster.store.files.file_data import Hole
 from hammer2_cluster.store.files.kept import RescueView
 from hammer2_cluster.store.files.view import Listing, View
 from hammer2_cluster.store.network.pinned import PinnedNode
-from hammer2_cluster.store.replication.outbox.batches import SoftView, read_batches
+from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
 
@@ -202,12 +200,10 @@ class _SoftRescueView(SoftView, RescueView):
 
 
 def _rescue_view(volume: Volume) -> RescueView:
-    """Return all that a volume can show. Without a readable outbox, that is its live tree and the kept snapshots."""
+    """Return all that a volume can show."""
     view = RescueView({0: volume}, poll=check_deadline)
-    with suppress(DamagedError):
-        if at_once(read_batches(view.replicas, volume)):
-            return _SoftRescueView(volume)
-    return view
+    soft_view = _SoftRescueView(volume)
+    return soft_view if soft_view.batches else view
 
 
 class Rescue(Reader):

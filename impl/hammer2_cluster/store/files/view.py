@@ -33,7 +33,8 @@ class Listing(NamedTuple):
     """False if a directory block is lost, and with it an unknown number of names."""
 
 
-def _name_of_gap(gap: Range) -> bytes:
+def name_of_gap(gap: Range) -> bytes:
+    """Return the name under which a listing shows a lost directory block."""
     return UNNAMED + b"%x-0x%x" % gap
 
 
@@ -103,7 +104,7 @@ class View:
     def lost_range(self, name: bytes) -> Range | None:
         """Return the keys of the lost directory block that the listing shows under this name, if any."""
         gaps = at_once(self.replicas.children(self.live)).gaps if name.startswith(UNNAMED) else []
-        return next((gap for gap in gaps if _name_of_gap(gap) == name), None)
+        return next((gap for gap in gaps if name_of_gap(gap) == name), None)
 
     def size(self, name: bytes, label: bytes | None = None) -> int:
         """Return the size of a file in bytes. Raises NotFoundError, DamagedError."""
@@ -133,7 +134,7 @@ class View:
         """List the live files, or those of a snapshot. Raises NotFoundError, DamagedError."""
         files, gaps = at_once(self.replicas.children(self._directory(label)))
         sizes = {}
-        damaged = [*map(_name_of_gap, gaps)]
+        damaged = [*map(name_of_gap, gaps)]
         visible = (file for key, file in files.items() if key & DIRHASH_VISIBLE)
         for file in sorted(visible, key=lambda copies: leading(copies).data_off):  # in media order, for read-ahead
             if (content := at_once(self.replicas.content(file))) is None:

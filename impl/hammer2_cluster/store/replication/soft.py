@@ -135,12 +135,12 @@ class SoftMember:
     def put(self, name: bytes, data: bytes) -> SoftWrite:
         """Store a file on this node alone. Raises FilesystemError."""
         with self._lock:
-            return SoftWrite(self._member.node, self._member.write(name, NewFile([data], len(data))))
+            return SoftWrite(self._member.node, self._member.write(name, NewFile([data], len(data))).tid)
 
     def remove(self, name: bytes) -> SoftWrite:
         """Remove a file from this node alone. Raises NotFoundError, FilesystemError."""
         with self._lock:
-            return SoftWrite(self._member.node, self._member.write(name, None))
+            return SoftWrite(self._member.node, self._member.write(name, None).tid)
 
     def merge(self) -> list[Conflict]:
         """Commit the pending writes as client 0, and return the conflicts. Raises as ``Service.write`` does."""

@@ -20,6 +20,8 @@ DIRECTORY: Final = 1
 REGULAR_FILE: Final = 2
 WHITEOUT: Final = 10
 """The type of a soft master's record that it has removed a file."""
+SUPERSEDED: Final = 11
+"""The type of a soft write that a later one has replaced. It keeps its digests, and no content."""
 
 _FIELDS: Final = struct.Struct(
     "<H"  # 0x000 version

@@ -153,7 +153,7 @@ async def open_volume(
         header = _unsettled_header(found, header)
     volume = Volume(device, header, hmp, name, waiting)
     volume.is_settled = is_settled
-    volume.unreadable = found.doubt
+    volume.unreadable = volume.doubt = found.doubt
     volume.highest_tid = found.highest_tid
     await volume.freemap.load(device, header)
     await find_super_root(volume)

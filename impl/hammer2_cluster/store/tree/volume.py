@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from functools import cached_property
 from typing import Final
 
 from hammer2_cluster.core.waiting import NeverWaits, Waiting
@@ -54,7 +55,6 @@ class Volume:
         """The device's number in the cluster."""
         self.name: Final = name or f"node {hmp}"
         self.waiting: Final[Waiting] = waiting or NeverWaits()
-        self.freemap: Final = Freemap(header.size)
         self.failed: DeviceError | None = None
         """The error that stopped all writing (L1395-1401): the changes in memory can no longer all be stored."""
         self.unreadable = ""
@@ -85,6 +85,8 @@ class Volume:
         """Blocks that a resync has written for snapshots, and that no table refers to yet."""
         self.is_settled = True
         """False if the volume was opened read-only with headers that allow no further generation."""
+        self.doubt = ""
+        """Why a newer generation may have been lost; empty if none can have been."""
         self.is_copied_to = False
         """Whether all unwritten changes in memory come from a resynchronization."""
         self.prepared: bytes | None = None
@@ -101,6 +103,16 @@ class Volume:
         bref = Blockref(BrefType.VOLUME, enc_check(header.check), keybits=64)
         table = bytearray(header.sroot)
         self.vchain: Final = StoredChain(self.new_id(), bref, volume=self, hmp=hmp, refs=1, data=table)
+
+    @cached_property
+    def freemap(self) -> Freemap:
+        """The allocated space. It is large, and a volume that is only read never needs it."""
+        return Freemap(self.header.size)
+
+    def discard(self) -> None:
+        """Stop all writing, and free the freemap now. The chains form cycles, which the collector finds late."""
+        self.fail(WriteError("it is no longer mounted"))
+        del self.freemap
 
     def new_id(self) -> int:
         """Return a chain id that is unique on this volume."""

@@ -4,8 +4,9 @@ import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from hammer2_cluster.store.api.client.soft_access import CONFLICT_LOG
 from hammer2_cluster.store.replication.outbox.marks import Conflict
+from hammer2_cluster.store.replication.outbox.member import CONFLICT_LOG
+from hammer2_cluster.store.replication.outbox.restores import RESTORE_LOG
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.words import escaped
 
@@ -21,19 +22,22 @@ class _ConflictHandler(logging.Handler):
         self.conflicts: list[tuple[int, Conflict]] = []
 
     def emit(self, record: logging.LogRecord) -> None:
-        self.conflicts.append(vars(record)["conflict"])
+        if record.name == CONFLICT_LOG.name:
+            self.conflicts.append(vars(record)["conflict"])
         complain(record.getMessage())
 
 
 @contextmanager
 def told_conflicts() -> Iterator[list[tuple[int, Conflict]]]:
-    """Print the conflicts of merges as they arise, and yield a list that collects them with their nodes."""
+    """Print conflicts and restores as they are found, and yield a list that collects the conflicts with their nodes."""
     handler = _ConflictHandler()
     CONFLICT_LOG.addHandler(handler)
+    RESTORE_LOG.addHandler(handler)
     try:
         yield handler.conflicts
     finally:
         CONFLICT_LOG.removeHandler(handler)
+        RESTORE_LOG.removeHandler(handler)
 
 
 @contextmanager

@@ -53,6 +53,7 @@ def peek(device: Device, confirmed_tid: int, node: int = 0) -> Volume:
     if not volume.header.generation:
         raise BadVolumeError("there is no super-root")
     volume.is_settled = not found.doubt
+    volume.doubt = found.doubt
     return volume
 
 

@@ -279,14 +279,15 @@ class NodeSet:
         return self.engine
 
     @contracts.ensure(lambda self: self.engine is None)
-    def unmount(self) -> None:
-        """Drop the engine and the cached blocks, as a crash would."""
+    def unmount(self, only_cache_of: int | None = None) -> None:
+        """Drop the engine and the cached blocks, as a crash would. A soft write outdates no other cache."""
         if (engine := self.engine) is not None:
             engine.fence()
             self.engine = None
             engine.close()
-        for queue in self.queues.values():
-            queue.drop_cache()
+        for node, queue in self.queues.items():
+            if only_cache_of in (None, node):
+                queue.drop_cache()
 
     def readmit(self, nodes: Iterable[int]) -> None:
         """Let the next mount read all headers again, and try these nodes although they have failed."""

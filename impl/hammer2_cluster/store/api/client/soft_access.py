@@ -1,6 +1,5 @@
 """The soft members of a connection. A local image is used without a word to any other node."""
 
-import logging
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -16,16 +15,15 @@ from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.files.directory import about, with_name
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.replication.outbox.batches import MemberError
+from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
-from hammer2_cluster.store.replication.outbox.writing import NewFile
+from hammer2_cluster.store.replication.outbox.writing import NewFile, Written
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
 
 Result = TypeVar("Result")
-CONFLICT_LOG: Final = logging.getLogger("hammer2_cluster.soft")
-"""Each record has the attribute ``conflict``: the node, and the conflict."""
 
 
 class SoftOperation(Operation):
@@ -63,7 +61,7 @@ class ConnectedMember(Member):
     def _alone(self) -> Iterator[Mount]:
         nodes = self._connection.nodes
         self._connection.diagnosis.take_notes()
-        nodes.unmount()
+        nodes.unmount(only_cache_of=self.node)
         device = self._device()
         mode = nodes.mode
         nodes.set_mode(Mode.REWRITING if mode is Mode.HEALING else Mode.PATIENT)
@@ -74,6 +72,10 @@ class ConnectedMember(Member):
 
     def _require_quorum(self) -> None:
         self._connection.view()
+
+    def _committed_mark(self) -> Mark | None:
+        view = self._connection.view()
+        return at_once(read_mark(view.replicas, view.live, self.node))
 
     def _commit(self, merge: Merge) -> None:
         async def change(filesystem: Filesystem) -> None:
@@ -86,19 +88,12 @@ class ConnectedMember(Member):
     def _follow(self) -> None:
         catch_up(self._turn, self._worked)
 
-    def write(self, name: bytes, file: NewFile | None) -> int:
+    def write(self, name: bytes, file: NewFile | None) -> Written:
         """See ``Member.write``. Raises UnknownOutcomeError."""
         try:
             return super().write(name, file)
         except Unwritten as error:
             raise UnknownOutcomeError(*error.args) from None
-
-    def merge_unasked(self, purpose: Purpose = Purpose.AUTOMATIC) -> None:
-        """Merge as part of a repair, and log the conflicts. Raises as ``merge`` does."""
-        for conflict in self.merge(purpose):
-            CONFLICT_LOG.warning(
-                "node %d: conflict: %s", self.node, conflict, extra={"conflict": (self.node, conflict)}
-            )
 
 
 def merge_all(turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None) -> dict[int, str]:
@@ -109,7 +104,7 @@ def merge_all(turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None)
     causes = {}
     for node in sorted(nodes):
         try:
-            ConnectedMember(turn, node, worked).merge_unasked()
+            ConnectedMember(turn, node, worked).merge(Purpose.AUTOMATIC)
         except (StoreError, DamagedError, NoSpaceError, UnknownOutcomeError) as error:
             causes[node] = about(f"node {node}", error)
             turn.connection.nodes.unmount()

@@ -291,7 +291,7 @@ class Repair:
         if node not in connection.engine.soft_types or members.trouble[node] == NOT_THERE:
             return
         try:
-            ConnectedMember(self._turn, node).merge_unasked(Purpose.LAST)
+            ConnectedMember(self._turn, node).merge(Purpose.LAST)
         except (StoreError, DamagedError, NoSpaceError) as error:
             connection.nodes.unmount()
             if connection.engine.soft_types.get(node) == PfsType.SOFT_MASTER:
@@ -309,6 +309,9 @@ class Repair:
         connection = self._connection
         if not (others := self._quorum_without(node, repaired)):
             return "no quorum without it"
+        with suppress(StoreError, DamagedError):  # the last merge reports an unreadable disk
+            if node in connection.engine.soft_types and ConnectedMember(self._turn, node).is_stray():
+                return HAS_OLDER_COPIES
         tid = connection.view().tid
         flushed = volumes_on(connection.devices, connection.volumes(tid))
         with frozen(self._turn) as devices:

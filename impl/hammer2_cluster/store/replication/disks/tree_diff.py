@@ -138,6 +138,16 @@ async def remove(root: StoredChain, path: Path, key: int) -> bool:
         return await remove_at(item, key)
 
 
+async def edit_root(volume: Volume, key: int, inode: InodeData) -> None:
+    """Replace the fields of an unmounted PFS root in memory. It keeps its tid. Raises DeviceError."""
+    async with inode_at(deref(volume.super_root), (key,)) as item:
+        root = lookup.stored(item)
+        await modify(root)
+        if root.error or volume.failed:
+            raise volume.failed or ReadError(f"{root.name} cannot be read")
+        inode.write(deref(root.data))
+
+
 async def empty(root: StoredChain) -> None:
     """Remove everything below a PFS root whose tables are partly unreadable. Raises ReadError, WriteError.
 

@@ -134,7 +134,7 @@ class Failures:
         self.successors: Final = Successors() if successors is None else successors
         self._roots: Final = dict(root.members())
         self._inode: Final = inode
-        self._soft_types: Final = soft_types or {}
+        self.soft_types: Final = soft_types or {}
         self.queue: Final[dict[int, Point]] = {}
         """For each node that needs a resync: the point to start from."""
         self.causes: Final[dict[int, Cause]] = {}
@@ -421,7 +421,7 @@ class Failures:
         """
         if await roots_of(on, self._chains, volume):
             raise UnavailableError(f"node {node} has no {shown(self.label)}")
-        pfs_type = self._soft_types.get(node, self._pmp.pfs_types[node])
+        pfs_type = self.soft_types.get(node, self._pmp.pfs_types[node])
         inode = replace(self._inode, pfs_type=pfs_type, pfs_fsid=volume.header.volume_id)
         await make_root(on, self._chains, volume, inode)
         return deref(await find_root(on, self._chains, volume, self.label))

@@ -56,12 +56,13 @@ class DirectMount(Filesystem):
             raise StoreError(f"node {node} is a soft slave, which can only be read")
         raise DamagedError(wrong_with(self._root))
 
-    async def annotate(self, name: bytes, kind: int, base: bytes) -> None:
-        """Set the type of a file, and the digest of the content that it has replaced."""
+    async def annotate(self, name: bytes, kind: int, base: bytes, digest: bytes) -> None:
+        """Set the type of a file, the digest of the content that it has replaced, and that of its own."""
         cluster = await self._opened(name)
         inode = inode_of(cluster)
         inode.type = kind
         inode.pfs_clid = base
+        inode.pfs_fsid = digest
         await edit_inode(self._on, cluster, inode)
         await unlock(self._on, cluster)
 

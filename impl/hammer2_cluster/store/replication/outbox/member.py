@@ -1,8 +1,9 @@
 """The calls of a soft member. Each front end supplies the access to the member's disk and to the quorum."""
 
+import logging
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import replace
 from enum import Enum, auto
 from typing import Final, TypeVar
@@ -18,11 +19,12 @@ from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.replication.disks.compaction import compact
 from hammer2_cluster.store.replication.outbox import writing
-from hammer2_cluster.store.replication.outbox.batches import BlankError, MemberError, SoftView
+from hammer2_cluster.store.replication.outbox.batches import LOST_ID, BlankError, MemberError, SoftView
 from hammer2_cluster.store.replication.outbox.direct import DirectMount
 from hammer2_cluster.store.replication.outbox.marks import Conflict, Mark, write_mark
 from hammer2_cluster.store.replication.outbox.merging import Merged, merge_into
-from hammer2_cluster.store.replication.outbox.writing import NewFile
+from hammer2_cluster.store.replication.outbox.restores import RESTORE_LOG, RESTORED, is_stray
+from hammer2_cluster.store.replication.outbox.writing import NewFile, Written
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chains import dirhash
@@ -38,6 +40,8 @@ Mount = Callable[[], Awaitable[Volume]]
 """Opens a member's volume for writing."""
 Merge = Callable[[Volume, Filesystem], Awaitable[None]]
 """Reads the member's volume, and changes the quorum's files."""
+CONFLICT_LOG: Final = logging.getLogger("hammer2_cluster.soft")
+"""Each record has the attribute ``conflict``: the node, and the conflict."""
 
 
 class Purpose(Enum):
@@ -46,7 +50,7 @@ class Purpose(Enum):
     REQUESTED = auto()
     """The caller is given the conflicts."""
     AUTOMATIC = auto()
-    """The caller is given the new conflicts, and they are kept for the next requested merge too."""
+    """The new conflicts are logged, and are kept for the next requested merge too."""
     LAST = auto()
     """The disk is about to be replaced, so it need not take writes any more."""
 
@@ -55,6 +59,7 @@ async def flushed_volume(device: Device, node: int) -> Volume:
     """Return a volume that is only for reading, at the generation that its next mount adopts. Raises BadVolumeError."""
     found = await generations(device)
     volume = Volume(device, found.current(confirmed_tid([found])), node)
+    volume.doubt = found.doubt
     await find_super_root(volume)
     return volume
 
@@ -113,6 +118,10 @@ class Member(ABC):
     def _follow(self) -> None:
         """Let the node catch up if it can."""
 
+    def _committed_mark(self) -> Mark | None:
+        """Return the member's mark in the last committed version, if the front end can read it without a commit."""
+        return None
+
     def _new_id(self) -> bytes:
         """Return 16 bytes that no batch of this member has had."""
         return unique_id()
@@ -130,22 +139,38 @@ class Member(ABC):
         with self._disk_errors():
             return self._look(work)
 
-    def write(self, name: bytes, file: NewFile | None) -> int:
-        """Store a file on this node alone, or with None remove it. Return the tid of the write.
+    def write(self, name: bytes, file: NewFile | None) -> Written:
+        """Store a file on this node alone, or with None remove it.
 
         Raises NotFoundError, NoSpaceError, or Unwritten if the outcome is unknown.
         """
-        with self._disk_errors(), self._alone() as mount:
+        with self._mounting() as mount:
             volume, view = self._open(mount)
             mount_directly(volume, view, ClusterFlag.WRSOFT)
             if file is None:
-                view.find(name)
+                if given_up := writing.give_up(volume, view, name, self._new_id):
+                    return given_up
+                with suppress(DamagedError):
+                    view.find(name)
             else:
                 check_name(name)
                 if is_fragmented(volume):
                     at_once(compact(mount, check_deadline))
                     volume, view = self._open(mount)
             return writing.write(volume, view, name, file, self._new_id())
+
+    @contextmanager
+    def _mounting(self) -> Iterator[Mount]:
+        """Have the disk alone. Each volume is discarded at the next mount, or at the end."""
+        with self._disk_errors(), self._alone() as mount, ExitStack() as mounted:
+
+            async def mount_anew() -> Volume:
+                mounted.close()
+                volume = await mount()
+                mounted.callback(volume.discard)
+                return volume
+
+            yield mount_anew
 
     def _open(self, mount: Mount) -> tuple[Volume, SoftView]:
         async def open_with_own_roots() -> Volume:
@@ -156,7 +181,11 @@ class Member(ABC):
             return await mount()
 
         volume = at_once(open_with_own_roots())
-        return volume, SoftView(volume)
+        view = SoftView(volume)
+        if view.doubt:
+            raise DamagedError(f"node {self.node}: {view.remedy}")
+        at_once(writing.rewrite_corrected_roots(volume, view))
+        return volume, view
 
     @contextmanager
     def _disk_errors(self) -> Iterator[None]:
@@ -172,67 +201,88 @@ class Member(ABC):
     # ---- merging
 
     def merge(self, purpose: Purpose = Purpose.REQUESTED) -> list[Conflict]:
-        """Commit the pending writes, and return the conflicts that no requested merge has returned yet.
+        """Commit the pending writes, let the node follow, and return the conflicts that no requested merge has yet.
 
-        It can be repeated after any error. Raises the errors of a commit, or DamagedError for a damaged soft write.
+        It can be repeated after any error. Raises the errors of a commit, or at the end DamagedError if some writes
+        cannot be read.
         """
         with self._disk_errors():
             pfs_type = self._look(lambda volume: _type_to_merge(volume, purpose))
-        if pfs_type is None:
+        if pfs_type is None and purpose is not Purpose.REQUESTED:
             return []
         self._require_quorum()  # first, or each attempt without one would end a batch
-        last_id = self._seal(purpose)
+        if pfs_type is None and not self.is_stray():  # a stray tree may have the quorum's tid, until the next commit
+            self._follow()
+            return []
+        merged = self._commit_batches(purpose, pfs_type or PfsType.SOFT_MASTER)
+        if merged.is_restored:
+            RESTORE_LOG.warning("node %d: %s; its writes have replaced no file", self.node, RESTORED)
+        for conflict in merged.conflicts if purpose is Purpose.LAST else merged.new_conflicts:
+            if purpose is not Purpose.REQUESTED or merged.damage:
+                CONFLICT_LOG.warning(
+                    "node %d: conflict: %s", self.node, conflict, extra={"conflict": (self.node, conflict)}
+                )
+        if purpose is not Purpose.LAST:
+            with suppress(FilesystemError):  # the merge is committed, and the next one drops what is left
+                self._follow()
+                is_told = purpose is Purpose.REQUESTED and not merged.damage
+                self._drop_merged(merged.mark, is_untold=bool(merged.conflicts) and not is_told)
+        if merged.damage:
+            raise DamagedError(merged.damage)
+        return [*merged.conflicts]
+
+    def is_stray(self) -> bool:
+        """Return whether the node's own tree is known to hold merged writes that the quorum may have forgotten."""
+        committed = self._committed_mark()
+        with suppress(BlankError), self._disk_errors():
+            return self._look(lambda volume: is_stray((view := SoftView(volume)).batches, view.mark, committed))
+        return False
+
+    def _commit_batches(self, purpose: Purpose, pfs_type: int) -> Merged:
+        committed = self._committed_mark()
+        ids, was_open = self._seal(purpose)
+        if committed is not None and ids[-1:] == [committed.batch_id] and not committed.unread:
+            return Merged(committed, committed.conflicts, committed.conflicts)
+        last_id = next((batch_id for batch_id in reversed(ids) if batch_id != LOST_ID), None)
         attempts: list[Merged] = []
 
         async def change(volume: Volume, filesystem: Filesystem) -> None:
             attempts.append(await merge_into(filesystem, SoftView(volume), last_id, pfs_type))
 
-        self._commit(change)
-        mark, new_conflicts = attempts[-1]  # the earlier ones had no effect
-        if purpose is not Purpose.LAST:
-            with suppress(FilesystemError):  # the node may be able to follow without that space
-                self._make_space_to_follow(mark)
-            with suppress(FilesystemError):  # the merge is committed, and the next one drops what is left
-                self._follow()
-                self._drop_merged(mark, purpose)
-        if last_id is None:
-            return []
-        return [*(new_conflicts if purpose is Purpose.AUTOMATIC else mark.conflicts)]
-
-    def _seal(self, purpose: Purpose) -> bytes | None:
-        """End the open batch, and return the id of the last batch, if any."""
         try:
-            with self._disk_errors(), self._alone() as mount:
+            self._commit(change)
+        except NoSpaceError:
+            if was_open:  # no mark has its id, and full masters would otherwise cost a batch for each attempt
+                with suppress(FilesystemError), self._mounting() as mount:
+                    volume, view = self._open(mount)
+                    if view.ids == ids:
+                        at_once(writing.seal(volume, view.batches[-1], is_sealed=False))
+            raise
+        return attempts[-1]  # the earlier ones had no effect
+
+    def _seal(self, purpose: Purpose) -> tuple[list[bytes], bool]:
+        """End the open batch. Return the ids of all batches, and whether one was open."""
+        try:
+            with self._mounting() as mount:
                 volume, view = self._open(mount)
-                if view.batches and not view.batches[-1].is_sealed:
-                    at_once(writing.seal(volume, view.batches[-1]))
-                ids = view.ids
+                if (batch := view.open_batch) is not None:
+                    at_once(writing.seal(volume, batch))
+                return view.ids, batch is not None
         except (MemberError, NoSpaceError, Unwritten) as error:
             if purpose is not Purpose.LAST:
                 raise MemberError(str(error)) from None
             with self._disk_errors():
-                ids = self._look(lambda volume: SoftView(volume).ids)
-        return ids[-1] if ids else None
+                return self._look(lambda volume: SoftView(volume).ids), False
 
-    def _make_space_to_follow(self, committed: Mark) -> None:
-        """Free the writes that a failed merge has sealed, and that were replaced or removed afterwards."""
-        with self._disk_errors():
-            merged = covered(self._look(lambda volume: SoftView(volume).ids), committed.batch_id)
-            if merged > 1:
-                with self._alone() as mount:
-                    volume, view = self._open(mount)
-                    at_once(writing.drop_replaced_writes(volume, view, view.batches[:merged]))
-
-    def _drop_merged(self, committed: Mark, purpose: Purpose) -> None:
-        """Drop the batches that the node has followed."""
-        with self._disk_errors(), self._alone() as mount:
+    def _drop_merged(self, committed: Mark, *, is_untold: bool) -> None:
+        """Drop the batches that the node has followed. The last id stays while its conflicts or older batches do."""
+        with self._mounting() as mount:
             volume, view = self._open(mount)
-            batches = view.batches[: droppable(view.ids, committed.batch_id, view.mark and view.mark.batch_id)]
-            if not batches:
-                return
-            is_untold = purpose is Purpose.AUTOMATIC and bool(committed.conflicts)
-            is_last = len(batches) == covered(view.ids, committed.batch_id)
-            at_once(writing.drop(volume, batches, leaves_id=is_untold and is_last))
+            followed = view.batches[: droppable(view.ids, committed.batch_id, view.mark and view.mark.batch_id)]
+            unread = {part.batch_key for part in (*committed.unread, *(view.mark.unread if view.mark else ()))}
+            if batches := [batch for batch in followed if batch.key not in unread]:
+                is_last = len(followed) == covered(view.ids, committed.batch_id)
+                at_once(writing.drop(volume, batches, leaves_id=(is_untold and is_last) or batches != followed))
 
 
 def _type_to_merge(volume: Volume, purpose: Purpose) -> int | None:
@@ -243,5 +293,4 @@ def _type_to_merge(volume: Volume, purpose: Purpose) -> int | None:
         return None
     if view.has_writes or (view.batches and purpose is not Purpose.AUTOMATIC):
         return PfsType.SOFT_MASTER
-    root = view.inode_of(view.live)
-    return None if root is None or view.mark is not None else root.pfs_type
+    return view.pfs_type if view.mark is None else None

@@ -2,23 +2,25 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.filesystem import Filesystem, Flushed
 from hammer2_cluster.store.files.replicas import Copies, leading
+from hammer2_cluster.store.replication.outbox import restores
 from hammer2_cluster.store.replication.outbox.batches import (
-    NO_FILE,
-    UNREADABLE,
+    LOST_ID,
     Batch,
     SoftView,
     pieces_of,
-    summary_of,
 )
-from hammer2_cluster.store.replication.outbox.marks import Conflict, Mark, read_mark, write_mark
-from hammer2_cluster.store.tree.inode_data import NAME_MAX, WHITEOUT
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, outline_of, summary_of
+from hammer2_cluster.store.replication.outbox.marks import Conflict, Mark, Unread, read_mark, write_mark
+from hammer2_cluster.store.tree.inode_data import NAME_MAX, SUPERSEDED, WHITEOUT
 from hammer2_spec.store.merging import Verdict, Write, covered, verdicts
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
@@ -32,7 +34,9 @@ class _SoftWrite(NamedTuple):
 
     rule_input: Write
     batch_id: bytes
-    file: Copies
+    place: Unread
+    file: Copies | None = None
+    """None if its content cannot be read."""
     size: int = 0
     hole_bytes: int = 0
 
@@ -49,72 +53,103 @@ class Merged(NamedTuple):
     """The result of a merge."""
 
     mark: Mark
+    conflicts: Sequence[Conflict]
+    """Those that no requested merge has returned."""
     new_conflicts: Sequence[Conflict]
     """All of the mark's conflicts, if an earlier attempt has committed it."""
+    damage: str = ""
+    """Names the writes that were left out, if any."""
+    is_restored: bool = False
+
+
+class _Plan(NamedTuple):
+    """The decisions of a merge."""
+
+    steps: dict[bytes, _Step]
+    conflicts: list[Conflict]
+    unread: dict[Unread, bytes]
+    """The writes to leave out, with their names."""
 
 
 async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | None, pfs_type: int) -> Merged:
-    """Apply the batches up to ``last_id`` that the quorum lacks, as the only change of a write.
+    """Apply the whole writes up to the batch ``last_id`` that the quorum lacks, as the only change of a write.
 
     Raises DamagedError, NoSpaceError, UnavailableError.
     """
     async with filesystem.flushed() as version:
         old_mark = await read_mark(version.replicas, version.live, source.node)
         merged = covered(source.ids, old_mark and old_mark.batch_id)
-        batches = source.batches[merged : covered(source.ids, last_id)]
-        if old_mark is not None and not batches:
-            return Merged(old_mark, old_mark.conflicts)
-        steps, conflicts = await _plan(version, await _writes_by_name(source, batches))
-        for batch in batches:
-            conflicts += await _released_removals(version, source, batch)
-    for name, old_key, write in steps:
+        sealed = source.batches[: max(merged, covered(source.ids, last_id))]
+        batches = [batch for batch in source.unmerged(old_mark) if sealed and batch.key <= sealed[-1].key]
+        is_restored = restores.is_restored(source.batches, source.mark, old_mark)
+        plan = await _plan(version, source, await _writes_by_name(source, batches), is_restored=is_restored)
+        for batch in sealed[merged:]:
+            plan.conflicts.extend(await _released_removals(version, source, batch))
+    for name, old_key, write in plan.steps.values():
         if old_key is not None:  # a put would have to read the inode, which may be damaged on some masters
             await filesystem.replace_entry(old_key)
         if write.rule_input.content is not None:
-            await filesystem.put(name, pieces_of(source.replicas, write.file), write.size, write.hole_bytes)
-    untold = old_mark.conflicts[-MAX_UNTOLD:] if old_mark is not None and merged else ()
-    mark = Mark(pfs_type, batches[-1].id, (*untold, *conflicts)) if batches else Mark(pfs_type)
-    await write_mark(filesystem, source.node, mark)
-    return Merged(mark, conflicts)
+            await filesystem.put(name, pieces_of(source.replicas, deref(write.file)), write.size, write.hole_bytes)
+    mark = old_mark or Mark(pfs_type)
+    if batches:
+        untold = mark.conflicts[-MAX_UNTOLD:] if merged else ()
+        mark = Mark(pfs_type, sealed[-1].id, (*untold, *plan.conflicts), (*plan.unread,), mark.stray_id)
+    if restores.is_stray(source.batches, source.mark, old_mark):
+        mark = mark._replace(stray_id=deref(source.mark).batch_id)
+    if mark != old_mark:
+        await write_mark(filesystem, source.node, mark)
+    lost = {*plan.unread.values()}
+    for batch in source.batches[len(sealed) :]:
+        names = {name for name, _, _ in source.writes_in(batch)}
+        lost = lost | names if batch.id == LOST_ID else lost - names
+    conflicts = mark.conflicts if sealed else ()
+    return Merged(mark, conflicts, plan.conflicts if batches else conflicts, _damage(source, lost), is_restored)
+
+
+def _damage(source: SoftView, names: Collection[bytes]) -> str:
+    listed = ", ".join(map(shown, sorted(names)))
+    return listed and f"node {source.node}: {listed} cannot be read, all other writes are merged; {source.remedy}"
 
 
 async def _writes_by_name(source: SoftView, batches: Sequence[Batch]) -> dict[bytes, list[_SoftWrite]]:
     writes = defaultdict(list)
     for batch in batches:
-        for name, file in source.writes_in(batch):
-            writes[name].append(await _read_write(source, batch, file))
+        for name, keys, file in source.writes_in(batch):
+            writes[name].append(await _read_write(source, batch.id, Unread(batch.key, *keys), file))
     return writes
 
 
-async def _read_write(source: SoftView, batch: Batch, file: Copies) -> _SoftWrite:
+async def _read_write(source: SoftView, batch_id: bytes, place: Unread, file: Copies) -> _SoftWrite:
     if (inode := source.inode_of(file)) is None:
-        return _SoftWrite(Write(UNREADABLE, UNREADABLE), batch.id, file)
+        return _SoftWrite(Write(UNREADABLE, UNREADABLE if file else place), batch_id, place)  # none replaces a table
     base = None if inode.pfs_clid == NO_FILE else inode.pfs_clid
     if inode.type == WHITEOUT:
-        return _SoftWrite(Write(base, None), batch.id, file)
-    try:
-        digest, hole_bytes = await summary_of(source.replicas, file)
-    except DamagedError:
-        return _SoftWrite(Write(base, UNREADABLE), batch.id, file)
-    return _SoftWrite(Write(base, digest), batch.id, file, inode.size, hole_bytes)
+        return _SoftWrite(Write(base, None), batch_id, place, file)
+    if inode.type != SUPERSEDED:
+        with suppress(DamagedError):
+            digest, hole_bytes = await summary_of(source.replicas, file)
+            return _SoftWrite(Write(base, digest), batch_id, place, file, inode.size, hole_bytes)
+    return _SoftWrite(Write(base, UNREADABLE if inode.pfs_fsid == NO_FILE else inode.pfs_fsid), batch_id, place)
 
 
-async def _plan(version: Flushed, writes_by_name: dict[bytes, list[_SoftWrite]]) -> tuple[list[_Step], list[Conflict]]:
-    """Return the steps, at most one for each name, and the conflicts. Raises DamagedError."""
-    steps: dict[bytes, _Step] = {}
-    conflicts = []
+async def _plan(
+    version: Flushed, source: SoftView, writes_by_name: dict[bytes, list[_SoftWrite]], *, is_restored: bool
+) -> _Plan:
+    """Decide about each write, with at most one step for each name. Raises DamagedError."""
+    steps, conflicts, unread = plan = _Plan({}, [], {})
     for name, writes in sorted(writes_by_name.items()):
         file = await _find(version, name)
-        present = None if file is None else await _digest_of(version, file)
-        for write, verdict in zip(writes, verdicts([write.rule_input for write in writes], present), strict=True):
-            if verdict is Verdict.SKIP:
-                continue
-            if write.rule_input.content == UNREADABLE:
-                undo = "remove it" if file is None else "put the masters' version"
-                raise DamagedError(
-                    f"node {next(iter(write.file))}: its write to {shown(name)} cannot be read; "
-                    f"put the file there again, or {undo} there to give the write up"
-                )
+        present = None if file is None else await _digest_of(version, source, file, is_restored=is_restored)
+        while True:  # leaving a write out uncovers the one that it has replaced
+            results = verdicts([write.rule_input for write in writes], present, is_restored=is_restored)
+            needed = [
+                (write, verdict) for write, verdict in zip(writes, results, strict=True) if verdict is not Verdict.SKIP
+            ]
+            if (lost := next((write for write, _ in needed if write.file is None), None)) is None:
+                break
+            unread[lost.place] = name
+            writes.remove(lost)
+        for write, verdict in needed:
             if verdict is Verdict.APPLY:
                 steps[name] = _Step(name, None if file is None else leading(file).key, write)
             elif write.rule_input.content is None:
@@ -123,7 +158,7 @@ async def _plan(version: Flushed, writes_by_name: dict[bytes, list[_SoftWrite]])
                 copy = await _free_name(version, name, write.batch_id, steps.keys(), writes_by_name.keys())
                 steps[copy] = _Step(copy, None, write)
                 conflicts.append(Conflict(name, copy))
-    return [*steps.values()], conflicts
+    return plan
 
 
 async def _released_removals(version: Flushed, source: SoftView, batch: Batch) -> list[Conflict]:
@@ -147,7 +182,13 @@ async def _find(version: Flushed, name: bytes) -> Copies | None:
         return None
 
 
-async def _digest_of(version: Flushed, file: Copies) -> bytes:
+async def _digest_of(version: Flushed, source: SoftView, file: Copies, *, is_restored: bool) -> bytes:
+    """Return the digest of the quorum's file. It is downloaded only if the member has no copy of it."""
+    key = leading(file).key
+    if not is_restored and (own := (await source.replicas.children(source.live, key, key)).found.get(key)):
+        with suppress(DamagedError):
+            if await outline_of(source.replicas, own) == await outline_of(version.replicas, file):
+                return (await summary_of(source.replicas, own)).digest
     try:
         return (await summary_of(version.replicas, file)).digest
     except DamagedError:

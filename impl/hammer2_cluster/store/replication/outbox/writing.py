@@ -3,7 +3,8 @@
 Nothing else may use the volume meanwhile, and it must be opened again afterwards.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from hammer2_cluster.core.errors import NoSpaceError
@@ -11,17 +12,28 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.store.device.device import DeviceError
+from hammer2_cluster.store.files.blocks import Gap
 from hammer2_cluster.store.files.directory import with_name
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES, must_fit, radix_for, room_on
 from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.replicas import Copies, leading
+from hammer2_cluster.store.files.replicas import UNNAMED, Copies, leading
 from hammer2_cluster.store.replication.disks import tree_diff
-from hammer2_cluster.store.replication.outbox.batches import UNREADABLE, Batch, SoftView, read_batches, reader_of
+from hammer2_cluster.store.replication.outbox.batches import (
+    FIRST_BATCH,
+    LOST_ID,
+    Batch,
+    SoftView,
+    read_batches,
+    reader_of,
+)
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, Digest
 from hammer2_cluster.store.replication.outbox.direct import DirectMount
+from hammer2_cluster.store.replication.outbox.marks import NO_BATCH
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree import flush
-from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.inode_data import DIRECTORY, REGULAR_FILE, WHITEOUT, FileId, InodeData
+from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
+from hammer2_cluster.store.tree.inode_data import DIRECTORY, REGULAR_FILE, SUPERSEDED, WHITEOUT, FileId, InodeData
+from hammer2_cluster.store.tree.lookup import stored
 from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, BrefFlag, BrefType, OpFlag, PfsSubtype, PfsType
@@ -33,6 +45,13 @@ class NewFile(NamedTuple):
     pieces: Iterable[bytes]
     size: int
     hole_bytes: int = 0
+
+
+class Written(NamedTuple):
+    """The result of a soft write."""
+
+    tid: int
+    digest: bytes
 
 
 def _space_for(data_bytes: int) -> int:
@@ -48,15 +67,18 @@ def _space_of(view: SoftView, file: Copies) -> int:
     return _space_for(0) + sum(leading(block).length for block in blocks)
 
 
-def _root_of(batch_id: bytes, space: int, *, is_sealed: bool) -> InodeData:
+def root_of(batch: Batch) -> InodeData:
+    """Return the stored form of a batch."""
     return InodeData(
-        pfs_subtype=PfsSubtype.SNAPSHOT if is_sealed else PfsSubtype.NONE,
+        pfs_subtype=PfsSubtype.SNAPSHOT if batch.is_sealed else PfsSubtype.NONE,
         type=DIRECTORY,
         op_flags=OpFlag.PFSROOT,
-        size=space,
+        size=batch.space,
         pfs_nmasters=1,
         pfs_type=PfsType.SOFT_MASTER,
-        pfs_fsid=batch_id,
+        pfs_clid=FIRST_BATCH if batch.parent == NO_BATCH else batch.parent or bytes(UUID_BYTES),
+        pfs_fsid=batch.id,
+        origin=FileId(batch.began_at, batch.followed_tid),
         name=b"soft writes",
     )
 
@@ -86,10 +108,16 @@ async def keep_released_writes(volume: Volume) -> bool:
     batches = await read_batches(replicas, volume)
     if not batches or (live := batches[-1]).key != dirhash(LABEL):
         return False
-    inode = _root_of(live.id, live.space, is_sealed=True)
-    inode.origin = FileId(0, live.followed_tid)
+    inode = root_of(live)
     await _add_root(volume, _next_key(batches), inode, leading(live.root).mirror_tid, await replicas.inode(live.root))
     return True
+
+
+async def rewrite_corrected_roots(volume: Volume, view: SoftView) -> None:
+    """Store the roots in which the reader has undone a flipped bit, so that they can change. Raises DeviceError."""
+    for batch in view.batches if volume.has_bad_check_code else ():
+        if (content := await view.replicas.content(batch.root)) and (await volume.read(leading(batch.root)))[1]:
+            await volume.device.write(leading(batch.root).offset, content)
 
 
 async def _sync(volume: Volume) -> None:
@@ -107,44 +135,84 @@ def _tid_for(volume: Volume) -> int:
     return volume.hmp << EPOCH_BITS | SOFT_WRITE | volume.header.generation
 
 
-def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, batch_id: bytes) -> int:
-    """Store a file in the open batch, or with None its removal. The batch gets a new id. Return the write's tid.
+def _new_batch(view: SoftView, batch_id: bytes) -> Batch:
+    previous = view.ids[-1] if view.batches else view.mark and view.mark.batch_id
+    parent = None if previous == LOST_ID else previous
+    return Batch(_next_key(view.batches), {}, batch_id, is_sealed=False, space=0, parent=parent, began_at=view.tid)
+
+
+def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, batch_id: bytes) -> Written:
+    """Store a file in the open batch, or with None its removal. The batch gets a new id.
 
     Raises NoSpaceError, DeviceError, UnavailableError, Unwritten, or an error of the content.
     """
-    is_open = bool(view.batches) and not view.batches[-1].is_sealed
-    batch = view.batches[-1] if is_open else None
-    earlier = None if batch is None else view.write_to(name, batch)
-    freed = 0
-    if earlier is None:
-        base = view.digest_of(name)
-    else:
-        inode = view.inode_of(earlier)
-        base = UNREADABLE if inode is None else inode.pfs_clid
-        freed = _space_of(view, earlier)
+    holder, replaced = next(view.writes_to(name), (None, None))
+    old_inode = view.inode_of(replaced or {})
+    base = view.digest_of(name)
+    batch = view.open_batch
+    if batch is None or (batch == holder and replaced is None):
+        batch = _new_batch(view, batch_id)
+    if batch == holder and old_inode is not None:
+        base = old_inode.pfs_clid
     content = file or NewFile([], 0)
     space = _space_for(content.size - content.hole_bytes)
-    takes_back = file is None and any(view.write_to(name, pending) for pending in view.pending)
+    freed = 0 if replaced is None else _space_of(view, replaced)
+    takes_back = file is None and holder is not None
     if not takes_back:  # that must always be possible, because the write may block the merge
         _require_space(volume, space, sum(batch.space for batch in view.pending) + space - freed, freed)
 
-    async def store() -> None:
-        key = _next_key(view.batches) if batch is None else batch.key
-        total = space if batch is None else max(space, batch.space + space - freed)
-        root = _root_of(batch_id, total, is_sealed=False)
-        await _add_root(volume, key, root, tid=0)
-        files = await DirectMount.of(volume, key, root)
-        if earlier is not None:
-            await files.replace_entry(leading(earlier).key)  # a put would have to read the inode, which may be damaged
-        await files.put(name, content.pieces, content.size, content.hole_bytes)
-        await files.annotate(name, WHITEOUT if file is None else REGULAR_FILE, base)
+    async def store() -> Written:
+        total = space + max(0, batch.space - (freed if batch == holder else 0))
+        root = root_of(batch._replace(id=batch_id, space=total))
+        await _add_root(volume, batch.key, root, tid=0)
+        files = await DirectMount.of(volume, batch.key, root)
+        if replaced is not None and batch == holder:
+            await files.replace_entry(leading(replaced).key)  # a put would have to read the inode, which may be damaged
+        elif replaced is not None and holder is not None:
+            smaller = holder._replace(space=max(1, holder.space - freed))
+            await _supersede(volume, smaller, leading(replaced).key, old_inode, base)
+        digest = Digest()
+        await files.put(name, digest.passing(content.pieces), content.size, content.hole_bytes)
+        written = Written(_tid_for(volume), NO_FILE if file is None else digest.finish())
+        await files.annotate(name, WHITEOUT if file is None else REGULAR_FILE, base, written.digest)
         await files.set_root(root)
-        await files.write_blocks(tid)
+        await files.write_blocks(written.tid)
         await _sync(volume)
+        return written
 
-    tid = _tid_for(volume)
-    at_once(store())
-    return tid
+    return at_once(store())
+
+
+async def _supersede(volume: Volume, batch: Batch, key: int, inode: InodeData | None, digest: bytes) -> None:
+    """Free the content of a sealed write. Its digests stay, because only the quorum knows whether it was merged."""
+    if inode is not None and inode.type != WHITEOUT:
+        inode = replace(inode, type=SUPERSEDED, op_flags=OpFlag.DIRECTDATA, size=0, pfs_fsid=digest)
+    files = await DirectMount.of(volume, batch.key, root_of(batch))
+    await files.replace_entry(key, inode)
+    await files.set_root(root_of(batch))
+    await files.write_blocks(max(_tid_for(volume), leading(batch.root).mirror_tid))  # a release's may be higher
+
+
+def give_up(volume: Volume, view: SoftView, name: bytes, new_id: Callable[[], bytes]) -> Written | None:
+    """Remove the lost inode, table or batch that the listing shows under a made-up name. Return None if there is none.
+
+    Raises DeviceError, Unwritten.
+    """
+
+    async def remove(batch: Batch, first: int, last: int) -> Written:
+        if await view.replicas.content(batch.root) is None:
+            await _empty(volume, batch._replace(id=new_id()) if batch.id == LOST_ID else batch)
+        else:
+            async with tree_diff.inode_at(deref(volume.super_root), (batch.key,)) as item:
+                await tree_diff.prune(stored(item), [Gap(first, last, view.node, 0)])
+        await _sync(volume)
+        return Written(_tid_for(volume), NO_FILE)
+
+    for batch in view.pending if name.startswith(UNNAMED) else ():
+        for entry_name, keys, file in view.writes_in(batch):
+            if entry_name == name and view.inode_of(file) is None:
+                return at_once(remove(batch, *keys))
+    return None
 
 
 def _require_space(volume: Volume, space: int, merged_space: int, freed: int) -> None:
@@ -161,44 +229,24 @@ def _require_space(volume: Volume, space: int, merged_space: int, freed: int) ->
         ) from None
 
 
-async def seal(volume: Volume, batch: Batch) -> None:
-    """Let later writes begin a new batch. Raises DeviceError, UnavailableError, Unwritten."""
-    root = _root_of(batch.id, batch.space, is_sealed=True)
-    files = await DirectMount.of(volume, batch.key, root)
-    await files.set_root(root)
-    await files.write_blocks(_tid_for(volume))
+async def seal(volume: Volume, batch: Batch, *, is_sealed: bool = True) -> None:
+    """Let later writes begin a new batch, or undo that. Raises DeviceError, Unwritten."""
+    await tree_diff.edit_root(volume, batch.key, root_of(batch._replace(is_sealed=is_sealed)))
     await _sync(volume)
 
 
-async def drop_replaced_writes(volume: Volume, view: SoftView, merged: Sequence[Batch]) -> None:
-    """Remove the writes of merged batches that a later one of them replaces.
-
-    Neither a read nor a merge uses them again. Raises DeviceError, UnavailableError, Unwritten.
-    """
-    later_names: set[bytes] = set()
-    for batch in reversed(merged):
-        writes = dict(view.writes_in(batch))
-        replaced = [file for name, file in writes.items() if name in later_names]
-        later_names.update(writes)
-        if not replaced:
-            continue
-        root = deref(view.inode_of(batch.root))
-        root.size = max(1, batch.space - sum(_space_of(view, file) for file in replaced))
-        files = await DirectMount.of(volume, batch.key, root)
-        for file in replaced:
-            await files.replace_entry(leading(file).key)
-        await files.set_root(root)
-        await files.write_blocks(max(_tid_for(volume), leading(batch.root).mirror_tid))  # a release's may be higher
-    await _sync(volume)
+async def _empty(volume: Volume, batch: Batch) -> None:
+    await tree_diff.remove(deref(volume.super_root), (), batch.key)
+    await _add_root(volume, batch.key, root_of(batch._replace(is_sealed=True, space=0, followed_tid=0)), tid=0)
 
 
 async def drop(volume: Volume, batches: Sequence[Batch], *, leaves_id: bool) -> None:
     """Remove merged batches. Raises DeviceError, Unwritten.
 
-    leaves_id: keep the last one without its writes, as the sign that no caller has been given its conflicts.
+    leaves_id: keep the last one without its writes, so that the mark still covers it. No older mark fits it.
     """
     for batch in batches:
         await tree_diff.remove(deref(volume.super_root), (), batch.key)
     if leaves_id:
-        await _add_root(volume, batches[-1].key, _root_of(batches[-1].id, 0, is_sealed=True), tid=0)
+        await _empty(volume, batches[-1]._replace(parent=batches[-1].id))
     await _sync(volume)

@@ -1,9 +1,11 @@
 """The version that a pass replaces on its target. Its blocks are used again, and its files are kept if they must be."""
 
 from collections.abc import Awaitable, Callable, Hashable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.store.device.device import DisconnectedError, ReadError
@@ -12,6 +14,11 @@ from hammer2_cluster.store.files.blocks import Block, Gap, below, identity, supe
 from hammer2_cluster.store.files.filesystem import MAX_SNAPSHOTS
 from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.outbox import restores
+from hammer2_cluster.store.replication.outbox.batches import read_batches
+from hammer2_cluster.store.replication.outbox.digests import outline_of
+from hammer2_cluster.store.replication.outbox.marks import read_mark
+from hammer2_cluster.store.replication.outbox.writing import root_of
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
@@ -108,6 +115,40 @@ class OldVersion:
             if await kept.has_whole_file(self._replicas, removed):
                 await self.keep()
 
+    async def keep_if_restored(self, sources: Replicas, live: Copies) -> None:
+        """Keep a soft master's version if the sources' mark does not fit its own. Raises Interrupted."""
+        steps = self._steps
+        if (root := await self._root()) is None or (own := await read_mark(self._replicas, root, steps.target)) is None:
+            return
+        mark = await read_mark(sources, live, steps.target)
+        if mark is None or mark.batch_id == own.batch_id:
+            return
+        batches = []
+        with suppress(DamagedError):
+            batches = await read_batches(self._replicas, steps.root.volume)
+        if restores.is_stray(batches, own, mark):
+            await self._require_distinct_tids(sources, root)
+            if await kept.has_whole_file(self._replicas, await self._changed_files()):
+                label = (await self._add_snapshot()).decode()
+                restores.RESTORE_LOG.warning(
+                    "node %d: %s; the snapshot %r keeps its files", steps.target, restores.RESTORED, label
+                )
+        # A batch of 0.6.0 has no parent. The own mark stands in for that, and this pass replaces it.
+        for batch in batches[:1] if restores.is_restored(batches, own, mark) else ():
+            if batch.parent is None and await self._replicas.content(batch.root):
+                inode = root_of(batch._replace(parent=own.batch_id))
+                await steps.at(steps.target, partial(tree_diff.edit_root, steps.root.volume, batch.key, inode))
+
+    async def _require_distinct_tids(self, sources: Replicas, root: Copies) -> None:
+        """Raise Interrupted if two histories have given one tid to different files. Any copy would confuse them."""
+        files = (await self._replicas.children(root)).found
+        for key in files.keys() - kept.changed_files(files, self._files).keys():
+            with suppress(DamagedError):
+                if await outline_of(self._replicas, files[key]) != await outline_of(sources, self._files[key]):
+                    raise Interrupted(
+                        f"{restores.RESTORED}; save its files with 'store rescue', move its image away, and replace it"
+                    )
+
     def _free_label(self, roots: Mapping[int, Copies], tid: int) -> bytes:
         """Return a label that no other snapshot has, and that was never deleted."""
 
@@ -119,7 +160,7 @@ class OldVersion:
             label += b"+"
         return label
 
-    async def _add_snapshot(self) -> None:
+    async def _add_snapshot(self) -> bytes:
         steps = self._steps
         roots = await self._roots()
         if len(roots) > MAX_SNAPSHOTS:
@@ -142,6 +183,7 @@ class OldVersion:
                 volume.unlock(chain)
 
         await steps.at(steps.target, add)
+        return label
 
     async def _read(self, _node: int, entry: Entry) -> Block:
         return await self._steps.at_target(partial(self._read_at_target, entry))

@@ -6,6 +6,7 @@ from typing import Final
 
 from hammer2_cluster.store.files.blocks import Gap
 from hammer2_cluster.store.files.catalog import RECORDS
+from hammer2_cluster.store.files.changes import changes_since
 from hammer2_cluster.store.files.replicas import Copies, leading, without_outvoted
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.disks.tree_diff import Found, Path
@@ -78,6 +79,9 @@ class TreeCopy:
         self._old = OldVersion(steps, wanted)
         if gaps and await replicas.content(directory) is None:
             raise Interrupted("the root directory is damaged on every node that has its last change")
+        if steps.target in steps.failures.soft_types:
+            await self._require_space(directory)
+            await self._old.keep_if_restored(replicas, directory)
         for gap in gaps:
             await self._give_up_gap(gap)
         await self._old.keep_given_up_files()
@@ -90,6 +94,18 @@ class TreeCopy:
         await self._copy_elements((), None, wanted, present)
         for gap in gaps:
             await steps.at_target(partial(tree_diff.put_lost_table, steps.root, gap))
+
+    async def _require_space(self, directory: Copies) -> None:
+        """End a new copy that cannot fit before it has fetched any data, because a soft member's link may be slow."""
+        root = self._steps.root
+        if not checkpoint.is_as_mounted(root):
+            return
+        changes = await changes_since(self._sources.replicas(), directory, root.bref.mirror_tid, reads_data=False)
+
+        async def require() -> None:
+            root.volume.must_have_room(changes.sizes.total())
+
+        await self._steps.at_target(require)
 
     async def _give_up_gap(self, gap: Gap) -> None:
         self._sources.require_all()

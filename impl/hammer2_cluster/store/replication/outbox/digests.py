@@ -1,0 +1,81 @@
+"""Tell the contents of files apart."""
+
+from collections.abc import Iterable, Iterator
+from hashlib import blake2b
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.store.files.file_data import BLOCK_BYTES, Hole, hole_of
+from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
+from hammer2_cluster.store.tree.chains import UUID_BYTES
+from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+
+NO_FILE: Final = bytes(UUID_BYTES)
+"""The digest of a missing file."""
+UNREADABLE: Final = b"unreadable here".ljust(UUID_BYTES)
+"""The digest of a file that the soft member cannot read. It equals that of no file of the quorum."""
+
+
+class Digest:
+    """The digest of a content in pieces of any length. A hole and a block of zeros are equal, and cost no hashing."""
+
+    def __init__(self) -> None:
+        self._hash: Final = blake2b(digest_size=UUID_BYTES)
+        self._last_block = b""
+
+    def update(self, piece: bytes) -> None:
+        """Add the next piece."""
+        start = 0
+        while start < len(piece):
+            if len(self._last_block) == BLOCK_BYTES:
+                self._hash_last_block()
+            end = start + BLOCK_BYTES - len(self._last_block)
+            self._last_block += piece[start:end]
+            start = end
+
+    def passing(self, pieces: Iterable[bytes]) -> Iterator[bytes]:
+        """Add the pieces while they are yielded."""
+        for piece in pieces:
+            self.update(piece)
+            yield piece
+
+    def finish(self) -> bytes:
+        """Return the digest. Call it once."""
+        self._hash_last_block()
+        return self._hash.digest()
+
+    def _hash_last_block(self) -> None:
+        block, self._last_block = self._last_block, b""
+        if block == hole_of(len(block)):
+            self._hash.update(b"zeros %d;" % len(block))
+        else:
+            self._hash.update(b"bytes %d;" % len(block))
+            self._hash.update(block)
+
+
+class Summary(NamedTuple):
+    """The result of reading a file to its end."""
+
+    digest: bytes
+    hole_bytes: int = 0
+
+
+async def summary_of(replicas: Replicas, file: Copies) -> Summary:
+    """Read a file. Raises DamagedError."""
+    digest = Digest()
+    hole_bytes = 0
+    async for piece in replicas.pieces(file):
+        check_deadline()
+        hole_bytes += len(piece) if isinstance(piece, Hole) else 0
+        digest.update(piece)
+    return Summary(digest.finish(), hole_bytes)
+
+
+async def outline_of(replicas: Replicas, file: Copies) -> object:
+    """Return all that the copies of a file share, short of reading its data blocks. Raises DamagedError.
+
+    The key and the tid alone are not enough, because masters that were restored use their tids a second time.
+    """
+    inode = await replicas.inode(file)
+    blocks = [identity(leading(block)) for block in (await replicas.children(file)).found.values()]
+    return identity(leading(file)), inode if is_direct(inode) else InodeData.read(inode), blocks
