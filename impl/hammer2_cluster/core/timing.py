@@ -75,6 +75,8 @@ LOOK_SECONDS: Final = 2.0
 """The pause between two of the healer's polls of the nodes."""
 COPY_SLICE_SECONDS: Final = 0.15
 """A copy holds the store for about this long at a time."""
+GIVE_WAY_SECONDS: Final = 0.4
+"""The healer abandons its work once a soft write has waited for it this long."""
 COPY_STEP_SECONDS: Final = 0.001
 """On a network, the time that a write grants to each step of the copy that follows it."""
 COPY_PAUSE_SECONDS: Final = 20.0

@@ -380,7 +380,8 @@ class Cluster(Reader):
     ) -> list[NodeReport]:
         """Give a node a new image and fill it. The old image is kept until the new one is complete.
 
-        A soft member keeps its type, and its pending writes are merged first.
+        A soft member keeps its type, and its pending writes are merged first. A master that has lost its root or its
+        freemap needs no quorum, if a whole master has the same tid.
 
         Args:
             node: the node's number, from 0.

@@ -6,6 +6,7 @@ from os import PathLike
 from pathlib import Path
 
 from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.store.api.arguments import check_integer
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.long_work import frozen
@@ -136,7 +137,17 @@ def open(  # noqa: A001 - like gzip.open
 
 def watch(media: Media, stop: host.Event) -> None:
     """Heal a store until ``stop`` is set. It is open only during a repair, so other processes can use its images."""
-    Healer(media, lambda: closing(SharedConnection(Connection(media))), stop).run(first_pause=0)
+
+    @contextmanager
+    def connect() -> Iterator[SharedConnection]:
+        with media.in_background() as is_asked_to_stop:
+            connection = Connection(media)
+            try:
+                yield SharedConnection(connection, is_asked_to_stop)
+            finally:
+                Deadline(is_cancelled=is_asked_to_stop).run(connection.close)
+
+    Healer(media, connect, stop).run(first_pause=0)
 
 
 class _OnlyTurn(Turn):
@@ -153,7 +164,9 @@ def inspected(media: Media) -> Iterator[Members]:
         connection.begin(Mode.PATIENT)
         members = connection.nodes.members()
         with frozen(_OnlyTurn(connection), returns=False) as devices:
-            yield members._replace(devices=devices)
+            yield members._replace(
+                devices=[view or device for view, device in zip(devices, members.devices, strict=True)]
+            )
 
 
 def status(path: str | PathLike[str]) -> Status:

@@ -58,19 +58,23 @@ class SoftMember(Reader):
         self._shared: Final = shared
         self._deadline: Final = deadline
         self._with_quorum: Final = with_quorum
-        self._read(timeout, lambda _: None)
+        if not (node in shared.soft_nodes and shared.is_healing):  # neither wait for the healer, nor end its work
+            self._read(timeout, lambda _: None, is_urgent=True)
+            shared.soft_nodes.add(node)
 
     def close(self) -> None:
         """Do nothing. The images stay open until the cluster is closed."""
 
-    def _read(self, timeout: float | None, look: Callable[[SoftView], Result]) -> Result:
+    def _read(self, timeout: float | None, look: Callable[[SoftView], Result], *, is_urgent: bool = False) -> Result:
         def read() -> Result:
-            return SoftOperation(self._shared, self.node).read(lambda turn: ConnectedMember(turn, self.node).read(look))
+            operation = SoftOperation(self._shared, self.node, is_urgent=is_urgent)
+            return operation.read(lambda turn: ConnectedMember(turn, self.node).read(look))
 
         return self._deadline(timeout).run(read)
 
     def _write(self, name: bytes, file: NewFile | None) -> None:
-        SoftOperation(self._shared, self.node).write(lambda turn: ConnectedMember(turn, self.node).write(name, file))
+        operation = SoftOperation(self._shared, self.node, is_urgent=True)
+        operation.write(lambda turn: ConnectedMember(turn, self.node).write(name, file))
 
     def put(
         self, name: Name, data: Content, *, timeout: float | None = None, progress: Callable[[int], None] | None = None
@@ -123,6 +127,8 @@ class SoftMember(Reader):
     def merge(self, *, timeout: float | None = None) -> list[Conflict]:
         """Commit all pending writes as one version, and let the node catch up. It can be repeated after any error.
 
+        The node catches up even without pending writes. If it cannot, ``Cluster.warnings`` gives the cause.
+
         A write takes effect if the quorum still has the content that it replaced. Otherwise the quorum's file stays,
         and the written content is stored as ``NAME.conflict-ID``.
 
@@ -135,12 +141,17 @@ class SoftMember(Reader):
         Raises:
             NoQuorumError: too few masters are usable. The errors of ``Cluster`` apply too.
             NoSpaceError: too few masters have space. Remove files there, or make pending ones smaller.
-            DamagedError: a pending file is damaged. Put it again, or put the quorum's version to give it up.
+            DamagedError: some pending writes cannot be read, and stay pending. All others are merged.
         """
 
         def merge(turn: Operation) -> list[Conflict]:
+            member = ConnectedMember(turn, self.node)
             with turn.connection.nodes.relying_on(self.node):
-                conflicts = ConnectedMember(turn, self.node).merge()
+                conflicts = member.merge()
+            if member.lag and turn.has_turn:
+                turn.connection.diagnosis.take_notes()
+                turn.connection.nodes.unmount()  # so that the warning stays
+            turn.connection.diagnosis.left_behind({self.node: member.lag} if member.lag else {})
             return [Conflict(decoded(name), None if copy is None else decoded(copy)) for name, copy in conflicts]
 
         return self._with_quorum(timeout, merge)

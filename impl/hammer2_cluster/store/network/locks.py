@@ -1,6 +1,6 @@
 """Lock the remote nodes of a store for one operation. A node that is not locked takes no part in it."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Future
 from enum import Enum, auto
 from functools import partial
@@ -34,7 +34,7 @@ class Tally(NamedTuple):
     """The answers to a client's requests. A node that has failed is in none of the counts."""
 
     has_majority: bool
-    """Whether most nodes are locked or local."""
+    """Whether most masters are locked or local."""
     busy: int
     pending: int
     silent: int
@@ -178,10 +178,10 @@ class NodeLocks:
             greetings.append(self._queues[node].call(self.remote[node].hello))
         wait_for_queues(lambda: all(greeting.done() for greeting in greetings), self._queues.values())
 
-    def take(self, nodes: int, local: int, *, patient: bool) -> list[int]:
+    def take(self, is_majority: Callable[[Collection[int], float], bool], *, patient: bool) -> list[int]:
         """Lock the usable remote nodes, and return those that have not answered. Raises TimedOutError.
 
-        nodes, local: how many nodes the store has, and how many of them are open local images.
+        is_majority: whether these locked nodes are enough. It is also given the seconds that the client has waited.
         patient: give every node its full time, for a repair or because most nodes were not most masters.
         """
         if patient:
@@ -192,8 +192,8 @@ class NodeLocks:
         to_ask = self._usable()
         while True:
             granted, busy, pending = self._ask(to_ask, requests)
+            self._has_majority = is_majority(granted, host.now() - began)
             now = host.now()
-            self._has_majority = 2 * (local + len(granted)) > nodes
             if not self._has_majority:
                 last_without_majority = now
             silent = sum(self._was_silent(node, began) for node in pending)

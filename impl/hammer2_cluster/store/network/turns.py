@@ -31,7 +31,11 @@ class Turns:
 
     def take(self, nodes: int, local: int, poll: Callable[[], None], *, patient: bool) -> None:
         """See ``NodeLocks``. Nodes that do not answer are evicted."""
-        for node in _polling(poll).run(lambda: self._locks.take(nodes, local, patient=patient)):
+
+        def is_majority(locked: Collection[int], _waited: float) -> bool:
+            return 2 * (local + len(locked)) > nodes
+
+        for node in _polling(poll).run(lambda: self._locks.take(is_majority, patient=patient)):
             self._queues[node].evict("it does not answer")
 
     def release(self) -> None:

@@ -9,16 +9,22 @@ from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, Device
 from hammer2_cluster.store.tree.freemap import Freemap
 from hammer2_cluster.store.tree.images import new_image
 from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import VolumeHeader
 
 
-async def copy_to_larger(volume: Volume, device: Device) -> None:
-    """Copy a freshly opened volume durably to a larger device of zeros. Raises BadVolumeError, DeviceError."""
+async def copy_to_larger(volume: Volume, device: Device, owner: VolumeHeader | None = None) -> None:
+    """Copy a freshly opened volume durably to a larger device of zeros. Raises BadVolumeError, DeviceError.
+
+    owner: the header of another node, whose slot and volume id the copy gets.
+    """
     zeros = bytes(MAX_BLOCK_BYTES)
     for offset in range(0, volume.header.size, MAX_BLOCK_BYTES):
         check_deadline()
         if (block := await volume.device.read(offset, MAX_BLOCK_BYTES)) != zeros:
             await device.write(offset, block)
     header = replace(volume.header, size=device.size, freemap=bytearray(len(volume.header.freemap)))
+    if owner is not None:
+        header = replace(header, slot=owner.slot, volume_id=owner.volume_id)
     freemap = Freemap(device.size)
     freemap.adopt(volume.freemap)
     await freemap.write(device, header)

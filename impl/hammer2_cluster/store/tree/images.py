@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.core import host
+from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.store.device.device import Device, DeviceError, WriteError
 from hammer2_cluster.store.device.file import FileDevice, real_path, sync_directory
@@ -67,10 +68,17 @@ def new_image(path: Path, size: int, before_switch: Callable[[], None] = lambda:
 
 def swap_image(path: Path, node: int, size: int, peer: VolumeHeader) -> None:
     """Put an empty image at a path, and keep the old one until ``retire_image``. Raises WriteError."""
+    swap_in(path, node, size, peer, lambda device: format_like(device, node, peer))
+
+
+def swap_in(path: Path, node: int, size: int, peer: VolumeHeader, fill: Callable[[Device], None]) -> None:
+    """Like ``swap_image``, with an image that ``fill`` has written."""
     try:
         _require_replaceable(path, node, peer)
         with new_image(path, size, lambda: _keep_old_image(path)) as device:
-            format_like(device, node, peer)
+            fill(device)
+    except TimedOutError:
+        raise
     except ordinary(OSError, ValueError, DeviceError) as error:
         raise WriteError(f"{path.name}: {getattr(error, 'strerror', error)}") from None
 

@@ -114,7 +114,7 @@ def detach(directory: Path, node: int) -> ExitStatus:
 def put(semantics: Semantics, directory: Path, file: str, name: str | None, soft: int | None = None) -> ExitStatus:
     """Store a file (- for standard input), replacing any of that name. It is durable on a majority at the end.
 
-    With --soft, it is durable on that node alone, until 'resync' merges it.
+    With --soft, it is durable on that node alone, until 'merge'.
     """
     from hammer2_cluster.store.files.file_data import WrongSizeError
     from hammer2_oracle.cli.store.directory import StoreError, byte_progress, files_in, name_of, source
@@ -228,6 +228,21 @@ def remove(semantics: Semantics, directory: Path, name: str, soft: int | None = 
     with files_in(directory, semantics, soft) as files:
         files.remove(name_of(name))
     return ExitStatus.AGREE
+
+
+@store.command
+@directory_argument
+@click.argument("node", type=click.IntRange(0, 7), required=False)
+@click.pass_obj
+@a_store_command
+def merge(semantics: Semantics, directory: Path, node: int | None) -> ExitStatus:
+    """Merge the writes of a soft member, and bring it up to date; by default all that are present.
+
+    It transfers only the changes. Exit status 1 if a write cannot be read, or if a member cannot catch up.
+    """
+    from hammer2_oracle.cli.store.merge import merge_members
+
+    return ExitStatus.AGREE if merge_members(directory, semantics, node) else ExitStatus.DIFFER
 
 
 @store.command("mv")

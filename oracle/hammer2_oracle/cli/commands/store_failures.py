@@ -101,4 +101,5 @@ def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None,
         )
     else:
         show(nodes)
-    return ExitStatus.AGREE if all(node.in_step for node in nodes) else ExitStatus.DIFFER
+    is_well = all(node.in_step or (node.is_away and node.node != replaced) for node in nodes)
+    return ExitStatus.AGREE if is_well else ExitStatus.DIFFER

@@ -11,6 +11,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.store.api.monitoring.node_health import AWAY
+from hammer2_cluster.store.api.monitoring.roles import away_members
 from hammer2_cluster.store.api.opening import inspected
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.device.device import Device, ReadError
@@ -57,11 +59,12 @@ def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
     disks = media_in(directory, must_write=False)
     with inspected(disks) as members:
         confirmed = members.confirmed_tid
+        away = away_members(disks, members)
         nodes = []
         files = {}
         for node, (device, _, error) in enumerate(zip(*members, strict=True)):
             if device is None or error:
-                nodes.append(Checked(node, 0, [error], []))
+                nodes.append(Checked(node, 0, [] if node in away else [error], []))
                 continue
             with byte_progress(f"fsck of node {node}", at_once(used_bytes(device, confirmed))) as counter:
                 checked, unreadable = at_once(_check(node, device, confirmed, counter))
@@ -97,7 +100,8 @@ def show(nodes: list[Checked], differing: list[Difference]) -> None:
             screen.line(f"node {node}: {problem}")
         for slot in damaged:
             screen.line(f"node {node}: volume header {slot} is not valid; others are, no harm is done")
-        screen.line(f"node {node}: {counted(blocks, 'block')}, {counted(len(problems), 'problem')}")
+        result = f"{counted(blocks, 'block')}, {counted(len(problems), 'problem')}"
+        screen.line(f"node {node}: {result if blocks or problems else f'not checked: {AWAY}'}")
     for found in differing:
         where = "; ".join(_format_nodes(group) for group in found.groups)
         version = f"{shown(found.of.label)}, tid {found.of.mirror_tid}"

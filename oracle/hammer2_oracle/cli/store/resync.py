@@ -42,6 +42,8 @@ def resynchronize(directory: Path, replace: int | None = None, size: int | None 
 
 
 def _in_words(node: Node) -> str:
+    if node.is_away:
+        return f"node {node.node}: {node.why}"
     state = "in sync" if node.in_step else f"not in sync: {node.why}"
     room = f"; snapshots removed to make room: {', '.join(node.removed_snapshots)}" if node.removed_snapshots else ""
     counts = f"{node.copied} blocks copied, {node.removed} removed, {node.skipped} skipped"
@@ -63,4 +65,4 @@ def show(nodes: list[Node]) -> None:
     """Print a line for each node."""
     screen = Screen()
     for node in nodes:
-        screen.line(_in_words(node), "" if node.in_step else "bold")
+        screen.line(_in_words(node), "" if node.in_step or node.is_away else "bold")

@@ -17,6 +17,7 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.store.api.errors import StoreError
 from hammer2_cluster.store.api.monitoring.health import IS_FULL, Status, assess, look_at
+from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.reader import encoded
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.notes import How
@@ -57,13 +58,18 @@ def show(directory: Path, semantics: Semantics, as_json: bool) -> bool:
     if len(unopened) == len(findings.nodes):
         raise StoreError(f"{directory}: {in_one_line([node.problem for node in health.nodes])}")
     for node, trouble in unopened.items():
-        complain(f"node {node} takes no part: {trouble}")
+        if node not in findings.away:
+            complain(f"node {node} takes no part: {trouble}")
     for node in sorted(findings.outrun):
         complain(f"node {node} is written faster than it can be read; only its tid is certain")
     missed = media.notes(notes.CAUSES)
     unreadable = media.notes(notes.UNREADABLE)
     failing = notes.injected_failures(directory)
-    _Report(findings.nodes, findings.snapshots, health, semantics, failing, missed, unreadable).print(as_json)
+    nodes = [
+        node._replace(trouble=f"{AWAY}: {node.trouble}") if number in findings.away else node
+        for number, node in enumerate(findings.nodes)
+    ]
+    _Report(nodes, findings.snapshots, health, semantics, failing, missed, unreadable, findings.away).print(as_json)
     return health.healthy
 
 
@@ -95,6 +101,7 @@ class _Report:
     failing: dict[int, How]
     missed: dict[int, str]
     unreadable: dict[int, str]
+    away: frozenset[int] = frozenset()
 
     @cached_property
     def _vote(self) -> Explanation:
@@ -132,7 +139,7 @@ class _Report:
         return {
             index: self.missed.get(index) or self.unreadable.get(index) or row["state"]
             for index, row in enumerate(rows)
-            if row["tid"] != wanted_tid or index in self.unreadable
+            if index not in self.away and (row["tid"] != wanted_tid or index in self.unreadable)
         }
 
     def _as_json(self) -> dict[str, Any]:
@@ -167,7 +174,7 @@ class _Report:
         for node, names in self.health.pending.items():
             first_names = ", ".join(printable(encoded(name)) for name in names[:_SHOWN_NAMES])
             more = f" and {len(names) - _SHOWN_NAMES:,} more" if len(names) > _SHOWN_NAMES else ""
-            screen.line(f"pending   node {node}: {first_names}{more}; 'store resync' merges soft writes")
+            screen.line(f"pending   node {node}: {first_names}{more}; 'store merge' merges soft writes")
         if self.snapshots:
             screen.line(f"snapshots {', '.join(printable(label) for label in self.snapshots)}")
         problems = "; ".join(f"node {node.node}: {node.problem}" for node in self.health.nodes if node.problem)

@@ -17,6 +17,10 @@ from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.protocol.state import majority
 
 _LOG: Final = logging.getLogger("hammer2_cluster.api.client.diagnosis")  # the released name
+_MOUNT_ADVICE: Final = (
+    "; 'store replace' revives a master with a lost root or freemap; for lost headers or promises, "
+    "see 'Restore the files' in docs/how-to/back-up-a-store.md"
+)
 _WARNINGS: Final = {
     Problem.FULL: "was not written",
     Problem.UNWRITABLE: "was not written",
@@ -83,11 +87,12 @@ class Diagnosis:
         states = engine.control.now.nodes()
         if (current_tid := agreed_version(engine)) is None:
             current_tid = max(state.durable_tid for state in states)
+        away = self._nodes.away()
         observations = []
         for node, state in enumerate(states):
             is_master = node < masters
             tid = state.durable_tid if is_master else None  # a slave lags after every write
-            faults = _faults_of(engine, node)
+            faults = {} if node in away else _faults_of(engine, node)
             if not is_master:  # another client's soft write ends its lock, and the next operation takes it back
                 faults.pop(Problem.LOCKED_OUT, None)
             observations.append(Observation(tid, faults, is_master))
@@ -122,10 +127,16 @@ class Diagnosis:
             advice = "save the files with 'store rescue'"
             if self.health().nodes_with(Problem.ABSENT).keys() - {volume.hmp for volume in damaged}:
                 advice = f"reconnect the other nodes, or else {advice}"
-            return DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; {advice}")
+            return DamagedError(
+                f"too few masters can read the directory: {'; '.join(damage)}; {advice}{self._advice_on_mounts()}"
+            )
         remedies = "".join(f"; node {node} {NO_ROOM_TO_CATCH_UP}" for node in full)
         remedies += "".join(f"; free space on node {node}, or fix its disk" for node in self._unwritable_masters())
-        return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}")
+        return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}{self._advice_on_mounts()}")
+
+    def _advice_on_mounts(self) -> str:
+        """Return the remedies for masters whose disks answer, but do not mount."""
+        return _MOUNT_ADVICE if self._nodes.unmountable_masters() - {*self._unwritable_masters()} else ""
 
     def _unwritable_masters(self) -> list[int]:
         """Return the masters whose disks refuse writes."""
@@ -170,7 +181,7 @@ class Diagnosis:
             self._noted = noted
 
     def left_behind(self, causes: dict[int, str]) -> None:
-        """Warn of nodes that will lack the last version after ``close``."""
+        """Warn of nodes that will lack the last version after ``close``, or after their merge."""
         for node, cause in causes.items():
             self.warnings[node] = f"was left behind: {cause}"
             _LOG.warning("node %d was left behind: %s", node, cause)

@@ -13,6 +13,7 @@ from hammer2_cluster.core.deadline import always
 from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.store.api.monitoring.roles import read_roles
 from hammer2_cluster.store.api.storage.media import Media, Opened
 from hammer2_cluster.store.device import queued
 from hammer2_cluster.store.device.device import Device
@@ -25,7 +26,7 @@ from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.members import NOT_THERE, OF_ANOTHER_STORE, Members
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without
-from hammer2_spec.store.protocol.state import Setup, majority
+from hammer2_spec.store.protocol.state import majority
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 
@@ -66,8 +67,8 @@ class NodeSet:
         self._locks = NodeLocks({})
         self._read_ahead: Final = ReadAhead()
         self._members: Members | None = None
-        self._setup: Setup | None = None
-        """The setup of the last engine."""
+        self._masters: int | None = None
+        """Their number, once it is known."""
         self._probes: Final[dict[int, Future[object]]] = {}
         self._settings: dict[int, Hashable] = {}
         """The settings with which each node was opened."""
@@ -192,6 +193,22 @@ class NodeSet:
         """Return the open nodes that are not up."""
         return {node for node, queue in self.queues.items() if queue.problem}
 
+    def away(self) -> set[int]:
+        """Return the soft members that the engine cannot reach, which is no fault."""
+        if self.engine is None or not self.engine.soft_types:
+            return set()
+        return self.media.unreachable(self._all_devices()) & self.engine.soft_types.keys()
+
+    def unmountable_masters(self) -> set[int]:
+        """Return the masters that answer, and that the last mount has left out."""
+        answering = {node for node, device in enumerate(self._all_devices()) if device is not None} - self.failed()
+        if (engine := self.engine) is None:
+            return answering
+        return {node for node in answering if node < engine.control.setup.masters and engine.trouble[node]}
+
+    def _all_devices(self) -> list[Device | None]:
+        return self._members.devices if self._members else []
+
     def _has_returned(self, node: int) -> bool:
         """Probe a failed node in the background, and return whether it has answered."""
         queue = self.queues[node]
@@ -229,8 +246,7 @@ class NodeSet:
             self.open()
         if self._members is None:
             opened = deref(self._opened)
-            local = opened.present() - len(self._locks.remote)
-            for node in self._locks.take(len(opened.devices), local, patient=self.mode is Mode.PATIENT):
+            for node in self._locks.take(self._is_majority, patient=self.mode is Mode.PATIENT):
                 self.queues[node].evict("it does not answer")
             if self.mode in (Mode.USUAL, Mode.HEALING):
                 self._read_ahead.run({node: self.queues[node] for node in self._locks.remote}, lookup)
@@ -238,6 +254,17 @@ class NodeSet:
             self.media.require_same_store(members)
             self._members = members
         return self._members
+
+    def _is_majority(self, locked: Collection[int], waited: float) -> bool:
+        """Return whether most masters are locked or local. Until a disk has told their number, every node counts."""
+        devices = deref(self._opened).devices
+        local = [node for node, device in enumerate(devices) if device is not None and not self.is_remote(node)]
+        if self._masters is None and locked and 2 * (len(local) + len(locked)) <= len(devices):
+            readable = [*local, *locked] if waited > timing.STRAGGLER_SECONDS else local  # round trips are dear
+            if roles := read_roles(devices[node] for node in readable):
+                self._masters = roles.masters
+        masters = self._masters or len(devices)
+        return 2 * sum(node < masters for node in (*local, *locked)) > masters
 
     def device_alone(self, node: int) -> tuple[Device | None, str]:
         """Return a member's device, or else why it takes no part. For a local image, no other node is asked."""
@@ -275,7 +302,7 @@ class NodeSet:
         if self.engine is None:
             devices = self.devices()
             self.engine = self._new_engine(Inline(len(devices)), devices, trouble=self.members().trouble)
-            self._setup = self.engine.control.setup
+            self._masters = self.engine.control.setup.masters
         return self.engine
 
     @contracts.ensure(lambda self: self.engine is None)
@@ -352,7 +379,7 @@ class NodeSet:
         # The versions are unknown before a mount. If the others prove too few, the connection tries again patiently.
         up = self.queues.keys() - self.failed()
         members = tuple(Member(takes_writes=number in up) for number in range(MAXCLUSTER))
-        return self._setup is not None and may_go_on_without(members, self._setup.masters, node)
+        return self._masters is not None and may_go_on_without(members, self._masters, node)
 
     def _is_needed(self, node: int) -> bool:
         """Decide whether to go on waiting for a node that may be busy with a sync. Any thread may call this."""
@@ -361,7 +388,7 @@ class NodeSet:
         for number, queue in queues.items():
             is_sound = queue.state in (NodeState.UP, NodeState.LOCKED_OUT)
             members[number] = Member(takes_writes=is_sound, keeps_up=queue.silent_seconds < timing.LATE_SECONDS)
-        masters = len(queues) if self._setup is None else self._setup.masters
+        masters = self._masters or len(queues)
         return node < masters and not may_go_on_without(tuple(members), masters, node)
 
     def drain(self) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
 from hammer2_cluster.core import contracts, host, timing
-from hammer2_cluster.core.deadline import CURRENT, Deadline, Signal, always, wait_for
+from hammer2_cluster.core.deadline import CURRENT, Deadline, Signal, always, never, wait_for
 from hammer2_cluster.core.interruptions import raise_hidden_interruption
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Ticket
@@ -26,14 +26,17 @@ class SharedConnection:
     ``close`` clears that flag before it waits for the registered operations. So none runs on closed disks.
     """
 
-    def __init__(self, connection: Connection) -> None:
-        """Take over a connection."""
+    def __init__(self, connection: Connection, is_wanted_elsewhere: Callable[[], bool] = never) -> None:
+        """Take over a connection. ``is_wanted_elsewhere`` tells whether another process asks for its images."""
+        self.is_wanted_elsewhere: Final = is_wanted_elsewhere
         self.connection: Final = connection
         self.lock: Final = FairLock()
         self.operations: Final[list[Operation]] = []
         """The operations that have begun and not ended."""
         self.downloads: Final[list[Operation]] = []
         """The operations that read frozen views of served nodes, followed by those that wait for views."""
+        self.soft_nodes: Final[set[int]] = set()
+        """The nodes that were found to be soft members."""
         self.ended: Final = Signal()
         self.is_open = True
         self._process: Final = os.getpid()
@@ -47,6 +50,11 @@ class SharedConnection:
     def is_copying(self) -> bool:
         """Whether a long operation runs the resync workers, so that a write need not."""
         return any(operation.is_copying for operation in self.operations.copy())
+
+    @property
+    def is_healing(self) -> bool:
+        """Whether background work is under way."""
+        return any(isinstance(operation, BackgroundOperation) for operation in self.operations.copy())
 
     def require_own(self) -> None:
         """Raise StoreError in a forked child. Call it before any lock, which a thread of the parent may have held."""
@@ -106,6 +114,8 @@ class Operation(Turn):
         self._shared: Final = shared
         self._mode: Final = mode
         self.ticket: Final = Ticket(files, may_join)
+        self.displaces_at = math.inf
+        """The time from which background work must not keep it waiting."""
 
     @property
     def has_turn(self) -> bool:
@@ -223,3 +233,19 @@ class Operation(Turn):
         wait_for(is_due, self._shared.ended, every=timing.IDLE_SECONDS)
         self.enter()
         return False
+
+
+class BackgroundOperation(Operation):
+    """Work of the healer. It gives way to a soft write by ending as after a timeout, which is safe at any point."""
+
+    def __init__(self, shared: SharedConnection) -> None:
+        super().__init__(shared, Mode.HEALING)
+        self.has_given_way = False
+
+    def must_give_way(self) -> bool:
+        """Return whether the operation must end. It stays true."""
+        now = host.now()
+        is_in_the_way = self.has_turn and any(now >= other.displaces_at for other in self._shared.operations.copy())
+        if is_in_the_way or self._shared.is_wanted_elsewhere():
+            self.has_given_way = self.was_displaced = True
+        return self.has_given_way

@@ -5,12 +5,13 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final, TypeVar
 
+from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.api.client.long_work import Worked, catch_up
+from hammer2_cluster.store.api.client.long_work import Worked, await_queues, catch_up
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Operation, SharedConnection, Turn
 from hammer2_cluster.store.api.client.space import with_all_space
-from hammer2_cluster.store.api.errors import DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
+from hammer2_cluster.store.api.errors import ClusterError, DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.files.directory import about, with_name
 from hammer2_cluster.store.files.filesystem import Filesystem
@@ -29,8 +30,11 @@ Result = TypeVar("Result")
 class SoftOperation(Operation):
     """A call that uses one soft member alone."""
 
-    def __init__(self, shared: SharedConnection, node: int) -> None:
+    def __init__(self, shared: SharedConnection, node: int, *, is_urgent: bool) -> None:
+        """A read is not urgent, because a program that polls for a merge would keep that from ever ending."""
         super().__init__(shared, Mode.PATIENT)
+        if is_urgent:
+            self.displaces_at = host.now() + timing.GIVE_WAY_SECONDS
         self._node: Final = node
 
     def enter(self) -> None:
@@ -47,6 +51,8 @@ class ConnectedMember(Member):
         self._turn: Final = turn
         self._worked: Final = worked
         self._connection: Final = turn.connection
+        self.lag = ""
+        """Why the node could not follow in the last merge, or the empty string."""
 
     def _device(self) -> Device:
         device, cause = self._connection.nodes.device_alone(self.node)
@@ -86,7 +92,15 @@ class ConnectedMember(Member):
         with_all_space(self._connection, lambda: self._connection.write(change))
 
     def _follow(self) -> None:
-        catch_up(self._turn, self._worked)
+        try:
+            catch_up(self._turn, self._worked)
+            engine = self._connection.engine
+            await_queues(engine)
+            engine.failures.evict_failed_queues()
+        except ClusterError as error:
+            self.lag = str(error)
+            raise
+        self.lag = "" if engine.is_in_sync(self.node) else about(f"node {self.node}", engine.why(self.node))
 
     def write(self, name: bytes, file: NewFile | None) -> Written:
         """See ``Member.write``. Raises UnknownOutcomeError."""
@@ -96,7 +110,9 @@ class ConnectedMember(Member):
             raise UnknownOutcomeError(*error.args) from None
 
 
-def merge_all(turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None) -> dict[int, str]:
+def merge_all(
+    turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None, *, must_follow: bool = False
+) -> dict[int, str]:
     """Merge the writes of soft members as part of a repair, and return the cause of each failure.
 
     Raises NoQuorumError, TimedOutError.
@@ -104,7 +120,10 @@ def merge_all(turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None)
     causes = {}
     for node in sorted(nodes):
         try:
-            ConnectedMember(turn, node, worked).merge(Purpose.AUTOMATIC)
+            member = ConnectedMember(turn, node, worked)
+            member.merge(Purpose.AUTOMATIC)
+            if must_follow and member.lag:
+                causes[node] = member.lag
         except (StoreError, DamagedError, NoSpaceError, UnknownOutcomeError) as error:
             causes[node] = about(f"node {node}", error)
             turn.connection.nodes.unmount()

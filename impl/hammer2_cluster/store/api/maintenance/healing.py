@@ -7,23 +7,24 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import host, timing
-from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.core.deadline import CURRENT, Deadline
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.store.api.client.long_work import await_queues, catch_up
-from hammer2_cluster.store.api.client.nodes import Mode
-from hammer2_cluster.store.api.client.operation import Operation, SharedConnection
+from hammer2_cluster.store.api.client.operation import BackgroundOperation, Operation, SharedConnection
 from hammer2_cluster.store.api.client.soft_access import merge_all
 from hammer2_cluster.store.api.errors import ClusterError, DamagedError, DivergedError, NoQuorumError, StoreError
 from hammer2_cluster.store.api.maintenance.repair import Repair
 from hammer2_cluster.store.api.maintenance.repair_schedule import RepairSchedule
-from hammer2_cluster.store.api.maintenance.soft_watch import SoftWatch
+from hammer2_cluster.store.api.maintenance.soft_watch import waiting_batches
 from hammer2_cluster.store.api.monitoring.health import look_at
 from hammer2_cluster.store.api.monitoring.node_health import Observation, Problem, judge
+from hammer2_cluster.store.api.monitoring.roles import Roles, roles_of
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.tree.lineage import last_write
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
+from hammer2_spec.original.decision.resolve import majority
 
 _TRANSIENT_ERRORS: Final = (ClusterError, DeviceError, BadVolumeError, OSError, MemoryError, RuntimeError)
 """The errors of a failing store, and of a process that is short of descriptors, memory or threads."""
@@ -36,8 +37,12 @@ class _Sample(NamedTuple):
     nodes: list[Observation]
     contents: Hashable
     """Changes with each write and each new disk, but not with the restamp of a repair's own session."""
-    mergeable: frozenset[int] = frozenset()
-    """The soft masters with writes that a quorum could take."""
+    batches: frozenset[tuple[int, bytes]] = frozenset()
+    """The node and the id of each batch of soft writes."""
+
+    @property
+    def mergeable(self) -> frozenset[int]:
+        return frozenset(node for node, _ in self.batches)
 
     @property
     def answering(self) -> frozenset[int]:
@@ -57,7 +62,8 @@ class Healer:
 
     Each round reads the headers without a lock, so watching a healthy store delays no client. Lagging nodes get a copy
     of the last version, damaged nodes a check of every block, and soft writes a merge. The three kinds of work have
-    separate schedules, so that one which keeps failing does not hold up the others.
+    separate schedules, so that one which keeps failing does not hold up the others. Without a majority of the masters
+    it only watches, because each attempt would wait for them.
     """
 
     def __init__(
@@ -70,7 +76,7 @@ class Healer:
         self._copies: Final = RepairSchedule(timing.COPY_PAUSE_SECONDS)
         self._repairs: Final = RepairSchedule(timing.REPAIR_PAUSE_SECONDS)
         self._merges: Final = RepairSchedule(timing.COPY_PAUSE_SECONDS)
-        self._soft_watch: Final = SoftWatch()
+        self._roles: Roles | None = None
         self._last: _Sample | None = None
         self._inspected: _Sample | None = None
         """The last sample after which the store was searched for damage."""
@@ -104,7 +110,10 @@ class Healer:
         with self._media.observe() as members:
             # A node lags until it has confirmed a version, as in ``status``.
             headers = {node: found.current(NOTHING_CONFIRMED) for node, found in enumerate(members.found) if found}
-            mergeable = self._soft_watch.mergeable(members)
+            self._roles = self._roles or roles_of(members)
+            roles = self._roles or Roles(len(members.found), set())
+            away = self._media.unreachable(members.devices) & roles.soft_members
+            batches = waiting_batches(members, range(roles.masters, len(members.found)))  # 0.5.0 made no marks
         unwritable = self._media.notes(notes.UNWRITABLE)
         unreadable = self._media.notes(notes.UNREADABLE)
         nodes = []
@@ -113,9 +122,9 @@ class Healer:
                 faults = {Problem.UNWRITABLE: unwritable.get(node, ""), Problem.DAMAGED: unreadable.get(node, "")}
                 nodes.append(Observation(headers[node].mirror_tid, faults))
             else:
-                nodes.append(Observation(None, {Problem.ABSENT: error}))
+                nodes.append(Observation(None, {} if node in away else {Problem.ABSENT: error}))
         contents = tuple((header.volume_id, last_write(header.lineage)) for header in headers.values())
-        return _Sample(nodes, contents, mergeable)
+        return _Sample(nodes, contents, batches)
 
     def _heal(self, sample: _Sample) -> None:
         before = self._last or sample
@@ -124,6 +133,10 @@ class Healer:
         health = judge(sample.nodes, min(before.newest_tid, sample.newest_tid))
         self._log_absences(health.nodes_with(Problem.ABSENT))
         faults = sample.answering, frozenset(health.nodes_with(Problem.UNWRITABLE))
+        if self._roles and sum(node < self._roles.masters for node in sample.answering) < majority(self._roles.masters):
+            for schedule in (self._copies, self._repairs, self._merges):
+                schedule.observe(faults, sample.contents)
+            return
         try:
             self._copies.observe((faults, health.to_copy), sample.contents)
             if health.to_copy and self._copies.is_due:
@@ -137,7 +150,7 @@ class Healer:
                 if damaged and self._repairs.is_due:
                     self._repair_damage(sample, damaged)
                 waiting = before.mergeable & sample.mergeable if before is not sample else frozenset()
-                self._merges.observe((faults, waiting), sample.contents)
+                self._merges.observe((faults, waiting), (sample.contents, sample.batches))
                 if waiting and self._merges.is_due:
                     self._merge(sample, waiting)
 
@@ -181,10 +194,10 @@ class Healer:
 
     def _merge(self, sample: _Sample, nodes: frozenset[int]) -> None:
         with self._connected(self._merges) as shared:
-            causes = _attempt(shared, self._merges, sample, partial(_merge, sample, nodes), may_be_futile=False)
+            causes = _attempt(shared, self._merges, sample, partial(_merge, sample, nodes))
         for node, cause in causes.items():
             if cause:
-                _LOG.warning("the writes of node %d are not merged: %s", node, cause)
+                _LOG.warning("the merge of node %d is not complete: %s", node, cause)
             else:
                 _LOG.info("the writes of node %d are merged", node)
 
@@ -201,30 +214,29 @@ class Healer:
                 _LOG.info("node %d is repaired", node)
 
 
-def _attempt(
-    shared: SharedConnection, schedule: RepairSchedule, sample: _Sample, work: _Work, *, may_be_futile: bool = True
-) -> dict[int, str]:
-    """Run a repair, and tell its schedule how it has ended.
-
-    may_be_futile: False if a change that no header shows can remove the cause of a failure.
-    """
+def _attempt(shared: SharedConnection, schedule: RepairSchedule, sample: _Sample, work: _Work) -> dict[int, str]:
+    """Run a repair, and tell its schedule how it has ended."""
     nodes = shared.connection.nodes
     errors_before = {queue: queue.errors for queue in nodes.queues.values()}
-    operation = Operation(shared, Mode.HEALING)
+    operation = BackgroundOperation(shared)
+    is_stopped = CURRENT.get().is_cancelled
+    deadline = Deadline(is_cancelled=lambda: is_stopped() or operation.must_give_way())
     has_failed = False
     try:
-        causes = operation.write(work)
+        causes = deadline.run(lambda: operation.write(work))
         has_failed = any(causes.values())
-    except (NoQuorumError, DamagedError, DivergedError):
-        has_failed = True
-        raise
+    except ClusterError as error:
+        has_failed = isinstance(error, NoQuorumError | DamagedError | DivergedError)
+        if not operation.has_given_way:
+            raise
+        return {}
     finally:
         queues = [nodes.queues.get(node) for node in sample.answering]
         is_disturbed = operation.was_displaced or any(
             queue is None or queue.problem or queue.errors != errors_before.get(queue, 0) for queue in queues
         )
-        schedule.attempted(has_failed_undisturbed=may_be_futile and has_failed and not is_disturbed)
-    return causes
+        schedule.attempted(has_failed_undisturbed=has_failed and not is_disturbed)
+    return {} if operation.has_given_way else causes
 
 
 def _answering(turn: Operation, sample: _Sample) -> set[int]:
@@ -253,7 +265,7 @@ def _repair(sample: _Sample, nodes: frozenset[int], turn: Operation) -> dict[int
 
 def _merge(sample: _Sample, nodes: frozenset[int], turn: Operation) -> dict[int, str]:
     turn.connection.nodes.retry(_answering(turn, sample))
-    return dict.fromkeys(nodes, "") | merge_all(turn, nodes)
+    return dict.fromkeys(nodes, "") | merge_all(turn, nodes, must_follow=True)
 
 
 def _named(nodes: frozenset[int]) -> str:

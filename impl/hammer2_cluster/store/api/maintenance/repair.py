@@ -22,6 +22,8 @@ from hammer2_cluster.store.api.client.soft_access import ConnectedMember, merge_
 from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots
 from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
 from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
+from hammer2_cluster.store.api.maintenance.reviving import revive
+from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
 from hammer2_cluster.store.device.frozen_queue import lost_views
@@ -62,6 +64,10 @@ def _has_older_copies(view: View, node: int, *, is_whole: bool) -> bool:
     return at_once(kept.has_whole_file(Replicas(replicas.read), changed.values()))
 
 
+class _NeededError(StoreError):
+    """The other masters are no majority."""
+
+
 class NodeReport(NamedTuple):
     """The result of a resync for one node."""
 
@@ -79,6 +85,11 @@ class NodeReport(NamedTuple):
     """Elements that were up to date, with everything below them."""
     removed_snapshots: list[str]
     """Snapshots whose copy on this node was dropped to make room."""
+
+    @property
+    def is_away(self) -> bool:
+        """Whether it is a soft member that cannot be reached, which is no fault."""
+        return self.why == AWAY
 
 
 class Repair:
@@ -147,6 +158,8 @@ class Repair:
         for node, report in enumerate(self._added(engine)):
             if node in in_sync:
                 reports.append(report._replace(in_step=True))
+            elif node in self._connection.nodes.away():
+                reports.append(report._replace(why=AWAY))
             else:
                 why = about(f"node {node}", engine.why(node))
                 if engine.trouble[node] and node in engine.damaged_nodes():  # its root cannot be read
@@ -360,15 +373,22 @@ class Repair:
                     raise StoreError(f"the image of node {node} is that of node {header.slot}; give it back its name")
 
     def replace(self, node: int, size: int | None) -> None:
-        """Give a node a new disk. It is empty, unless a quorum needs the node's vote and the node only lacks space."""
+        """Give a node a new disk. It is empty, unless a quorum needs the node's vote and the node can keep that."""
+        connection = self._connection
         try:
             self.swap(node, size)
-        except NoQuorumError:
-            connection = self._connection
+        except (NoQuorumError, DamagedError, _NeededError) as error:
             device = connection.devices[node]
-            if not (size and device and size > device.size and node in connection.diagnosis.full_laggards()):
+            is_larger = size and device and size > device.size
+            if isinstance(error, NoQuorumError) and is_larger and node in connection.diagnosis.full_laggards():
+                self._enlarge(node, deref(size))
+            elif revive(connection, node, size):
+                try:
+                    connection.open_session()
+                except (NoQuorumError, DamagedError) as other:
+                    raise type(other)(f"node {node} is revived, but the store needs more: {other}") from None
+            else:
                 raise
-            self._enlarge(node, size)
 
     def _enlarge(self, node: int, size: int) -> None:
         connection = self._connection
@@ -392,7 +412,7 @@ class Repair:
             self._check_size(size)
             present = tuple(Member(takes_writes=device is not None) for device in connection.devices)
             if not may_go_on_without(present, connection.engine.control.setup.masters, node):
-                raise StoreError(f"node {node} cannot be replaced, the others need it: no quorum without it")
+                raise _NeededError(f"node {node} cannot be replaced, the others need it: no quorum without it")
             if need := self._need_for(node):
                 need = self._need_for(node, [report.node for report in self.resync() if report.in_step])
         except (DamagedError, NoQuorumError) as error:

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core import deadline, host, timing
 from hammer2_cluster.store.api.errors import DamagedError, DivergedError
 from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Observation, Problem, judge
+from hammer2_cluster.store.api.monitoring.roles import away_members
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
 from hammer2_cluster.store.device.device import DeviceError
@@ -46,7 +47,7 @@ class NodeHealth(NamedTuple):
     free: int
     """In bytes. It is 0 if the node could not be read, also if a writer was too fast for that."""
     problem: str
-    """Empty if the node is in sync and has no known fault."""
+    """Empty if the node is in sync and has no known fault, or if it is a soft member that is away."""
 
 
 class _StatusFields(NamedTuple):
@@ -89,6 +90,8 @@ class Findings(NamedTuple):
     outrun: frozenset[int] = frozenset()
     """The nodes whose blocks a writer has reused before they were read. Only their tids are certain."""
     pending: Mapping[int, list[str]] = MappingProxyType({})
+    away: frozenset[int] = frozenset()
+    """The soft members that cannot be reached."""
 
 
 class Look(NamedTuple):
@@ -152,6 +155,7 @@ def _examine(store: Store) -> Findings:
             try:
                 if names := SoftView(volume).pending_names():
                     pending[number] = [name.decode("utf-8", "surrogateescape") for name in names]
+                faults[Problem.DAMAGED] = volume.unreadable
             except (DamagedError, MemberError) as error:
                 faults[Problem.DAMAGED] = about(volume.name, error)
         disks.append(_observation(node, faults, last_write(volume.header.lineage) if volume else 0))
@@ -174,7 +178,7 @@ def _status_of(findings: Findings, unwritable: dict[int, str], unreadable: dict[
         faults = dict(disk.faults)
         faults[Problem.UNWRITABLE] = faults.get(Problem.UNWRITABLE) or unwritable.get(number, "")
         faults[Problem.DAMAGED] = faults.get(Problem.DAMAGED) or unreadable.get(number, "")
-        observations.append(disk._replace(faults=faults))
+        observations.append(disk._replace(faults={} if number in findings.away else faults))
     tids = [node.tid or 0 for node in observations if node.is_master]
     newest = max(tids, default=0)
     conflict = findings.conflict
@@ -280,6 +284,7 @@ def _looking(media: Media, semantics: Semantics, pause: float) -> Iterator[tuple
     for attempt in range(1, _ATTEMPTS + 1):
         with media.observe() as members:
             store, findings = _look_once(members, semantics)
+            findings = findings._replace(away=frozenset(away_members(media, members)))
             noted = media.notes(notes.UNWRITABLE), media.notes(notes.UNREADABLE)
             status = _status_of(findings, *noted)
             if not status.healthy:

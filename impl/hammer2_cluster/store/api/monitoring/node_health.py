@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.store import recovery
 
+AWAY: Final = "a soft member that is away"
 NO_ROOM_TO_CATCH_UP: Final = "has no room to catch up: replace it with a larger size"
 
 

@@ -1,7 +1,7 @@
 """The media of a store in a directory: local images, and the addresses of served nodes."""
 
 import os
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager, suppress
 from enum import Enum, auto
@@ -13,7 +13,7 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.errors import StoreError, TimedOutError
-from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.api.storage import background, notes
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE, cluster_of, remote_node, settings_of
 from hammer2_cluster.store.api.storage.media import Media, Opened
 from hammer2_cluster.store.api.storage.store_files import IMAGE, images
@@ -28,11 +28,11 @@ from hammer2_cluster.store.device.device import (
     is_write_fault,
 )
 from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.store.device.queued import QueuedDevice, queue_of, wait_for_queues
 from hammer2_cluster.store.network.remote import Faults, RemoteNode
 from hammer2_cluster.store.network.turns import Turns
 from hammer2_cluster.store.tree.enlarging import enlarge_image
-from hammer2_cluster.store.tree.images import OLD, retire_image, swap_image
+from hammer2_cluster.store.tree.images import OLD, retire_image, swap_image, swap_in
 from hammer2_cluster.store.tree.making import make_durable
 from hammer2_cluster.store.tree.members import Members
 from hammer2_cluster.store.tree.volume import Volume
@@ -151,6 +151,7 @@ class Directory(Media):
         self.timeouts = Timeouts(
             _limit(answer_timeout, timing.ANSWER_SECONDS), _limit(sync_timeout, timing.SYNC_SECONDS)
         )
+        self._is_in_background = False
         self._opened = Opened([], [])
         self._inode: tuple[int, int] | None = None
         """The device and inode number of the directory in which the store was last seen."""
@@ -217,7 +218,7 @@ class Directory(Media):
                     notes.injected_failures(self._path)
                 for node in range(len(paths)):
                     try:
-                        self._open_node(opened, node, paths, use)
+                        self._open_after_background_work(partial(self._open_node, opened, node, paths, use))
                     except _StillOpeningError as error:
                         opened.trouble[node] = str(error)
                         self._postponed.add(node)
@@ -226,6 +227,15 @@ class Directory(Media):
             yield opened
         finally:
             _close_all(opened)
+
+    def _open_after_background_work(self, open_node: Callable[[], None]) -> None:
+        try:
+            open_node()
+        except BusyError as error:
+            if self._is_in_background or isinstance(error, _StillOpeningError):
+                raise
+            background.await_end(self._path, is_urgent=self._must_write)
+            open_node()
 
     def release(self) -> None:
         """See ``Media``."""
@@ -323,6 +333,27 @@ class Directory(Media):
         """See ``Media``: their images were slow or in use, or the process was short of a resource."""
         return self._postponed.copy()
 
+    def unreachable(self, devices: Sequence[Device | None]) -> set[int]:
+        """See ``Media``. An image that is here, and cannot be opened, is faulty."""
+        silent = {node for node, queue in enumerate(map(queue_of, devices)) if queue and _is_unreachable(queue)}
+        return {
+            node
+            for node in silent | super().unreachable(devices)
+            if self._failures.get(node) in notes.ABSENT
+            or os.access(self._path / f"{node}.node", os.F_OK)
+            or not os.access(self._path / f"{node}.img", os.F_OK)
+        }
+
+    @contextmanager
+    def in_background(self) -> Iterator[Callable[[], bool]]:
+        """See ``Media``."""
+        self._is_in_background = True
+        try:
+            with background.announced(self._path) as is_asked_to_stop:
+                yield is_asked_to_stop
+        finally:
+            self._is_in_background = False
+
     def replaced(self) -> set[int]:
         """See ``Media``."""
         replaced = set()
@@ -385,6 +416,13 @@ class Directory(Media):
             raise
         except ordinary(OSError) as error:
             raise StoreError(f"{image.name}: {error.strerror}") from None
+
+    def revive(self, node: int, size: int, peer: VolumeHeader, fill: Callable[[Device], None]) -> None:
+        """See ``Media``."""
+        if self._is_remote(node):
+            super().revive(node, size, peer, fill)
+        else:
+            swap_in(self._path / f"{node}.img", node, size, peer, fill)
 
     def retire(self, node: int) -> None:
         """See ``Media``."""

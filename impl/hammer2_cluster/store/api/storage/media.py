@@ -1,10 +1,11 @@
 """Where a cluster keeps its nodes."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.deadline import never
 from hammer2_cluster.store.api.errors import StoreError
 from hammer2_cluster.store.api.storage.timed_device import Timeouts
 from hammer2_cluster.store.device.device import Device
@@ -62,6 +63,10 @@ class Media(ABC):
         """Return for each node a value that changes when opening it would lead to another device; None if unknown."""
         return None
 
+    def unreachable(self, devices: Sequence[Device | None]) -> set[int]:
+        """Return the nodes that are elsewhere, as opposed to faulty. That is normal for a soft member."""
+        return {node for node, device in enumerate(devices) if device is None}
+
     def replaced(self) -> set[int]:
         """Return the nodes whose open device was exchanged. Only a repair switches to the new one."""
         return set()
@@ -80,6 +85,10 @@ class Media(ABC):
     def release(self) -> None:
         """Close whatever the last ``open`` has left open, because Ctrl-C interrupted its beginning or its end."""
         return
+
+    def in_background(self) -> AbstractContextManager[Callable[[], bool]]:
+        """Let other processes wait for this one to close the devices. Yield a test of whether one asks for it."""
+        return nullcontext(never)
 
     def disown(self) -> None:
         """In a forked child, release the inherited copies of the open devices without affecting the parent."""
@@ -102,6 +111,13 @@ class Media(ABC):
         raise StoreError(
             f"node {node} cannot grow from {volume.header.size} to {size} bytes, because it is no local image file; "
             "stop the nodes, put their images in one directory, and replace it there"
+        )
+
+    def revive(self, node: int, size: int, peer: VolumeHeader, fill: Callable[[Device], None]) -> None:  # noqa: ARG002 - for subclasses
+        """Like ``swap``, with a device that ``fill`` has written. Raises BadVolumeError, DeviceError, StoreError."""
+        raise StoreError(
+            f"node {node} can be revived from another master, but only as a local image file; "
+            "stop the node, detach it, put its image in the store's directory, and replace it there"
         )
 
     @abstractmethod
@@ -154,8 +170,11 @@ class Devices(Media):
 
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
         """See ``Media``."""
-        new = self.new_device(size)
-        format_like(new, node, peer)
+        self.revive(node, size, peer, lambda new: format_like(new, node, peer))
+
+    def revive(self, node: int, size: int, peer: VolumeHeader, fill: Callable[[Device], None]) -> None:  # noqa: ARG002 - see Media
+        """See ``Media``."""
+        fill(new := self.new_device(size))
         if (old := self.devices[node]) is not None:
             self.old.setdefault(node, old)
         self.devices[node] = new
