@@ -57,6 +57,7 @@ class Proxy:
         self.replies = threading.Event()
         self.delay = 0.0
         """Seconds for which each request is held back, as on a long link."""
+        self.reply_bytes = 0
         self.heal()
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -78,22 +79,26 @@ class Proxy:
 
     def _connect(self, client: socket.socket) -> None:
         with client, suppress(OSError), socket.create_connection(self._target) as node:
-            back = threading.Thread(target=_forward, args=(node, client, self.replies.wait), daemon=True)
+            back = threading.Thread(target=_forward, args=(node, client, self._hold_reply), daemon=True)
             back.start()
             _forward(client, node, self._hold_request)
             back.join()
 
-    def _hold_request(self) -> None:
+    def _hold_reply(self, length: int) -> None:
+        self.replies.wait()
+        self.reply_bytes += length
+
+    def _hold_request(self, _length: int) -> None:
         self.requests.wait()
         if self.delay:
             time.sleep(self.delay)
 
 
-def _forward(source: socket.socket, target: socket.socket, hold: Callable[[], object]) -> None:
+def _forward(source: socket.socket, target: socket.socket, hold: Callable[[int], object]) -> None:
     with suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         while data := source.recv(1 << 16):
-            hold()
+            hold(len(data))
             target.sendall(data)
     with suppress(OSError):
         target.shutdown(socket.SHUT_RDWR)

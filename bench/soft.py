@@ -1,16 +1,21 @@
-"""The cost of a merge beside a ``put_many`` of the same files, and its memory for pending files of two sizes."""
+"""The time, memory and traffic of a merge, and the delay that the healer adds to a soft write."""
 
 import os
 import statistics
+import subprocess
+import sys
 import tempfile
 import time
 import tracemalloc
 from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, nullcontext
 from pathlib import Path
 
 import hammer2_cluster
 from bench import Figure
+from bench._nodes import NodeProcess, Proxy
 
+STORE = (sys.executable, "-m", "hammer2_oracle", "store")
 FILES = 1000
 ROUNDS = 3
 SOFT_MASTER = 3
@@ -56,8 +61,66 @@ def _peak_bytes_of_merge(directory: Path, size: int) -> int:
             tracemalloc.stop()
 
 
+@contextmanager
+def _laptop(mebibytes: int, *, is_current: bool) -> Iterator[tuple[Path, list[Proxy]]]:
+    """Yield a store with files of 1 MiB, a local soft master, and masters behind proxies."""
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        with _opened(directory, size=256 << 20) as cluster:
+            for number in range(mebibytes):
+                cluster.put(f"file {number}", os.urandom(1 << 20))
+            if is_current:
+                cluster.soft(SOFT_MASTER).merge()
+        proxies = []
+        for master in range(SOFT_MASTER):
+            node = NodeProcess(directory / f"{master}.img")
+            stack.callback(node.kill)
+            proxies.append(stack.enter_context(closing(Proxy(node.address))))
+            hammer2_cluster.attach(directory, master, proxies[-1].address)
+        yield directory, proxies
+
+
+def _downloads(mebibytes: int) -> Iterator[Figure]:
+    with _laptop(mebibytes, is_current=True) as (directory, proxies):
+        for change, words in ("one byte", ("put", directory, "-", "note")), ("a removal", ("rm", directory, "file 0")):
+            subprocess.run([*STORE, *words, f"--soft={SOFT_MASTER}"], input=b"x", check=True)
+            before = sum(proxy.reply_bytes for proxy in proxies)
+            subprocess.run([*STORE, "merge", directory], check=True)
+            downloaded = (sum(proxy.reply_bytes for proxy in proxies) - before) / 2**20
+            if hammer2_cluster.status(directory).pending:
+                raise AssertionError("the merge has left out a write")
+            yield Figure(f"download to merge {change} into {mebibytes} MiB", downloaded, "MiB", at_most=2)
+
+
+def _longest_soft_write(*, has_watcher: bool) -> float:
+    """Write now and then, while the cluster's healer, or ``resync --watch``, copies over a slow link."""
+    with _laptop(12, is_current=False) as (directory, proxies), ExitStack() as stack:
+        for proxy in proxies:
+            proxy.delay = 0.1
+        cluster = None
+        if has_watcher:
+            watcher = subprocess.Popen([*STORE, "resync", "--watch", directory], stderr=subprocess.DEVNULL)
+            stack.callback(stack.enter_context(watcher).kill)
+        else:
+            cluster = stack.enter_context(hammer2_cluster.open(directory))
+        seconds = []
+        for _ in range(7):
+            time.sleep(3)
+            began = time.perf_counter()
+            with nullcontext(cluster) if cluster else hammer2_cluster.open(directory, auto_resync=False) as client:
+                client.soft(SOFT_MASTER).put("note", b"x")
+            seconds.append(time.perf_counter() - began)
+        return max(seconds)
+
+
 def figures() -> Iterator[Figure]:
-    """Measure on local images."""
+    """Measure the traffic and the delay with served masters, and the rest on local images."""
+    for mebibytes in (20, 200):
+        yield from _downloads(mebibytes)
+    for healer, has_watcher in ("the healer", False), ("resync --watch", True):
+        yield Figure(
+            f"longest soft write beside {healer}", _longest_soft_write(has_watcher=has_watcher), "s", at_most=1
+        )
     rounds = []
     for _ in range(ROUNDS):
         with tempfile.TemporaryDirectory() as directory:

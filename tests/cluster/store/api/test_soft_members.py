@@ -21,18 +21,9 @@ from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
 from tests.support.recovery_kit import data, opened
+from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, TYPES, files_of, new_disks
 from tests.support.store_kit import Ids
 from tests.support.waiting import wait_until
-
-SOFT_MASTER, SOFT_SLAVE = 3, 4
-TYPES = [*[PfsType.MASTER] * 3, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE]
-MASTERS = (0, 1, 2)
-
-
-def new_disks(master_bytes=1 << 20, soft_bytes=1 << 20):
-    disks = [MemoryDevice(master_bytes if pfs_type == PfsType.MASTER else soft_bytes) for pfs_type in TYPES]
-    Store.make(disks, TYPES, Ids())
-    return disks
 
 
 @pytest.fixture
@@ -41,10 +32,6 @@ def disks():
     with h2.Cluster(Connection(Devices(disks))) as cluster:
         cluster.put("file", b"old")
     return disks
-
-
-def files_of(reader):
-    return {name: reader.get(name) for name in reader.names()}
 
 
 def change(files, content):

@@ -208,11 +208,12 @@ class Member(ABC):
         """
         with self._disk_errors():
             pfs_type = self._look(lambda volume: _type_to_merge(volume, purpose))
-        if pfs_type is None and purpose is not Purpose.REQUESTED:
+        if pfs_type is None and purpose is Purpose.LAST:
             return []
         self._require_quorum()  # first, or each attempt without one would end a batch
         if pfs_type is None and not self.is_stray():  # a stray tree may have the quorum's tid, until the next commit
-            self._follow()
+            if purpose is Purpose.REQUESTED:
+                self._follow()
             return []
         merged = self._commit_batches(purpose, pfs_type or PfsType.SOFT_MASTER)
         if merged.is_restored:

@@ -51,8 +51,9 @@ class Reports:
         absent = history.absent_nodes(call.began)
         disks = self.still_disks(call)
         for row in status.nodes:
+            is_shown = row.problem or (row.node == world.soft_node and row.tid is None)  # being away is no problem
             PROMISE.require(
-                row.problem or row.node not in absent, f"status misses that node {row.node} is absent: {status}"
+                is_shown or row.node not in absent, f"status misses that node {row.node} is absent: {status}"
             )
         if len({*world.masters} - absent) < world.majority:
             PROMISE.require(

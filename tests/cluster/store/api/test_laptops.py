@@ -1,0 +1,104 @@
+"""A soft member follows cheaply, may be away, and does not wait for background work."""
+
+import math
+import threading
+from unittest.mock import Mock
+
+import pytest
+
+import hammer2_cluster as h2
+from hammer2_cluster.core import timing
+from hammer2_cluster.core.deadline import pause
+from hammer2_cluster.store.api.maintenance import healing
+from hammer2_cluster.store.api.opening import watch
+from hammer2_cluster.store.api.storage.directory import Directory
+from hammer2_cluster.store.api.storage.media import Devices
+from tests.support.network_kit import Network
+from tests.support.recovery_kit import data, opened
+from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, new_disks
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_merge_without_writes_needs_a_quorum_and_follows():
+    disks = new_disks()
+    with opened(disks, 0, 1) as cluster, pytest.raises(h2.NoQuorumError):
+        cluster.soft(SOFT_MASTER).merge()
+    with opened(disks) as cluster:
+        cluster.put("file", b"new")
+        assert (cluster.soft(SOFT_MASTER).merge(), cluster.soft(SOFT_MASTER).get("file")) == ([], b"new")
+
+
+def test_neither_a_removal_nor_a_copy_that_cannot_fit_fetches_data(monkeypatch):
+    disks = new_disks(master_bytes=4 << 20)
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        cluster.put("removed", data(1, 1 << 17))
+        soft.merge()
+        soft.remove("removed")
+        cluster.put("too large", data(2, 1 << 20))
+        for master in MASTERS:
+            monkeypatch.setattr(disks[master], "read", Mock(wraps=disks[master].read))
+        assert soft.merge() == []
+        assert max(call.args[1] for master in MASTERS for call in disks[master].read.call_args_list) < 1 << 16
+        assert "no room" in cluster.warnings[SOFT_MASTER]
+        assert cluster.names() == ["too large"]
+
+
+@pytest.fixture
+def endless_copy(tmp_path, monkeypatch):
+    """Make a store whose soft master lags, and return the event that a healer sets when its copy begins to hang."""
+    h2.create(tmp_path, soft_masters=1, size=1 << 20).close()
+    with h2.open(tmp_path, auto_resync=False) as cluster:
+        cluster.put("file", b"")
+    began = threading.Event()
+    monkeypatch.setattr(timing, "LOOK_SECONDS", 0.05)
+    monkeypatch.setattr(healing, "catch_up", lambda _: (began.set(), pause(math.inf)))
+    return began
+
+
+def test_the_healer_gives_way_to_a_soft_write(tmp_path, endless_copy):
+    with h2.open(tmp_path, timeout=30) as cluster:
+        for name in "ab":
+            wait_until(endless_copy.is_set)
+            endless_copy.clear()
+            cluster.soft(SOFT_MASTER).put(name, b"")
+    with h2.rescue(tmp_path / "3.img") as image:
+        assert {"a", "b"} <= {*image.names()}
+
+
+def test_a_watcher_hands_over_the_images(tmp_path, endless_copy):
+    stop = threading.Event()
+    (watcher := threading.Thread(target=watch, args=(Directory(tmp_path), stop))).start()
+    try:
+        wait_until(endless_copy.is_set)
+        with h2.open(tmp_path, auto_resync=False) as cluster:
+            cluster.soft(SOFT_MASTER).put("note", b"")
+            assert cluster.soft(SOFT_MASTER).pending() == ["note"]
+    finally:
+        stop.set()
+        watcher.join()
+
+
+@pytest.mark.parametrize(("absent", "works"), [([0], True), ([0, 1], False)])
+def test_the_healer_needs_a_majority_and_warns_of_no_soft_member(absent, works, caplog):
+    disks = new_disks()
+    with opened(disks) as cluster:
+        cluster.put("file", b"")
+    media = Devices([None if node in (*absent, SOFT_SLAVE) else disk for node, disk in enumerate(disks)])
+    connect = Mock(side_effect=h2.StoreError("in use"))
+    healing.Healer(media, connect, Mock(wait=Mock(side_effect=[False, False, True]), is_set=lambda: False)).run(0)
+    assert (connect.called, "node 0" in caplog.text, "node 4" in caplog.text) == (works, True, False)
+
+
+def test_two_of_three_masters_are_a_majority_for_the_locks(monkeypatch):
+    cluster, links = Network(new_disks()).client()
+    answers = threading.Event()
+    for link in links[2:]:
+        monkeypatch.setattr(link, "send", lambda frame, send=link.send: (answers.wait(), send(frame)))
+    with cluster:
+        try:
+            assert cluster.names(timeout=30) == []
+        finally:
+            answers.set()

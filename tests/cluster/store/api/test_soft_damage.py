@@ -1,0 +1,152 @@
+"""Each pending write stands alone: damage to one, or a failed merge, costs no other its content or its space."""
+
+import gc
+from contextlib import suppress
+from unittest.mock import Mock
+
+import pytest
+
+import hammer2_cluster as h2
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.store.api.client.soft_access import ConnectedMember
+from hammer2_cluster.store.files.fsck import problems_of
+from hammer2_cluster.store.files.replicas import leading
+from hammer2_cluster.store.tree.freemap import Freemap
+from hammer2_cluster.store.tree.volume import entries_in
+from hammer2_cluster.store.tree.volume_header import generations
+from hammer2_spec.vocabulary import BrefType
+from tests.support.recovery_kit import data, opened
+from tests.support.soft_kit import SOFT_MASTER, copy_of, files_of, new_disks, view_of, zero
+
+pytestmark = pytest.mark.slow
+
+
+NEW = {f"file {number}": data(number, 600) for number in range(20)}
+
+
+def damaged(part):
+    """Return disks with pending writes, and the soft master from before the damage."""
+    disks = new_disks()
+    with opened(disks) as cluster:
+        cluster.put_many(dict.fromkeys(NEW, b"old"))
+        soft = cluster.soft(SOFT_MASTER)
+        soft.merge()
+        for name, content in NEW.items():
+            soft.put(name, content)
+    disk = disks[SOFT_MASTER]
+    whole, view = copy_of(disk), view_of(disk)
+    root, file = view.batches[0].root, view.find(b"file 0")
+    entries = entries_in(BrefType.INODE, at_once(view.replicas.content(root)))
+    blocks = {
+        "data": leading(at_once(view.replicas.children(file)).found[0]),
+        "inode": leading(file),
+        "table": next(entry for entry in entries if entry.type == BrefType.INDIRECT),
+        "root": leading(root),
+    }
+    if part == "bit":
+        disk.content[leading(root).offset + 530] ^= 4
+    elif part == "headers":
+        zero(disk, at_once(generations(disk)).newest.offsets()[0], 8192)
+    else:
+        zero(disk, blocks[part].offset, blocks[part].length)
+    return disks, whole
+
+
+def readable(reader):
+    files = {}
+    for name in NEW:
+        with suppress(h2.DamagedError):
+            files[name] = reader.get(name)
+    return files
+
+
+@pytest.mark.parametrize("part", ["data", "inode", "table", "root"])
+def test_whole_writes_are_rescued_and_merged_and_the_others_wait_to_be_put_again(part, tmp_path):
+    disks, _ = damaged(part)
+    (tmp_path / "3.img").write_bytes(disks[SOFT_MASTER].content)
+    with h2.rescue(tmp_path / "3.img") as image:
+        whole = readable(image)
+    assert whole.items() < NEW.items()
+    assert len(whole) in {"table": range(1, 19), "root": [0]}.get(part, [19])
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        for _ in range(2):
+            with pytest.raises(h2.DamagedError, match=soft.pending()[0]):
+                soft.merge()
+            assert (files_of(cluster), readable(soft)) == (dict.fromkeys(NEW, b"old") | whole, whole)
+        with pytest.raises(h2.StoreError, match="not merged"):
+            cluster.replace(SOFT_MASTER)
+        for name in NEW.keys() - whole.keys():
+            soft.put(name, NEW[name])
+        for name in {*soft.pending()} - NEW.keys():
+            soft.remove(name)
+        conflicts = soft.merge()
+        assert len(conflicts) == (len(NEW) if part == "root" else 0)  # only the root knew what the writer had seen
+        assert ({*NEW.values()} <= {*files_of(cluster).values()}, soft.pending()) == (True, [])
+        assert all(report.in_step for report in cluster.resync())
+
+
+@pytest.mark.parametrize("part", ["data", "inode", "table", "root"])
+def test_writes_that_can_be_read_again_are_merged_and_no_other_is_merged_twice(part):
+    disks, whole = damaged(part)
+    disk = disks[SOFT_MASTER]
+    lost = [at for at in range(0, disk.size, 512) if disk.content[at : at + 512] != whole.content[at : at + 512]]
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        merged = dict.fromkeys(readable(soft), b"old")
+        for content in (b"1", b"2"):
+            with suppress(h2.DamagedError):
+                soft.put("later", content)
+                soft.merge()
+        cluster.put_many(merged)
+        for at in lost:
+            disk.content[at : at + 512] = whole.content[at : at + 512]
+        assert (soft.merge(), soft.pending()) == ([], [])
+        assert files_of(cluster) == NEW | merged | {"later": b"2"}
+
+
+def test_one_flipped_bit_in_the_root_of_a_batch_hides_nothing():
+    disks, _ = damaged("bit")
+    with opened(disks) as cluster:
+        assert (files_of(cluster.soft(SOFT_MASTER)), cluster.soft(SOFT_MASTER).merge()) == (NEW, [])
+        assert files_of(cluster) == NEW
+    assert not at_once(problems_of(disks[SOFT_MASTER]))
+
+
+def test_lost_headers_may_hide_a_write():
+    with opened(damaged("headers")[0]) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        assert (readable(soft), soft.get("file 19", snapshot="ROOT")) == ({}, b"old")
+        with pytest.raises(h2.StoreError, match="volume header"):
+            cluster.replace(SOFT_MASTER)
+        assert files_of(cluster) == NEW | {"file 19": b"old"}
+
+
+@pytest.mark.parametrize(("error", "batches"), [(h2.NoSpaceError, 1), (h2.UnknownOutcomeError, 12)])
+def test_a_replaced_write_frees_its_space_although_merges_fail(monkeypatch, error, batches):
+    disks = new_disks()
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        with monkeypatch.context() as patch:
+            patch.setattr(ConnectedMember, "_commit", Mock(side_effect=error))
+            for save in range(12):
+                soft.put("file", data(save, 200_000))
+                with pytest.raises(error):
+                    soft.merge()
+        assert len(view_of(disks[SOFT_MASTER]).batches) == batches
+        assert (soft.merge(), files_of(cluster)) == ([], {"file": data(11, 200_000)})
+    assert not at_once(problems_of(disks[SOFT_MASTER]))
+
+
+def test_soft_calls_leave_no_freemap_to_the_collector():
+    def freemaps():
+        return sum(type(thing) is Freemap for thing in gc.get_objects())
+
+    with opened(new_disks()) as cluster:
+        gc.disable()
+        try:
+            before = freemaps()
+            cluster.soft(SOFT_MASTER).put("file", b"")
+            assert freemaps() == before
+        finally:
+            gc.enable()
