@@ -6,26 +6,27 @@ random id. A merge is one ordinary commit. It stores the id of its last batch in
 - A soft write never votes, because it changes no version.
 - It stays readable until it is merged: a soft read sees the batches that are not ``covered`` by the node's own tree.
 - It takes effect exactly once: a merge leaves out the batches that the quorum's mark covers.
-- A merge overwrites nothing that the writer has not seen: that is ``verdict``.
+- A merge overwrites nothing that the writer has not seen: that is ``base_of`` and ``verdict``.
 
 `hammer2-cluster verify interleavings` checks these four, for every order of the steps within its bounds.
 
 A restore from a backup makes one side forget merges. Then the mark no longer ``fits``, and both sides keep their files.
 """
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 Content = Hashable
 """Anything that tells the contents of files apart. None stands for no file."""
+SomeContent = TypeVar("SomeContent", bound=Content)
 
 
 class Write(NamedTuple):
     """The change that one batch makes to one name."""
 
     base: Content
-    """The content that the soft member showed before the batch changed it."""
+    """The content that its writer had seen; see ``base_of``."""
     content: Content
 
 
@@ -38,6 +39,14 @@ class Verdict(Enum):
     """The write replaces or removes the quorum's file."""
     CONFLICT = auto()
     """The quorum's file stays, the written content gets a name of its own, and the user is told."""
+
+
+def base_of(name: bytes, seen: Mapping[bytes, SomeContent], shown: SomeContent) -> SomeContent:
+    """Return the base of a write: the content that its writer last read or wrote under the name.
+
+    Background work changes the content that the node shows. So that counts only for a writer without such a memory.
+    """
+    return seen.get(name, shown)
 
 
 def covered(ids: Sequence[Hashable], mark: Hashable) -> int:

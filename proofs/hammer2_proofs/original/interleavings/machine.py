@@ -117,9 +117,12 @@ class Machine(MachineThatMustRun):
         """The holder of the directory takes a snapshot, before any other change."""
         self.take(Step.of("snapshot", client=client))
 
-    def soft_write(self, client: int, node: int) -> None:
-        """A client locks a soft master alone, writes the text "soft N", and unlocks."""
-        self.take(Step.of("soft_write", client=client, node=node))
+    def soft_write(self, client: int, node: int, from_memory: bool = False) -> None:
+        """A client locks a soft master alone, writes the text "soft N", and unlocks.
+
+        With ``from_memory`` it does not read first. It has seen only the node's last soft write, or the first content.
+        """
+        self.take(Step.of("soft_write", client=client, node=node, from_memory=from_memory))
 
     def merge(self, client: int, node: int, halfway: bool = False) -> None:
         """A client merges the writes of a soft master, which follows unless the merge stops halfway."""

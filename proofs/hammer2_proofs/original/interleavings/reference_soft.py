@@ -17,14 +17,19 @@ from hammer2_proofs.original.interleavings.subject import Answer, FileState, Mem
 from hammer2_spec.vocabulary import PfsType
 
 
-def soft_write(cluster: reference.ReferenceCluster, client: int, node: int, data: bytes) -> list[Answer]:
-    """Write to a soft master. Only a crash of that node may prevent it; its disk then tells the outcome."""
+def soft_write(
+    cluster: reference.ReferenceCluster, client: int, node: int, data: bytes, seen: bytes | None
+) -> list[Answer]:
+    """Write to a soft master. Only a crash of that node may prevent it; its disk then tells the outcome.
+
+    seen: the content that the writer remembers, or None if it reads the file now.
+    """
     masters = sum(other.type == PfsType.MASTER for other in cluster.nodes)
     write = None
     try:
         with cluster.lock(client, soft=node) as file:
             check_vote(Vote(masters, (Member(node, PfsType.SOFT_MASTER, cluster.nodes[node].tid),), file.decision))
-            write = SoftWrite(node, file.data, data)
+            write = SoftWrite(node, file.data if seen is None else seen, data)
             file.modify(data)
     except (StoreError, UnknownOutcomeError) as error:
         if cluster.nodes[node].state is not NodeState.FAILED:

@@ -42,6 +42,8 @@ class ReferenceSubject:
     def __init__(self, cluster: reference.ReferenceCluster) -> None:
         self._cluster: Final = cluster
         self._requests: Final[dict[int, _Request]] = {}
+        self._remembered: Final = [node.data for node in cluster.nodes]
+        """By node: the content that its soft writer last read or wrote."""
         self._entries_created = 0
         self._snapshot_numbers: Final = count(1)
         self._seen = observation_of(cluster, {})
@@ -128,8 +130,11 @@ class ReferenceSubject:
             return Answer(Reply.REFUSED, None, sound_masters=self._masters_in_sync())
         return None
 
-    def _soft_write(self, client: int, node: int, data: bytes) -> list[Answer]:
-        return reference_soft.soft_write(self._cluster, client, node, data)
+    def _soft_write(self, client: int, node: int, data: bytes, from_memory: bool = False) -> list[Answer]:
+        seen = self._remembered[node] if from_memory else None
+        if answers := reference_soft.soft_write(self._cluster, client, node, data, seen):
+            self._remembered[node] = data
+        return answers
 
     def _merge(self, client: int, node: int, halfway: bool = False) -> list[Answer]:
         return reference_soft.merge(self._cluster, client, node, self._masters_in_sync(), halfway=halfway)

@@ -68,6 +68,7 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
     if Feature.SOFT_WRITES in features:  # idle clients are alike
         rules["soft_write"] = {"client": idle_clients[:1], "node": seen.soft_masters}
         rules["merge"] = {**rules["soft_write"], "halfway": halfway}
+        rules["soft_write"]["from_memory"] = [False, True]
     if Feature.RESTART in features and running_nodes:
         rules["restart"] = {}
 

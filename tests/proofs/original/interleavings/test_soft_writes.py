@@ -10,6 +10,7 @@ from hammer2_proofs.original.interleavings.subject import Step
 from tests.support.bug_kit import with_each_of_its_bugs
 
 SOFT_WRITE, MERGE = (Step.of(rule, client=0, node=1) for rule in ("soft_write", "merge"))
+SECOND_SAVE = Step.of("soft_write", client=0, node=1, from_memory=True)
 HALF_MERGE = Step.of("merge", client=0, node=1, halfway=True)
 WRITE = [Step.of(rule, client=0) for rule in ("lock", "modify", "unlock")]
 
@@ -27,7 +28,9 @@ def test_the_reference_cluster_shows_a_bug_of_the_outbox(bug):
     def run():
         machine = InterleavingMachine()
         machine.start(Bounds(masters=1, soft_masters=1, clients=1))
-        return machine.replay([], prepared=[SOFT_WRITE, MERGE, SOFT_WRITE, *WRITE, HALF_MERGE, MERGE])
+        return machine.replay(
+            [], prepared=[SOFT_WRITE, MERGE, SOFT_WRITE, *WRITE, HALF_MERGE, MERGE, SECOND_SAVE, MERGE]
+        )
 
     assert not isinstance(run(), Failure)
     with bug.injected(with_contracts=True):

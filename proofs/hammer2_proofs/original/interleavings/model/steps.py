@@ -181,11 +181,12 @@ class Model:
 
     # ---- soft writes
 
-    def soft_write(self, state: State, client: int, node: int) -> Iterator[Outcome]:  # noqa: ARG002 - any client will do
+    def soft_write(self, state: State, client: int, node: int, from_memory: bool) -> Iterator[Outcome]:  # noqa: ARG002 - any client will do
         """Write a new stamp to the outbox."""
         outbox, disk = deref(state.outbox), state.nodes[node].disk
-        write = SoftWrite(node, merging.shown(outbox, disk), stamp := self._new_stamp(state))
-        after = state._replace(outbox=merging.with_write(outbox, disk, stamp)).spending(writes=1)
+        seen = state.remembered if from_memory else merging.shown(outbox, disk)
+        write = SoftWrite(node, seen, stamp := self._new_stamp(state))
+        after = state._replace(outbox=merging.with_write(outbox, disk, stamp), remembered=stamp).spending(writes=1)
         yield Outcome(after, (Answer(Reply.SOFT_WRITTEN, None, write),))
 
     def merge(self, state: State, client: int, node: int, halfway: bool) -> Iterator[Outcome]:

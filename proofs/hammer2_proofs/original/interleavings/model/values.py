@@ -170,6 +170,8 @@ class State(NamedTuple):
     faults_left: int | None
     outbox: tuple[Batch, ...] | None = None
     """None in a world without merges."""
+    remembered: int = FIRST
+    """The stamp that the soft writer last read or wrote."""
 
     @classmethod
     def at_start(cls, world: World) -> "State":
@@ -183,7 +185,7 @@ class State(NamedTuple):
             return self
         writes_left = None if self.writes_left is None else self.writes_left - writes
         faults_left = None if self.faults_left is None else self.faults_left - faults
-        return State(self.nodes, self.holders, self.copy, writes_left, faults_left, self.outbox)
+        return State(self.nodes, self.holders, self.copy, writes_left, faults_left, self.outbox, self.remembered)
 
     def chains_of(self, cluster: ClusterValue) -> dict[int, ChainValue]:
         """Return the members of a cluster, by node."""
