@@ -16,6 +16,7 @@ from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, Transaction
 from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, UnknownOutcomeError
 from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.outbox.digests import Digest
 from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.outbox.member import Merge, Mount, Purpose, flushed_volume, mount_directly
 from hammer2_cluster.store.replication.outbox.writing import NewFile
@@ -105,6 +106,7 @@ class SoftLock:
         self._member: Final = member
         self._decision: Final = member.vote(ClusterFlag.RDSOFT if shared else ClusterFlag.WRSOFT)
         self._data = member.read(_data_in)
+        self._seen: Final[dict[bytes, bytes]] = {}
         self._is_modified = False
         self._hold: Final = ExitStack()
         self.client: Final = client
@@ -156,11 +158,12 @@ class SoftLock:
         self._require_lock("reading")
         return self._data
 
-    def modify(self, data: bytes) -> None:
+    def modify(self, data: bytes, *, base: bytes | None = None) -> None:
         """Replace the content. It becomes durable at ``unlock``, on this node alone.
 
         Args:
             data: at most 512 bytes.
+            base: the content that the writer last saw, if it has not read the file under this lock.
 
         Raises:
             ViolationError: the file is not locked, or its lock is shared.
@@ -169,6 +172,11 @@ class SoftLock:
         self._require_lock("modify")
         if self.shared:
             raise ViolationError("modify requires an exclusive lock")
+        if base is not None:
+            check_data(base)
+            digest = Digest()
+            digest.update(base)
+            self._seen[FILE_NAME] = digest.finish()
         self._data = bytes(data)
         self._is_modified = True
 
@@ -186,7 +194,7 @@ class SoftLock:
         self._require_lock("unlock")
         try:
             if self._is_modified:
-                self._member.write(FILE_NAME, NewFile([self._data], len(self._data)))
+                self._member.write(FILE_NAME, NewFile([self._data], len(self._data)), self._seen)
         except ClusterError as error:
             self._end(UnknownOutcomeError(*error.args) if isinstance(error, Unwritten) else error)
         self.rollback()

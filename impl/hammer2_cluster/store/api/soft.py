@@ -12,6 +12,7 @@ from hammer2_cluster.store.api.reader import Name, Reader, decoded, encoded, sou
 from hammer2_cluster.store.files.directory import check_name
 from hammer2_cluster.store.replication.outbox import marks
 from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.outbox.memory import SharedMemory, copy_and_remember
 from hammer2_cluster.store.replication.outbox.writing import NewFile
 
 Result = TypeVar("Result")
@@ -60,7 +61,7 @@ class SoftMember(Reader):
         self._with_quorum: Final = with_quorum
         if not (node in shared.soft_nodes and shared.is_healing):  # neither wait for the healer, nor end its work
             self._read(timeout, lambda _: None, is_urgent=True)
-            shared.soft_nodes.add(node)
+        self._seen: Final = SharedMemory({}, shared.soft_nodes.setdefault(node, {}))
 
     def close(self) -> None:
         """Do nothing. The images stay open until the cluster is closed."""
@@ -72,14 +73,23 @@ class SoftMember(Reader):
 
         return self._deadline(timeout).run(read)
 
+    def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
+        if label is None:
+            self._read(timeout, lambda view: copy_and_remember(view, name, write, self._seen))
+        else:
+            super()._copy(name, write, label, timeout)
+
     def _write(self, name: bytes, file: NewFile | None) -> None:
         operation = SoftOperation(self._shared, self.node, is_urgent=True)
-        operation.write(lambda turn: ConnectedMember(turn, self.node).write(name, file))
+        operation.write(lambda turn: ConnectedMember(turn, self.node).write(name, file, self._seen))
 
     def put(
         self, name: Name, data: Content, *, timeout: float | None = None, progress: Callable[[int], None] | None = None
     ) -> None:
-        """Store a file atomically and durably, on this node alone. It replaces the file that the node shows now.
+        """Store a file atomically and durably, on this node alone.
+
+        A merge lets it replace only its base: the content that this object, or else another of the same cluster, last
+        read or wrote under the name. Without either, the base is the file that the node shows now.
 
         Args:
             name: as for ``Cluster.put``.
@@ -129,7 +139,7 @@ class SoftMember(Reader):
 
         The node catches up even without pending writes. If it cannot, ``Cluster.warnings`` gives the cause.
 
-        A write takes effect if the quorum still has the content that it replaced. Otherwise the quorum's file stays,
+        A write takes effect if the quorum still has its base; see ``put``. Otherwise the quorum's file stays,
         and the written content is stored as ``NAME.conflict-ID``.
 
         Args:

@@ -15,6 +15,7 @@ from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, flushed_volume
+from hammer2_cluster.store.replication.outbox.memory import Seen, copy_and_remember
 from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.tree.volume import Volume
@@ -104,6 +105,7 @@ class SoftMember:
         """Use a soft node of an engine."""
         self._engine: Final = engine
         self._member: Final = _ThreadedMember(engine, node)
+        self._seen: Final[Seen] = {}
         self._lock: Final = threading.Lock()
 
     @property
@@ -116,7 +118,7 @@ class SoftMember:
 
         def read(view: SoftView) -> bytes:
             content = bytearray()
-            view.copy(name, content.extend)
+            copy_and_remember(view, name, content.extend, self._seen)
             return bytes(content)
 
         with self._lock:
@@ -135,12 +137,12 @@ class SoftMember:
     def put(self, name: bytes, data: bytes) -> SoftWrite:
         """Store a file on this node alone. Raises FilesystemError."""
         with self._lock:
-            return SoftWrite(self._member.node, self._member.write(name, NewFile([data], len(data))).tid)
+            return SoftWrite(self._member.node, self._member.write(name, NewFile([data], len(data)), self._seen))
 
     def remove(self, name: bytes) -> SoftWrite:
         """Remove a file from this node alone. Raises NotFoundError, FilesystemError."""
         with self._lock:
-            return SoftWrite(self._member.node, self._member.write(name, None).tid)
+            return SoftWrite(self._member.node, self._member.write(name, None, self._seen))
 
     def merge(self) -> list[Conflict]:
         """Commit the pending writes as client 0, and return the conflicts. Raises as ``Service.write`` does."""

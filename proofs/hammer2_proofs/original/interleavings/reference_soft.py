@@ -30,7 +30,7 @@ def soft_write(
         with cluster.lock(client, soft=node) as file:
             check_vote(Vote(masters, (Member(node, PfsType.SOFT_MASTER, cluster.nodes[node].tid),), file.decision))
             write = SoftWrite(node, file.data if seen is None else seen, data)
-            file.modify(data)
+            file.modify(data, base=seen)
     except (StoreError, UnknownOutcomeError) as error:
         if cluster.nodes[node].state is not NodeState.FAILED:
             raise

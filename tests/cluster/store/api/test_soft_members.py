@@ -344,7 +344,7 @@ def test_a_write_between_the_seal_and_the_commit_waits_for_the_next_merge(disks,
     commit = ConnectedMember._commit  # noqa: SLF001 - the moment has no public hook
 
     def write_and_commit(member, merge):
-        member.write(b"late", NewFile([b"x"], 1))
+        member.write(b"late", NewFile([b"x"], 1), {})
         commit(member, merge)
 
     with opened(disks) as cluster:
@@ -386,3 +386,53 @@ def test_a_store_with_a_cache_or_a_copy_is_refused_before_any_write(pfs_type):
     with pytest.raises(ValueError, match=pfs_type.name):
         Store.make(disks, [PfsType.MASTER, pfs_type], Ids())
     assert not any(disks[0].content)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("keeps_handle", [True, False])
+@pytest.mark.parametrize("last_seen", ["read", "written", "missing"])
+@pytest.mark.parametrize("content", [b"mine", None])
+def test_background_work_does_not_change_the_base_of_a_write(disks, last_seen, keeps_handle, content):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        if last_seen == "read":
+            soft.get("file")
+        elif last_seen == "written":
+            soft.put("file", b"first save")
+        else:
+            cluster.remove("file")
+            soft.merge()
+            with pytest.raises(h2.NotFoundError):
+                soft.get("file")
+        cluster.put("file", b"theirs")
+        cluster.soft(SOFT_MASTER).merge()
+        if keeps_handle:
+            cluster.soft(SOFT_MASTER).get("file")  # another reader
+        change(soft if keeps_handle else cluster.soft(SOFT_MASTER), content)
+        [(_, copy)] = soft.merge()
+        assert (cluster.get("file"), copy and cluster.get(copy)) == (b"theirs", content)
+        soft.put("file", soft.get("file") + b" and mine")
+        assert (soft.merge(), cluster.get("file")) == ([], b"theirs and mine")
+
+
+@pytest.mark.slow
+def test_two_writers_on_one_node_lose_no_write(disks):
+    with opened(disks) as cluster:
+        one, other = cluster.soft(SOFT_MASTER), cluster.soft(SOFT_MASTER)
+        assert one.get("file") == other.get("file")
+        one.put("file", b"one")
+        other.put("file", b"other")
+        [(_, copy)] = one.merge()
+        assert files_of(cluster) == {"file": b"one", copy: b"other"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [0, 512, 1 << 16, 140_000])
+def test_a_writer_does_not_conflict_with_its_own_merged_write(disks, size):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        for save in range(2):
+            soft.put("file", data(save, size))
+            assert soft.merge() == []
+        soft.remove("file")
+        assert (soft.merge(), cluster.names()) == ([], [])

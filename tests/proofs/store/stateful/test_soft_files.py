@@ -24,6 +24,7 @@ def killed_in_a_merge(after):
     ("edits", "steps", "promise"),
     [
         (BUGS["unseen content is overwritten"].edits, (WRITE, RIVAL), "overwrites nothing"),
+        (BUGS["every soft write is a conflict"].edits, (WRITE, WRITE, ("merge", ())), "has no rival"),
         (BUGS["the mark is ignored"].edits, (WRITE, RIVAL, ("merge", ())), "exactly once"),
         ([REPLACE_MERGES_NOTHING], (WRITE, ("replace", (3,)), READ), "stays readable"),
         ([REPLACE_MERGES_NOTHING], (WRITE, ("replace", (3,))), "exactly once"),

@@ -35,8 +35,8 @@ class SharedConnection:
         """The operations that have begun and not ended."""
         self.downloads: Final[list[Operation]] = []
         """The operations that read frozen views of served nodes, followed by those that wait for views."""
-        self.soft_nodes: Final[set[int]] = set()
-        """The nodes that were found to be soft members."""
+        self.soft_nodes: Final[dict[int, dict[bytes, bytes]]] = {}
+        """The nodes that were found to be soft members, each with the digests that were last read or written there."""
         self.ended: Final = Signal()
         self.is_open = True
         self._process: Final = os.getpid()

@@ -18,7 +18,8 @@ from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.replication.outbox.batches import MemberError
 from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
-from hammer2_cluster.store.replication.outbox.writing import NewFile, Written
+from hammer2_cluster.store.replication.outbox.memory import Seen
+from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.volume import Volume
@@ -102,10 +103,10 @@ class ConnectedMember(Member):
             raise
         self.lag = "" if engine.is_in_sync(self.node) else about(f"node {self.node}", engine.why(self.node))
 
-    def write(self, name: bytes, file: NewFile | None) -> Written:
+    def write(self, name: bytes, file: NewFile | None, seen: Seen) -> int:
         """See ``Member.write``. Raises UnknownOutcomeError."""
         try:
-            return super().write(name, file)
+            return super().write(name, file, seen)
         except Unwritten as error:
             raise UnknownOutcomeError(*error.args) from None
 

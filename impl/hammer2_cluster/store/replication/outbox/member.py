@@ -22,9 +22,10 @@ from hammer2_cluster.store.replication.outbox import writing
 from hammer2_cluster.store.replication.outbox.batches import LOST_ID, BlankError, MemberError, SoftView
 from hammer2_cluster.store.replication.outbox.direct import DirectMount
 from hammer2_cluster.store.replication.outbox.marks import Conflict, Mark, write_mark
+from hammer2_cluster.store.replication.outbox.memory import Seen
 from hammer2_cluster.store.replication.outbox.merging import Merged, merge_into
 from hammer2_cluster.store.replication.outbox.restores import RESTORE_LOG, RESTORED, is_stray
-from hammer2_cluster.store.replication.outbox.writing import NewFile, Written
+from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chains import dirhash
@@ -139,8 +140,8 @@ class Member(ABC):
         with self._disk_errors():
             return self._look(work)
 
-    def write(self, name: bytes, file: NewFile | None) -> Written:
-        """Store a file on this node alone, or with None remove it.
+    def write(self, name: bytes, file: NewFile | None, seen: Seen) -> int:
+        """Store a file on this node alone, or with None remove it. Update ``seen``, and return the tid of the write.
 
         Raises NotFoundError, NoSpaceError, or Unwritten if the outcome is unknown.
         """
@@ -148,8 +149,8 @@ class Member(ABC):
             volume, view = self._open(mount)
             mount_directly(volume, view, ClusterFlag.WRSOFT)
             if file is None:
-                if given_up := writing.give_up(volume, view, name, self._new_id):
-                    return given_up
+                if writing.give_up(volume, view, name, self._new_id):
+                    return view.tid
                 with suppress(DamagedError):
                     view.find(name)
             else:
@@ -157,7 +158,7 @@ class Member(ABC):
                 if is_fragmented(volume):
                     at_once(compact(mount, check_deadline))
                     volume, view = self._open(mount)
-            return writing.write(volume, view, name, file, self._new_id())
+            return writing.write(volume, view, name, file, self._new_id(), seen)
 
     @contextmanager
     def _mounting(self) -> Iterator[Mount]:

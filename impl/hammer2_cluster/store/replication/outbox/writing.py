@@ -26,9 +26,10 @@ from hammer2_cluster.store.replication.outbox.batches import (
     read_batches,
     reader_of,
 )
-from hammer2_cluster.store.replication.outbox.digests import NO_FILE, Digest
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, Digest
 from hammer2_cluster.store.replication.outbox.direct import DirectMount
 from hammer2_cluster.store.replication.outbox.marks import NO_BATCH
+from hammer2_cluster.store.replication.outbox.memory import Seen
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
@@ -36,6 +37,7 @@ from hammer2_cluster.store.tree.inode_data import DIRECTORY, REGULAR_FILE, SUPER
 from hammer2_cluster.store.tree.lookup import stored
 from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.store.tree.volume import Volume
+from hammer2_spec.store.merging import base_of
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, BrefFlag, BrefType, OpFlag, PfsSubtype, PfsType
 
 
@@ -45,13 +47,6 @@ class NewFile(NamedTuple):
     pieces: Iterable[bytes]
     size: int
     hole_bytes: int = 0
-
-
-class Written(NamedTuple):
-    """The result of a soft write."""
-
-    tid: int
-    digest: bytes
 
 
 def _space_for(data_bytes: int) -> int:
@@ -141,14 +136,21 @@ def _new_batch(view: SoftView, batch_id: bytes) -> Batch:
     return Batch(_next_key(view.batches), {}, batch_id, is_sealed=False, space=0, parent=parent, began_at=view.tid)
 
 
-def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, batch_id: bytes) -> Written:
-    """Store a file in the open batch, or with None its removal. The batch gets a new id.
+def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, batch_id: bytes, seen: Seen) -> int:
+    """Store a file in the open batch, or with None its removal. The batch gets a new id. Return the write's tid.
 
     Raises NoSpaceError, DeviceError, UnavailableError, Unwritten, or an error of the content.
     """
     holder, replaced = next(view.writes_to(name), (None, None))
     old_inode = view.inode_of(replaced or {})
-    base = view.digest_of(name)
+    shown = view.digest_of(name)
+    base = base_of(name, seen, shown)
+    if holder is not None and old_inode is None and shown == NO_FILE:
+        base = NO_FILE  # the write that created the file is lost
+    elif file is None and base == NO_FILE:
+        base = UNREADABLE  # the file has appeared since, so the merge must report that it stays
+    if old_inode is not None and base != shown:
+        replaced = old_inode = None  # another writer's, so both are merged
     batch = view.open_batch
     if batch is None or (batch == holder and replaced is None):
         batch = _new_batch(view, batch_id)
@@ -161,7 +163,7 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
     if not takes_back:  # that must always be possible, because the write may block the merge
         _require_space(volume, space, sum(batch.space for batch in view.pending) + space - freed, freed)
 
-    async def store() -> Written:
+    async def store() -> bytes:
         total = space + max(0, batch.space - (freed if batch == holder else 0))
         root = root_of(batch._replace(id=batch_id, space=total))
         await _add_root(volume, batch.key, root, tid=0)
@@ -173,14 +175,16 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
             await _supersede(volume, smaller, leading(replaced).key, old_inode, base)
         digest = Digest()
         await files.put(name, digest.passing(content.pieces), content.size, content.hole_bytes)
-        written = Written(_tid_for(volume), NO_FILE if file is None else digest.finish())
-        await files.annotate(name, WHITEOUT if file is None else REGULAR_FILE, base, written.digest)
+        written = NO_FILE if file is None else digest.finish()
+        await files.annotate(name, WHITEOUT if file is None else REGULAR_FILE, base, written)
         await files.set_root(root)
-        await files.write_blocks(written.tid)
+        await files.write_blocks(tid)
         await _sync(volume)
         return written
 
-    return at_once(store())
+    tid = _tid_for(volume)
+    seen[name] = at_once(store())
+    return tid
 
 
 async def _supersede(volume: Volume, batch: Batch, key: int, inode: InodeData | None, digest: bytes) -> None:
@@ -193,26 +197,26 @@ async def _supersede(volume: Volume, batch: Batch, key: int, inode: InodeData | 
     await files.write_blocks(max(_tid_for(volume), leading(batch.root).mirror_tid))  # a release's may be higher
 
 
-def give_up(volume: Volume, view: SoftView, name: bytes, new_id: Callable[[], bytes]) -> Written | None:
-    """Remove the lost inode, table or batch that the listing shows under a made-up name. Return None if there is none.
+def give_up(volume: Volume, view: SoftView, name: bytes, new_id: Callable[[], bytes]) -> bool:
+    """Remove the lost inode, table or batch that is listed under a made-up name. Return whether there is one.
 
     Raises DeviceError, Unwritten.
     """
 
-    async def remove(batch: Batch, first: int, last: int) -> Written:
+    async def remove(batch: Batch, first: int, last: int) -> None:
         if await view.replicas.content(batch.root) is None:
             await _empty(volume, batch._replace(id=new_id()) if batch.id == LOST_ID else batch)
         else:
             async with tree_diff.inode_at(deref(volume.super_root), (batch.key,)) as item:
                 await tree_diff.prune(stored(item), [Gap(first, last, view.node, 0)])
         await _sync(volume)
-        return Written(_tid_for(volume), NO_FILE)
 
     for batch in view.pending if name.startswith(UNNAMED) else ():
         for entry_name, keys, file in view.writes_in(batch):
             if entry_name == name and view.inode_of(file) is None:
-                return at_once(remove(batch, *keys))
-    return None
+                at_once(remove(batch, *keys))
+                return True
+    return False
 
 
 def _require_space(volume: Volume, space: int, merged_space: int, freed: int) -> None:

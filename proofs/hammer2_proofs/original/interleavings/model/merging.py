@@ -1,5 +1,6 @@
 """The outbox of a soft master in the model. Its decisions are the functions of the specification."""
 
+from hammer2_cluster.reference import FILE_NAME
 from hammer2_proofs.original.interleavings.model.values import Batch, Version
 from hammer2_spec.store import merging
 from hammer2_spec.store.merging import Verdict, Write
@@ -18,11 +19,12 @@ def shown(outbox: Outbox, disk: Version) -> int:
     return pending[-1].stamp if pending else disk.stamp
 
 
-def with_write(outbox: Outbox, disk: Version, stamp: int) -> Outbox:
-    """Write to the open batch."""
-    if outbox and not outbox[-1].is_sealed:
+def with_write(outbox: Outbox, disk: Version, seen: int, stamp: int) -> Outbox:
+    """Write to the open batch, unless that holds a write which the writer has not seen."""
+    base = merging.base_of(FILE_NAME, {FILE_NAME: seen}, shown(outbox, disk))
+    if outbox and not outbox[-1].is_sealed and outbox[-1].stamp == base:
         return (*outbox[:-1], outbox[-1]._replace(stamp=stamp))
-    return (*outbox, Batch(shown(outbox, disk), stamp))
+    return (*outbox, Batch(base, stamp))
 
 
 def sealed(outbox: Outbox) -> Outbox:

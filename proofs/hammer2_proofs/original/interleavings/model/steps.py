@@ -186,7 +186,9 @@ class Model:
         outbox, disk = deref(state.outbox), state.nodes[node].disk
         seen = state.remembered if from_memory else merging.shown(outbox, disk)
         write = SoftWrite(node, seen, stamp := self._new_stamp(state))
-        after = state._replace(outbox=merging.with_write(outbox, disk, stamp), remembered=stamp).spending(writes=1)
+        after = state._replace(outbox=merging.with_write(outbox, disk, seen, stamp), remembered=stamp).spending(
+            writes=1
+        )
         yield Outcome(after, (Answer(Reply.SOFT_WRITTEN, None, write),))
 
     def merge(self, state: State, client: int, node: int, halfway: bool) -> Iterator[Outcome]:

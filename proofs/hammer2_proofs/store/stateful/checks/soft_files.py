@@ -8,6 +8,7 @@ its own. A *rival* is an ordinary put to such a name. A version is known by its 
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from hammer2_cluster.store.tree.lineage import last_write
@@ -40,6 +41,7 @@ class SoftWrite:
 
     name: str
     content: Content
+    client: int
     outcome: Outcome = Outcome.UNKNOWN
     bases: set[Content] = field(default_factory=set)
     """The contents that the node's own tree has had under the name while the call ran."""
@@ -74,9 +76,9 @@ class SoftFiles:
 
     # ---- the calls
 
-    def begin(self, name: str, content: Content) -> SoftWrite:
+    def begin(self, name: str, content: Content, client: int) -> SoftWrite:
         """Record a soft write that may take effect from now on. The caller sets its outcome, and calls ``end``."""
-        self._running = write = SoftWrite(name, content)
+        self._running = write = SoftWrite(name, content, client)
         disk = self._world.disk(self._world.nodes[-1])
         write.bases.update(version.soft_files.get(name) for version in (disk.version, disk.prepared) if version)
         self._writes[name].append(write)
@@ -100,6 +102,14 @@ class SoftFiles:
                 candidates.append(write)
         return candidates
 
+    def _is_contested(self, name: str) -> bool:
+        """Return whether a name may have had a content that its next soft writer knew nothing of."""
+        writes = [write for write in self._writes[name] if write.outcome is not Outcome.REFUSED]
+        return bool(self._rivals[name]) or any(
+            write.client != following.client or write.outcome is Outcome.UNKNOWN
+            for write, following in pairwise(writes)
+        )
+
     def check_read(self, name: str, content: Content, versions: list[Version]) -> None:
         """Check the result of a soft read, given the node's versions before and after it."""
         candidates = self._candidates(name)
@@ -120,7 +130,7 @@ class SoftFiles:
         for name in [*self._writes] if self._is_followed else ():
             ONCE.require(self._has_last_write(newest, name), f"a merge has left out the last soft write to {name!r}")
             has_copy = any(other.startswith(f"{name}.") for other in newest.soft_files)
-            SEEN.require(self._rivals[name] or not has_copy, f"{name!r} has a conflict, although it has no rival")
+            SEEN.require(self._is_contested(name) or not has_copy, f"{name!r} has a conflict, although it has no rival")
             if has_copy:
                 self._world.events.met(Rare.SOFT_CONFLICT)
 
@@ -130,7 +140,7 @@ class SoftFiles:
         if not candidates or candidates[0].outcome is not Outcome.ACKNOWLEDGED:
             return True
         files, contents = self._ancestries.get(_id_of(version), _Ancestry({}, frozenset()))
-        is_removed = name not in files or bool(self._rivals[name])
+        is_removed = name not in files or self._is_contested(name)
         return any(is_removed if write.content is None else write.content in contents for write in candidates)
 
     # ---- the disks

@@ -39,7 +39,7 @@ class SoftCalls(Run):
             return
         name = SOFT_NAMES[which]
         data = data_of(next(self._numbers), size) if size else None
-        write = self.checks.soft_files.begin(name, data)
+        write = self.checks.soft_files.begin(name, data, self._client(client))
 
         def perform(call: Call, cluster: Cluster) -> None:
             error = self._use(call, cluster, lambda soft: soft.remove(name) if data is None else soft.put(name, data))
