@@ -2,7 +2,7 @@
 
 import gc
 from contextlib import suppress
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -11,6 +11,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember
 from hammer2_cluster.store.files.fsck import problems_of
 from hammer2_cluster.store.files.replicas import leading
+from hammer2_cluster.store.replication.outbox import writing
 from hammer2_cluster.store.tree.freemap import Freemap
 from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_cluster.store.tree.volume_header import generations
@@ -150,3 +151,20 @@ def test_soft_calls_leave_no_freemap_to_the_collector():
             assert freemaps() == before
         finally:
             gc.enable()
+
+
+def test_the_replaced_writes_that_an_older_release_has_kept_leave_space_to_follow(monkeypatch):
+    disks = new_disks()
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        with monkeypatch.context() as patch:
+            patch.setattr(writing, "FIRST_BATCH", bytes(16))
+            patch.setattr(writing, "_replace_entries", AsyncMock())
+            patch.setattr(ConnectedMember, "_commit", Mock(side_effect=h2.TimedOutError))
+            for content in (data(1, 150_000), data(2, 150_000), b"short"):
+                soft.put("file", content)
+                with pytest.raises(h2.TimedOutError):
+                    soft.merge()
+        cluster.put("hard", data(3, 700_000))
+        assert (soft.merge(), soft.names(), cluster.get("file")) == ([], ["file", "hard"], b"short")
+    assert not at_once(problems_of(disks[SOFT_MASTER]))

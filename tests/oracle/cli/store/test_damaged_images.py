@@ -185,7 +185,8 @@ def test_lost_newest_header_falls_back_read_only_with_a_warning(tmp_path: Path) 
     result = run("get", store, "a")
     said = f"hammer2-cluster: node 0 had read errors: {doubt}\n"
     assert (result.exit_code, result.stdout, result.stderr) == (0, "old", said)
-    assert refused("rm", store, "a") == f"{store}: no quorum: all nodes: {doubt}"
+    cause, *_, recipe = refused("rm", store, "a").split("; ")
+    assert (cause, "back-up-a-store" in recipe) == (f"{store}: no quorum: all nodes: {doubt}", True)
     result = run("fsck", store)
     assert result.exit_code == 1
     assert re.fullmatch(f"node 0: block 0x(0|2000): lost: {doubt}", result.stdout.splitlines()[0])

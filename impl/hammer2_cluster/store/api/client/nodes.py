@@ -259,7 +259,7 @@ class NodeSet:
         """Return whether most masters are locked or local. Until a disk has told their number, every node counts."""
         devices = deref(self._opened).devices
         local = [node for node, device in enumerate(devices) if device is not None and not self.is_remote(node)]
-        if self._masters is None and locked and 2 * (len(local) + len(locked)) <= len(devices):
+        if self._masters is None and locked and (local or 2 * len(locked) <= len(devices)):
             readable = [*local, *locked] if waited > timing.STRAGGLER_SECONDS else local  # round trips are dear
             if roles := read_roles(devices[node] for node in readable):
                 self._masters = roles.masters

@@ -9,7 +9,7 @@ then counts as a sealed batch, whose writes have replaced nothing.
 """
 
 from collections.abc import Iterator
-from functools import cached_property
+from functools import cached_property, lru_cache
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
@@ -73,8 +73,10 @@ _UNKNOWN_WRITES: Final = Batch(LAST_KEY, {}, LOST_ID, is_sealed=True, space=1)
 """Stands for the writes that a lost volume header, or a lost table of the super-root, may have led to."""
 
 
-def _corrected(entry: Entry, data: bytearray) -> Block:
+@lru_cache(maxsize=8)
+def _corrected(entry: Entry, damaged: bytes) -> Block:
     """Undo one flipped bit in the root of a batch. It has no copy, and all writes of the batch depend on it."""
+    data = bytearray(damaged)
     for bit in range(8 * len(data)):
         data[bit // 8] ^= 1 << bit % 8
         if matches(entry.methods, entry.check, data):
@@ -98,7 +100,7 @@ def reader_of(volume: Volume) -> Replicas:
         if error:
             volume.note_unreadable(f"block {entry.offset:#x}")
             if entry.flags & BrefFlag.PFSROOT and 0 < entry.key <= LAST_KEY:
-                return _corrected(entry, data)
+                return _corrected(entry, bytes(data))
         return Block(bytes(data), not error)
 
     return Replicas(read)
@@ -256,7 +258,7 @@ class SoftView(View):
         visible_tid = self.tid
         for batch, file in self.writes_to(name):
             if file is not None and (inode := self.inode_of(file)) is not None:
-                return inode.pfs_fsid if inode.pfs_fsid != NO_FILE or inode.type == WHITEOUT else self._hash(file)
+                return inode.pfs_fsid if inode.pfs_fsid != NO_FILE or inode.type == WHITEOUT else self.hash_of(file)
             visible_tid = batch.began_at
         try:
             file = super().find(name)
@@ -264,9 +266,10 @@ class SoftView(View):
             return NO_FILE
         except DamagedError:
             return UNREADABLE
-        return self._hash(file) if leading(file).mirror_tid <= visible_tid else UNREADABLE
+        return self.hash_of(file) if leading(file).mirror_tid <= visible_tid else UNREADABLE
 
-    def _hash(self, file: Copies) -> bytes:
+    def hash_of(self, file: Copies) -> bytes:
+        """Read a file, and return its digest."""
         try:
             return at_once(summary_of(self.replicas, file)).digest
         except DamagedError:

@@ -267,7 +267,9 @@ class Member(ABC):
         try:
             with self._mounting() as mount:
                 volume, view = self._open(mount)
-                if (batch := view.open_batch) is not None:
+                batch = view.open_batch
+                writing.free_released_writes(volume, view)
+                if batch is not None:
                     at_once(writing.seal(volume, batch))
                 return view.ids, batch is not None
         except (MemberError, NoSpaceError, Unwritten) as error:

@@ -3,7 +3,7 @@
 Nothing else may use the volume meanwhile, and it must be opened again afterwards.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -172,7 +172,7 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
             await files.replace_entry(leading(replaced).key)  # a put would have to read the inode, which may be damaged
         elif replaced is not None and holder is not None:
             smaller = holder._replace(space=max(1, holder.space - freed))
-            await _supersede(volume, smaller, leading(replaced).key, old_inode, base)
+            await _replace_entries(volume, smaller, {leading(replaced).key: old_inode and _superseded(old_inode, base)})
         digest = Digest()
         await files.put(name, digest.passing(content.pieces), content.size, content.hole_bytes)
         written = NO_FILE if file is None else digest.finish()
@@ -187,12 +187,32 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
     return tid
 
 
-async def _supersede(volume: Volume, batch: Batch, key: int, inode: InodeData | None, digest: bytes) -> None:
-    """Free the content of a sealed write. Its digests stay, because only the quorum knows whether it was merged."""
-    if inode is not None and inode.type != WHITEOUT:
-        inode = replace(inode, type=SUPERSEDED, op_flags=OpFlag.DIRECTDATA, size=0, pfs_fsid=digest)
+def _superseded(inode: InodeData, digest: bytes) -> InodeData:
+    """Return a sealed write without its content. Its digests stay: only the quorum knows whether it was merged."""
+    if inode.type == WHITEOUT:
+        return inode
+    return replace(inode, type=SUPERSEDED, op_flags=OpFlag.DIRECTDATA, size=0, pfs_fsid=digest)
+
+
+def free_released_writes(volume: Volume, view: SoftView) -> None:
+    """Free the replaced writes that 0.6.0 has kept, so that the node can follow. Raises DeviceError, Unwritten."""
+    next_bases: dict[bytes, bytes] = {}
+    for batch in reversed(view.batches) if any(batch.parent is None for batch in view.batches[:-1]) else ():
+        entries = {}
+        for name, _, file in view.writes_in(batch):
+            if (inode := view.inode_of(file)) is not None:
+                if inode.size and name in next_bases and next_bases[name] == view.hash_of(file):
+                    entries[leading(file).key] = _superseded(inode, next_bases[name])
+                next_bases[name] = inode.pfs_clid
+        if entries:
+            at_once(_replace_entries(volume, batch, entries))
+            at_once(_sync(volume))
+
+
+async def _replace_entries(volume: Volume, batch: Batch, entries: Mapping[int, InodeData | None]) -> None:
     files = await DirectMount.of(volume, batch.key, root_of(batch))
-    await files.replace_entry(key, inode)
+    for key, inode in entries.items():
+        await files.replace_entry(key, inode)
     await files.set_root(root_of(batch))
     await files.write_blocks(max(_tid_for(volume), leading(batch.root).mirror_tid))  # a release's may be higher
 
