@@ -9,13 +9,14 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import pause
+from hammer2_cluster.store.api.client.soft_access import ConnectedMember
 from hammer2_cluster.store.api.maintenance import healing
 from hammer2_cluster.store.api.opening import watch
 from hammer2_cluster.store.api.storage.directory import Directory
 from hammer2_cluster.store.api.storage.media import Devices
 from tests.support.network_kit import Network
 from tests.support.recovery_kit import data, opened
-from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, new_disks
+from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, new_disks, view_of
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -44,6 +45,16 @@ def test_neither_a_removal_nor_a_copy_that_cannot_fit_fetches_data(monkeypatch):
         assert max(call.args[1] for master in MASTERS for call in disks[master].read.call_args_list) < 1 << 16
         assert "no room" in cluster.warnings[SOFT_MASTER]
         assert cluster.names() == ["too large"]
+
+
+def test_merges_that_are_cut_short_do_not_pile_up_batches(monkeypatch):
+    monkeypatch.setattr(ConnectedMember, "_follow", Mock(side_effect=h2.TimedOutError))
+    disks = new_disks()
+    with opened(disks) as cluster:
+        for save in range(3):
+            cluster.soft(SOFT_MASTER).put("file", data(save))
+            cluster.resync()
+        assert (len(view_of(disks[SOFT_MASTER]).batches), cluster.get("file")) == (1, data(2))
 
 
 @pytest.fixture

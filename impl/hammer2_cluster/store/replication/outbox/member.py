@@ -245,6 +245,9 @@ class Member(ABC):
         ids, was_open = self._seal(purpose)
         if committed is not None and ids[-1:] == [committed.batch_id] and not committed.unread:
             return Merged(committed, committed.conflicts, committed.conflicts)
+        if committed is not None and purpose is Purpose.AUTOMATIC and committed.batch_id in ids[:-1]:
+            with suppress(FilesystemError):  # already now, because soft writes may cut every merge short
+                self._drop_merged(committed, is_untold=bool(committed.conflicts))
         last_id = next((batch_id for batch_id in reversed(ids) if batch_id != LOST_ID), None)
         attempts: list[Merged] = []
 
@@ -257,7 +260,7 @@ class Member(ABC):
             if was_open:  # no mark has its id, and full masters would otherwise cost a batch for each attempt
                 with suppress(FilesystemError), self._mounting() as mount:
                     volume, view = self._open(mount)
-                    if view.ids == ids:
+                    if view.ids[-1:] == ids[-1:]:
                         at_once(writing.seal(volume, view.batches[-1], is_sealed=False))
             raise
         return attempts[-1]  # the earlier ones had no effect
