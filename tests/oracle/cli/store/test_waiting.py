@@ -17,6 +17,7 @@ NEED_A_QUORUM = {
     "rm": ["file"],
     "mv": ["file", "new"],
     "snapshot": ["label"],
+    "merge": [],
     "resync": [],
     "replace": ["2"],
 }
@@ -26,8 +27,9 @@ WAIT = ["--wait-for-quorum", "--timeout", "1000"]
 
 
 @pytest.fixture
-def store(tmp_path):
-    with h2.create(tmp_path / "store", size=1 << 20) as cluster:
+def store(tmp_path, request):
+    is_merge = "command" in request.fixturenames and request.getfixturevalue("command") == "merge"
+    with h2.create(tmp_path / "store", soft_masters=int(is_merge), size=1 << 20) as cluster:
         cluster.put("file", b"content")
     return tmp_path / "store"
 
