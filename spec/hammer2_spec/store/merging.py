@@ -6,24 +6,27 @@ random id. A merge is one ordinary commit. It stores the id of its last batch in
 - A soft write never votes, because it changes no version.
 - It stays readable until it is merged: a soft read sees the batches that are not ``covered`` by the node's own tree.
 - It takes effect exactly once: a merge leaves out the batches that the quorum's mark covers.
-- A merge overwrites nothing that the writer has not seen: that is ``verdict``.
+- A merge overwrites nothing that the writer has not seen: that is ``base_of`` and ``verdict``.
 
 `hammer2-cluster verify interleavings` checks these four, for every order of the steps within its bounds.
+
+A restore from a backup makes one side forget merges. Then the mark no longer ``fits``, and both sides keep their files.
 """
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 Content = Hashable
 """Anything that tells the contents of files apart. None stands for no file."""
+SomeContent = TypeVar("SomeContent", bound=Content)
 
 
 class Write(NamedTuple):
     """The change that one batch makes to one name."""
 
     base: Content
-    """The content that the soft member showed before the batch changed it."""
+    """The content that its writer had seen; see ``base_of``."""
     content: Content
 
 
@@ -36,6 +39,14 @@ class Verdict(Enum):
     """The write replaces or removes the quorum's file."""
     CONFLICT = auto()
     """The quorum's file stays, the written content gets a name of its own, and the user is told."""
+
+
+def base_of(name: bytes, seen: Mapping[bytes, SomeContent], shown: SomeContent) -> SomeContent:
+    """Return the base of a write: the content that its writer last read or wrote under the name.
+
+    Background work changes the content that the node shows. So that counts only for a writer without such a memory.
+    """
+    return seen.get(name, shown)
 
 
 def covered(ids: Sequence[Hashable], mark: Hashable) -> int:
@@ -51,6 +62,19 @@ def droppable(ids: Sequence[Hashable], committed_mark: Hashable, own_mark: Hasha
     return min(covered(ids, committed_mark), covered(ids, own_mark))
 
 
+def fits(ids: Sequence[Hashable], parents: Sequence[Hashable], mark: Hashable) -> bool:
+    """Return whether a node's batches continue a version with this mark, without a gap.
+
+    parents: for each batch, the id of the one before it, or None if that is unknown.
+    """
+    previous = mark
+    for position in range(covered(ids, mark), len(ids)):
+        if parents[position] not in (None, previous):
+            return False
+        previous = ids[position]
+    return True
+
+
 def verdict(write: Write, present: Content) -> Verdict:
     """Decide about a write, given the present content of the quorum's file."""
     if write.content == present:
@@ -62,10 +86,11 @@ def verdict(write: Write, present: Content) -> Verdict:
     return Verdict.CONFLICT
 
 
-def verdicts(writes: Sequence[Write], present: Content) -> list[Verdict]:
+def verdicts(writes: Sequence[Write], present: Content, *, is_restored: bool = False) -> list[Verdict]:
     """Decide about the writes of successive batches to one name.
 
-    A write that has replaced the one before it takes its place, and its base.
+    A write that has replaced the one before it takes its place, and its base. After a restore, a write may have taken
+    effect before, and the file may have been put back since. So it replaces no file.
     """
     results: list[Verdict] = []
     replaced: Write | None = None
@@ -74,6 +99,8 @@ def verdicts(writes: Sequence[Write], present: Content) -> list[Verdict]:
         is_replaced = position + 1 < len(writes) and writes[position + 1].base == write.content
         replaced = write if is_replaced else None
         results.append(Verdict.SKIP if is_replaced else verdict(write, present))
+        if results[-1] is Verdict.APPLY and is_restored and present is not None:
+            results[-1] = Verdict.CONFLICT
         if results[-1] is Verdict.APPLY:
             present = write.content
     return results

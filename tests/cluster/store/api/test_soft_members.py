@@ -21,18 +21,9 @@ from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
 from tests.support.recovery_kit import data, opened
+from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, TYPES, files_of, new_disks
 from tests.support.store_kit import Ids
 from tests.support.waiting import wait_until
-
-SOFT_MASTER, SOFT_SLAVE = 3, 4
-TYPES = [*[PfsType.MASTER] * 3, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE]
-MASTERS = (0, 1, 2)
-
-
-def new_disks(master_bytes=1 << 20, soft_bytes=1 << 20):
-    disks = [MemoryDevice(master_bytes if pfs_type == PfsType.MASTER else soft_bytes) for pfs_type in TYPES]
-    Store.make(disks, TYPES, Ids())
-    return disks
 
 
 @pytest.fixture
@@ -41,10 +32,6 @@ def disks():
     with h2.Cluster(Connection(Devices(disks))) as cluster:
         cluster.put("file", b"old")
     return disks
-
-
-def files_of(reader):
-    return {name: reader.get(name) for name in reader.names()}
 
 
 def change(files, content):
@@ -357,7 +344,7 @@ def test_a_write_between_the_seal_and_the_commit_waits_for_the_next_merge(disks,
     commit = ConnectedMember._commit  # noqa: SLF001 - the moment has no public hook
 
     def write_and_commit(member, merge):
-        member.write(b"late", NewFile([b"x"], 1))
+        member.write(b"late", NewFile([b"x"], 1), {})
         commit(member, merge)
 
     with opened(disks) as cluster:
@@ -399,3 +386,53 @@ def test_a_store_with_a_cache_or_a_copy_is_refused_before_any_write(pfs_type):
     with pytest.raises(ValueError, match=pfs_type.name):
         Store.make(disks, [PfsType.MASTER, pfs_type], Ids())
     assert not any(disks[0].content)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("keeps_handle", [True, False])
+@pytest.mark.parametrize("last_seen", ["read", "written", "missing"])
+@pytest.mark.parametrize("content", [b"mine", None])
+def test_background_work_does_not_change_the_base_of_a_write(disks, last_seen, keeps_handle, content):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        if last_seen == "read":
+            soft.get("file")
+        elif last_seen == "written":
+            soft.put("file", b"first save")
+        else:
+            cluster.remove("file")
+            soft.merge()
+            with pytest.raises(h2.NotFoundError):
+                soft.get("file")
+        cluster.put("file", b"theirs")
+        cluster.soft(SOFT_MASTER).merge()
+        if keeps_handle:
+            cluster.soft(SOFT_MASTER).get("file")  # another reader
+        change(soft if keeps_handle else cluster.soft(SOFT_MASTER), content)
+        [(_, copy)] = soft.merge()
+        assert (cluster.get("file"), copy and cluster.get(copy)) == (b"theirs", content)
+        soft.put("file", soft.get("file") + b" and mine")
+        assert (soft.merge(), cluster.get("file")) == ([], b"theirs and mine")
+
+
+@pytest.mark.slow
+def test_two_writers_on_one_node_lose_no_write(disks):
+    with opened(disks) as cluster:
+        one, other = cluster.soft(SOFT_MASTER), cluster.soft(SOFT_MASTER)
+        assert one.get("file") == other.get("file")
+        one.put("file", b"one")
+        other.put("file", b"other")
+        [(_, copy)] = one.merge()
+        assert files_of(cluster) == {"file": b"one", copy: b"other"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [0, 512, 1 << 16, 140_000])
+def test_a_writer_does_not_conflict_with_its_own_merged_write(disks, size):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        for save in range(2):
+            soft.put("file", data(save, size))
+            assert soft.merge() == []
+        soft.remove("file")
+        assert (soft.merge(), cluster.names()) == ([], [])

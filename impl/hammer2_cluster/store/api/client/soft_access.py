@@ -1,22 +1,24 @@
 """The soft members of a connection. A local image is used without a word to any other node."""
 
-import logging
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Final, TypeVar
 
+from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.api.client.long_work import Worked, catch_up
+from hammer2_cluster.store.api.client.long_work import Worked, await_queues, catch_up
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Operation, SharedConnection, Turn
 from hammer2_cluster.store.api.client.space import with_all_space
-from hammer2_cluster.store.api.errors import DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
+from hammer2_cluster.store.api.errors import ClusterError, DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.files.directory import about, with_name
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.replication.outbox.batches import MemberError
+from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
+from hammer2_cluster.store.replication.outbox.memory import Seen
 from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_cluster.store.replication.session.sessions import Unwritten
 from hammer2_cluster.store.tree.making import open_volume
@@ -24,15 +26,16 @@ from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
 
 Result = TypeVar("Result")
-CONFLICT_LOG: Final = logging.getLogger("hammer2_cluster.soft")
-"""Each record has the attribute ``conflict``: the node, and the conflict."""
 
 
 class SoftOperation(Operation):
     """A call that uses one soft member alone."""
 
-    def __init__(self, shared: SharedConnection, node: int) -> None:
+    def __init__(self, shared: SharedConnection, node: int, *, is_urgent: bool) -> None:
+        """A read is not urgent, because a program that polls for a merge would keep that from ever ending."""
         super().__init__(shared, Mode.PATIENT)
+        if is_urgent:
+            self.displaces_at = host.now() + timing.GIVE_WAY_SECONDS
         self._node: Final = node
 
     def enter(self) -> None:
@@ -49,6 +52,8 @@ class ConnectedMember(Member):
         self._turn: Final = turn
         self._worked: Final = worked
         self._connection: Final = turn.connection
+        self.lag = ""
+        """Why the node could not follow in the last merge, or the empty string."""
 
     def _device(self) -> Device:
         device, cause = self._connection.nodes.device_alone(self.node)
@@ -63,7 +68,7 @@ class ConnectedMember(Member):
     def _alone(self) -> Iterator[Mount]:
         nodes = self._connection.nodes
         self._connection.diagnosis.take_notes()
-        nodes.unmount()
+        nodes.unmount(only_cache_of=self.node)
         device = self._device()
         mode = nodes.mode
         nodes.set_mode(Mode.REWRITING if mode is Mode.HEALING else Mode.PATIENT)
@@ -75,6 +80,10 @@ class ConnectedMember(Member):
     def _require_quorum(self) -> None:
         self._connection.view()
 
+    def _committed_mark(self) -> Mark | None:
+        view = self._connection.view()
+        return at_once(read_mark(view.replicas, view.live, self.node))
+
     def _commit(self, merge: Merge) -> None:
         async def change(filesystem: Filesystem) -> None:
             with self._disk_errors():  # opened for each attempt, because a compaction between two moves the blocks
@@ -84,24 +93,27 @@ class ConnectedMember(Member):
         with_all_space(self._connection, lambda: self._connection.write(change))
 
     def _follow(self) -> None:
-        catch_up(self._turn, self._worked)
+        try:
+            catch_up(self._turn, self._worked)
+            engine = self._connection.engine
+            await_queues(engine)
+            engine.failures.evict_failed_queues()
+        except ClusterError as error:
+            self.lag = str(error)
+            raise
+        self.lag = "" if engine.is_in_sync(self.node) else about(f"node {self.node}", engine.why(self.node))
 
-    def write(self, name: bytes, file: NewFile | None) -> int:
+    def write(self, name: bytes, file: NewFile | None, seen: Seen) -> int:
         """See ``Member.write``. Raises UnknownOutcomeError."""
         try:
-            return super().write(name, file)
+            return super().write(name, file, seen)
         except Unwritten as error:
             raise UnknownOutcomeError(*error.args) from None
 
-    def merge_unasked(self, purpose: Purpose = Purpose.AUTOMATIC) -> None:
-        """Merge as part of a repair, and log the conflicts. Raises as ``merge`` does."""
-        for conflict in self.merge(purpose):
-            CONFLICT_LOG.warning(
-                "node %d: conflict: %s", self.node, conflict, extra={"conflict": (self.node, conflict)}
-            )
 
-
-def merge_all(turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None) -> dict[int, str]:
+def merge_all(
+    turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None, *, must_follow: bool = False
+) -> dict[int, str]:
     """Merge the writes of soft members as part of a repair, and return the cause of each failure.
 
     Raises NoQuorumError, TimedOutError.
@@ -109,7 +121,10 @@ def merge_all(turn: Turn, nodes: Iterable[int], worked: Worked = lambda _: None)
     causes = {}
     for node in sorted(nodes):
         try:
-            ConnectedMember(turn, node, worked).merge_unasked()
+            member = ConnectedMember(turn, node, worked)
+            member.merge(Purpose.AUTOMATIC)
+            if must_follow and member.lag:
+                causes[node] = member.lag
         except (StoreError, DamagedError, NoSpaceError, UnknownOutcomeError) as error:
             causes[node] = about(f"node {node}", error)
             turn.connection.nodes.unmount()

@@ -51,8 +51,9 @@ class Reports:
         absent = history.absent_nodes(call.began)
         disks = self.still_disks(call)
         for row in status.nodes:
+            is_shown = row.problem or (row.node == world.soft_node and row.tid is None)  # being away is no problem
             PROMISE.require(
-                row.problem or row.node not in absent, f"status misses that node {row.node} is absent: {status}"
+                is_shown or row.node not in absent, f"status misses that node {row.node} is absent: {status}"
             )
         if len({*world.masters} - absent) < world.majority:
             PROMISE.require(
@@ -83,7 +84,7 @@ class Reports:
         """After an acknowledged change, the warnings name the absent nodes, and no node of a store without faults."""
         history = self._history
         if call.is_alone:
-            for n in history.nodes_absent_since_restart():
+            for n in {*history.nodes_absent_since_restart()} - {self._world.soft_node}:  # that one may be away
                 PROMISE.require(n in warnings, f"a change has not warned of the absent node {n}, only of {warnings}")
             if self._is_untroubled(call) and len({disk.tid for disk in call.disks}) == 1:
                 PROMISE.require(not warnings, f"a change warns of sound nodes: {warnings}")
