@@ -22,11 +22,11 @@ def _scoped(declare: Callable[..., Any]) -> Callable[..., Any]:
     """Let the runner decide whether a contract applies, although the function is not marked as an operation."""
 
     def decorator(condition: Condition, description: str, needs: Collection[str] = ()) -> Callable[[Any], Any]:
-        def decorate(function: Callable[..., Any]) -> object:
-            if "on" not in inspect.signature(function).parameters:
-                return declare(condition, description)(function)
-            vars(function)["scope"] = vars(inspect.unwrap(function))["scope"] = RUNNERS_SCOPE
-            return declare(condition, description, needs=needs)(function)
+        def decorate(operation: Callable[..., Any]) -> object:
+            if "on" not in inspect.signature(operation).parameters:
+                return declare(condition, description)(operation)
+            vars(operation)["scope"] = vars(inspect.unwrap(operation))["scope"] = RUNNERS_SCOPE
+            return declare(condition, description, needs=needs)(operation)
 
         return decorate
 

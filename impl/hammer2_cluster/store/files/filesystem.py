@@ -398,17 +398,22 @@ class Filesystem:
             clid = await self._change_copies(make_copy, f"change the snapshot {shown(label)}")
             await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, clid))
 
-    async def remove_snapshot(self, label: bytes) -> None:
+    async def remove_snapshot(self, label: bytes, uncataloged_key: int | None = None) -> None:
         """Delete a snapshot. Raises FilesystemError, NotFoundError, UnavailableError.
 
         One write removes its record, and a later one its copies. So a deletion that fails leaves every copy in place.
+
+        uncataloged_key: its key, if the caller has seen it without a record. The writing nodes may all lack it.
         """
         if label == self.label:
             raise FilesystemError(f"{shown(label)} is not a snapshot")
         async with self._own_write():
             known = await self.read_catalog()
             if (key := known.key_of(label)) is None:
-                raise NotFoundError(f"there is no snapshot {shown(label)}")
+                if uncataloged_key is None or uncataloged_key in known.obsolete:
+                    raise NotFoundError(f"there is no snapshot {shown(label)}")
+                key = uncataloged_key
+                known.uncataloged.add(key)
             await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, catalog.DELETED))
         await self._after_deletion({key, *known.deleted})
 

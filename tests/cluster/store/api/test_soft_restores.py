@@ -2,6 +2,7 @@
 
 import pytest
 
+from hammer2_cluster import NotFoundError
 from hammer2_cluster.store.replication.outbox import writing
 from tests.support.recovery_kit import opened
 from tests.support.soft_kit import SOFT_MASTER, SOFT_SLAVE, copy_of, files_of, new_disks
@@ -74,3 +75,31 @@ def test_two_files_with_one_name_and_one_tid_are_not_confused():
             soft.put(name, b"edited")
             soft.merge()
         assert cluster.get("thesis") == b"later!"
+
+
+@pytest.mark.parametrize("length", [1, 5000])
+def test_a_reused_tid_is_noticed_on_a_node_that_has_never_merged(length):
+    disks = new_disks()
+    backups = [*map(copy_of, disks)]
+    with opened(disks) as cluster:
+        cluster.put("plan", b"a" * length)
+        cluster.soft(SOFT_MASTER).merge()
+    backups[SOFT_MASTER] = disks[SOFT_MASTER]
+    for name in ("plan", "x", "y"):
+        with opened(backups, SOFT_MASTER) as cluster:
+            cluster.put(name, b"b" * length)
+    with opened(backups) as cluster:
+        cluster.soft(SOFT_MASTER).merge()
+        assert "restored" in cluster.warnings[SOFT_MASTER]
+
+
+def test_the_kept_files_can_be_deleted_while_only_the_soft_master_has_them():
+    with opened(with_restored_masters("xyz")) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.merge()
+        [label] = cluster.snapshots()
+        cluster.delete_snapshot(label)
+        with pytest.raises(NotFoundError):
+            cluster.delete_snapshot(label)
+        soft.merge()
+        assert (cluster.snapshots(), soft.snapshots(), cluster.status().healthy) == ([], [], True)

@@ -49,3 +49,32 @@ def test_a_client_may_die_anywhere_in_a_merge(after):
 def test_only_an_image_that_was_taken_away_may_lose_its_writes():
     steps = WRITE, ("fail", (3, "gone")), ("replace", (3,)), READ
     assert Program(LAPTOP._replace(layout="local"), steps).failure() is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("edit", "promise"),
+    [
+        (
+            Edit("hammer2_cluster.store.api.monitoring.roles:away_members", "roles.soft_members", "unreachable"),
+            "misses",
+        ),
+        (
+            Edit(
+                "hammer2_cluster.store.api.client.diagnosis:Diagnosis.health",
+                "Observation(tid, faults, is_master)",
+                "Observation(current_tid, {}, is_master)",
+            ),
+            "warned",
+        ),
+    ],
+)
+def test_only_a_soft_member_may_be_absent_without_a_report(edit, promise):
+    def failure_without(node):
+        steps = ("fail", (node, "gone")), ("restart", ()), ("change", ("put", "a")), ("status", (0,))
+        return Program(LAPTOP._replace(layout="local"), steps).failure()
+
+    assert failure_without(0) is None
+    with injected(edit, with_contracts=True):
+        assert failure_without(3) is None
+        assert promise in str(failure_without(0))

@@ -24,6 +24,7 @@ from hammer2_cluster.store.api.errors import (
     NotFoundError,
     UnknownOutcomeError,
 )
+from hammer2_cluster.store.files import kept
 from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.file_data import (
     BLOCK_BYTES,
@@ -207,9 +208,17 @@ def commit_snapshot(label: bytes, connection: Connection) -> None:
 
 def commit_deletion(label: bytes, connection: Connection) -> None:
     """Delete a snapshot, and then free its space."""
+
+    def plan(view: View) -> Change:
+        key = view.catalog.key_of(label)
+        return lambda filesystem: filesystem.remove_snapshot(label, key if key in view.catalog.uncataloged else None)
+
     if _is_short_of_tables(connection):
         compact_nodes(connection)
-    connection.write(lambda filesystem: filesystem.remove_snapshot(label))
+    if label.startswith(kept.PREFIX):  # a single node makes such a snapshot, and may take no part in writes
+        _plan_and_commit(connection, plan)
+    else:
+        connection.write(lambda filesystem: filesystem.remove_snapshot(label))
     drop_deleted_snapshots(connection)
 
 

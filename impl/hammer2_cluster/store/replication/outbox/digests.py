@@ -5,10 +5,12 @@ from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES, Hole, hole_of
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.tree.chains import UUID_BYTES
 from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+from hammer2_spec.vocabulary import KEY_MAX
 
 NO_FILE: Final = bytes(UUID_BYTES)
 """The digest of a missing file."""
@@ -71,11 +73,14 @@ async def summary_of(replicas: Replicas, file: Copies) -> Summary:
     return Summary(digest.finish(), hole_bytes)
 
 
-async def outline_of(replicas: Replicas, file: Copies) -> object:
+async def outline_of(replicas: Replicas, file: Copies, last_key: int = KEY_MAX) -> object:
     """Return all that the copies of a file share, short of reading its data blocks. Raises DamagedError.
 
     The key and the tid alone are not enough, because masters that were restored use their tids a second time.
     """
     inode = await replicas.inode(file)
-    blocks = [identity(leading(block)) for block in (await replicas.children(file)).found.values()]
+    found, gaps = await replicas.children(file, 0, last_key)
+    if gaps:
+        raise DamagedError("a block table of the file is lost")
+    blocks = [identity(leading(block)) for block in found.values()]
     return identity(leading(file)), inode if is_direct(inode) else InodeData.read(inode), blocks

@@ -23,7 +23,10 @@ from hammer2_cluster.store.replication.resynchronization.node_steps import Inter
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.inode_data import FileId
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefFlag, BrefType
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, KEY_MAX, BrefFlag, BrefType
+
+_SAMPLED_BYTES: Final = 1 << 20
+"""Every pass to a soft member compares the block tables of one file. That traffic must not grow with its size."""
 
 
 class _OwnedBlock(NamedTuple):
@@ -120,6 +123,9 @@ class OldVersion:
         steps = self._steps
         if (root := await self._root()) is None or (own := await read_mark(self._replicas, root, steps.target)) is None:
             return
+        unchanged = await self._unchanged_files(root)
+        # A restore may leave both marks equal. If it has reused the tid of any of these files, then of the newest.
+        await self._require_same_files(sources, unchanged[-1:], _SAMPLED_BYTES)
         mark = await read_mark(sources, live, steps.target)
         if mark is None or mark.batch_id == own.batch_id:
             return
@@ -127,7 +133,7 @@ class OldVersion:
         with suppress(DamagedError):
             batches = await read_batches(self._replicas, steps.root.volume)
         if restores.is_stray(batches, own, mark):
-            await self._require_distinct_tids(sources, root)
+            await self._require_same_files(sources, unchanged)
             if await kept.has_whole_file(self._replicas, await self._changed_files()):
                 label = (await self._add_snapshot()).decode()
                 restores.RESTORE_LOG.warning(
@@ -139,14 +145,22 @@ class OldVersion:
                 inode = root_of(batch._replace(parent=own.batch_id))
                 await steps.at(steps.target, partial(tree_diff.edit_root, steps.root.volume, batch.key, inode))
 
-    async def _require_distinct_tids(self, sources: Replicas, root: Copies) -> None:
-        """Raise Interrupted if two histories have given one tid to different files. Any copy would confuse them."""
+    async def _unchanged_files(self, root: Copies) -> list[Copies]:
+        """Return the entries that the pass would skip, the oldest first."""
         files = (await self._replicas.children(root)).found
-        for key in files.keys() - kept.changed_files(files, self._files).keys():
+        changed = kept.changed_files(files, self._files)
+        unchanged = [file for key, file in files.items() if key not in changed]
+        return sorted(unchanged, key=lambda file: leading(file).mirror_tid)
+
+    async def _require_same_files(self, sources: Replicas, files: list[Copies], last_key: int = KEY_MAX) -> None:
+        """Raise Interrupted if two histories have given one tid to different files. Any copy would confuse them."""
+        for file in files:
             with suppress(DamagedError):
-                if await outline_of(self._replicas, files[key]) != await outline_of(sources, self._files[key]):
+                theirs = await outline_of(sources, self._files[leading(file).key], last_key)
+                if await outline_of(self._replicas, file, last_key) != theirs:
                     raise Interrupted(
-                        f"{restores.RESTORED}; save its files with 'store rescue', move its image away, and replace it"
+                        "the masters have given the tid of one of its files to other content, so they were restored "
+                        "from a backup; save its files with 'store rescue', move its image away, and replace it"
                     )
 
     def _free_label(self, roots: Mapping[int, Copies], tid: int) -> bytes:
