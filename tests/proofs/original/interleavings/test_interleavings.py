@@ -89,7 +89,8 @@ def test_a_reader_may_wait_behind_the_session_of_a_writer_that_has_left():
     )
 
 
-def test_a_reader_must_not_wait_for_a_reader():
+def test_a_reader_must_not_wait_for_a_reader(monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.original.contracts._met_by_runner", lambda *_: frozenset())
     steps = "lock_directory 0 yes; lock_directory 1 yes"
     run(steps)
     with (
