@@ -7,6 +7,7 @@ layer. It also counts the references and locks that each call gives to the clien
 
 import weakref
 from collections.abc import Callable
+from copy import copy
 from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
@@ -163,9 +164,9 @@ class CallLog:
         return ip, cluster, error
 
     def io_getblk(self, iocb: Iocb) -> None:
-        self.calls.append(Call("io_getblk", iocb.chain))  # at once, because the callback may start the next read
+        self.calls.append(Call("io_getblk", copy(iocb)))  # at once, because the callback may change the block
         self._below.io_getblk(iocb)
 
     def callback(self, iocb: Iocb) -> None:
-        self.calls.append(Call("callback", iocb.chain))
+        self.calls.append(Call("callback", copy(iocb)))
         self._below.callback(iocb)

@@ -74,7 +74,8 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
 @ensure(effects.a_load_fails_only_after_reading_every_source, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.data_in_memory_is_delivered_at_once, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.the_data_comes_from_a_trusted_member_with_the_last_write, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.the_control_block_belongs_to_this_call)
+@ensure(effects.the_control_block_belongs_to_this_call, costly=True)
+@ensure(effects.the_cluster_has_a_control_block)
 @operation
 def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], None], ptr: object) -> None:
     """Load the cluster's data and call back exactly once (L1278-1372), immediately if a member already has the data.

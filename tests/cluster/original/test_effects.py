@@ -9,6 +9,7 @@ from icontract import ViolationError
 
 from hammer2_cluster import ReferenceCluster
 from hammer2_cluster.core.enforcement import Contracts
+from hammer2_cluster.reference import operations
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, explore
@@ -93,3 +94,21 @@ def test_the_reference_cluster_evaluates_costly_rules():
 def test_the_fixed_point_evaluates_costly_rules():
     with LOCK_MODE.injected(with_contracts=True), pytest.raises(Counterexample, match="requested mode"):
         explore(World("M"))
+
+
+def test_a_callback_may_change_its_control_block():
+    def clear(iocb):
+        iocb.chain = iocb.ptr = None
+
+    with ReferenceCluster(3) as cluster, cluster.lock() as file:
+        file.call(operations.load_async, file.cluster, clear, "pointer")
+        assert file.cluster.iocb.ptr is None
+
+
+def test_a_snapshot_may_change_its_source_only_if_that_is_a_super_root():
+    with ReferenceCluster(3) as cluster:
+        directory = cluster.lock_directory()
+        assert directory.call(operations.snapshot, directory.call(operations.parent, directory.cluster), "above") == 0
+        edit = Edit("hammer2_cluster.original.snapshot:_snapshot_at", "deref(ripdata)[TABLE]", "wipdata[TABLE]")
+        with injected(edit), pytest.raises(ViolationError, match="content and tid of its own node"):
+            directory.call(operations.snapshot, directory.cluster, "empty")

@@ -24,9 +24,18 @@ def the_result_is_modified(result: ChainView) -> bool:
     return result.flags & ChainFlag.MODIFIED != 0
 
 
-def the_control_block_belongs_to_this_call(cluster: LoadingView, ptr: object) -> bool:
+def the_cluster_has_a_control_block(cluster: LoadingView) -> bool:
+    """The callback may change it, so the other rules read the copies in the log."""
+    return cluster.iocb is not None
+
+
+def the_control_block_belongs_to_this_call(cluster: ClusterView, ptr: object, OLD: Old) -> bool:
     """It has the cluster and the caller's pointer."""
-    return cluster.iocb is not None and cluster.iocb.cluster is cluster and cluster.iocb.ptr is ptr
+    return all(iocb.cluster is cluster and iocb.ptr is ptr for iocb in _control_blocks(OLD, "callback", "io_getblk"))
+
+
+def _control_blocks(old: Old, *calls: str) -> list[Any]:
+    return [call.target for call in old.entry.calls(*calls)]
 
 
 def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
@@ -40,26 +49,29 @@ def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
     return {chain: chain.data is not None or chain.flags & ChainFlag.INITIAL != 0 for chain in written or trusted}
 
 
-def the_data_comes_from_a_trusted_member_with_the_last_write(cluster: LoadingView, OLD: Old) -> bool:
+def the_data_comes_from_a_trusted_member_with_the_last_write(cluster: ClusterView, OLD: Old) -> bool:
     """The control block names that member's slot."""
-    chain = cluster.iocb.chain
-    return chain is None or (
-        chain in OLD.sources and OLD.entry.before[cluster].members.get(cluster.iocb.lbase) is chain
-    )
+    members = OLD.entry.before[cluster].members
+    used = [iocb for iocb in _control_blocks(OLD, "callback", "io_getblk") if iocb.chain is not None]
+    return all(iocb.chain in OLD.sources and members.get(iocb.lbase) is iocb.chain for iocb in used)
 
 
-def data_in_memory_is_delivered_at_once(cluster: LoadingView, OLD: Old) -> bool:
+def data_in_memory_is_delivered_at_once(OLD: Old) -> bool:
     """A block that was never written counts as in memory, and is delivered as zeros. Any other block is read."""
-    calls = [call.name for call in OLD.entry.calls("callback", "io_getblk")]
-    chain = cluster.iocb.chain
-    if not any(OLD.sources.values()):
-        return chain is None or set(calls) == {"io_getblk"}
-    is_delivered = calls == ["callback"] and OLD.sources.get(chain, False)
-    return is_delivered and (chain.data is not None or cluster.iocb.dio == bytes(chain.bytes))
+    delivered, read = _control_blocks(OLD, "callback"), _control_blocks(OLD, "io_getblk")
+    if OLD.sources and not any(OLD.sources.values()):
+        return bool(read) and not delivered
+    if read or len(delivered) != 1:
+        return False
+    [iocb] = delivered
+    if not OLD.sources:
+        return iocb.chain is None and iocb.error != 0
+    is_in_memory: bool = OLD.sources.get(iocb.chain, False)
+    return is_in_memory and (iocb.chain.data is not None or iocb.dio == bytes(iocb.chain.bytes))
 
 
 def a_load_fails_only_after_reading_every_source(cluster: LoadingView, OLD: Old) -> bool:
     """The control block then has an error and no chain. A read that ends after the call is not covered."""
-    if cluster.iocb.chain is not None:
-        return True
-    return bool(cluster.iocb.error and OLD.entry.last_calls("io_getblk").keys() == OLD.sources.keys())
+    read = {iocb.chain for iocb in _control_blocks(OLD, "io_getblk")}
+    has_failed = read and cluster.iocb.error and cluster.iocb.chain is None
+    return not has_failed or read == OLD.sources.keys()

@@ -54,10 +54,16 @@ def exactly_the_writable_members_have_a_flushed_snapshot(
 
 def each_snapshot_has_the_content_and_tid_of_its_own_node(ocluster: ClusterView, OLD: Old) -> bool:
     """A block table holds the offsets of one disk, so it must not come from another node (L1190-1193)."""
-    return all(
-        source.data is not None and data[BLOCK_TABLE] == source.data[BLOCK_TABLE] and tid == source.bref.mirror_tid
-        for source, _, data, tid in _snapshots(ocluster, OLD)
-    )
+    for source, root, data, tid in _snapshots(ocluster, OLD):
+        if _is_below(root, source):
+            continue  # the snapshot of a super-root changes its own source
+        if source.data is None or data[BLOCK_TABLE] != source.data[BLOCK_TABLE] or tid != source.bref.mirror_tid:
+            return False
+    return True
+
+
+def _is_below(chain: ChainView, ancestor: ChainView) -> bool:
+    return chain.parent is not None and (chain.parent is ancestor or _is_below(chain.parent, ancestor))
 
 
 def each_snapshot_is_the_root_of_a_master_pfs_of_that_name(ocluster: ClusterView, name: str, OLD: Old) -> bool:
