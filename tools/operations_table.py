@@ -23,6 +23,7 @@ describes them. Lines refer to [the original](../explanation/trusted-base.md#the
 
 The step `operations` of `verify` checks all these contracts on small clusters. CrossHair also confirms the marked ones
 on every path, [within its bounds](#the-bounds-of-crosshair), but no [costly](reference-cluster.md#contracts) one.
+A contract with † applies only under the sequential runner, and so not in the reference cluster or the store.
 `make pages` writes this page.
 
 | C function | lines | Python function | contracts | findings |
@@ -51,11 +52,11 @@ def row(operation: Callable[..., Any], contracts: dict[str, Any]) -> str:
 
     listed = contracts[f"{operation.__module__.removeprefix('hammer2_cluster.')}.{name}"]
     sentences = [f"*Requires* {text}." for text in descriptions(operation, Kind.PRECONDITION)]
-    if cheap := descriptions(operation, Kind.POSTCONDITION):
+    if cheap := descriptions(operation, Kind.POSTCONDITION, mark="†"):
         sentences.append(f"*Ensures:* {'; '.join(cheap)}.")
         if "checked_by" not in listed:
             sentences.append("**Confirmed by CrossHair.**")
-    if costly := descriptions(operation, Kind.POSTCONDITION, costly=True):
+    if costly := descriptions(operation, Kind.POSTCONDITION, costly=True, mark="†"):
         sentences.append(f"*Costly:* {'; '.join(costly)}.")
 
     numbers = [number for number, finding in FINDINGS.items() if lines_in(finding.lines) & lines_in(lines)]

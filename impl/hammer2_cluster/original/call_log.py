@@ -17,23 +17,30 @@ from hammer2_spec.original.effects.entry import Call, Gain
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 
+class _Hold:
+    """The readers of a log share this object, and the log knows it only weakly."""
+
+
 class CallLog:
     """Wrap a runner's chain layer in this class to switch the costly contracts on. A call is logged when it returns."""
 
     def __init__(self, below: ChainLayer) -> None:
         self._below: Final = below
-        self._oldest_reader: Callable[[], object] = lambda: None
+        self._hold: Callable[[], object] = lambda: None
         self.calls: list[Call] = []
         self.gains: list[Gain] = []
 
     def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - delegates any attribute
         return getattr(self._below, name)
 
-    def keep_for(self, reader: object) -> None:
-        """Keep the log while a reader exists. Readers nest as operations do, so the outermost starts a new log."""
-        if self._oldest_reader() is None:
-            self._oldest_reader = weakref.ref(reader)
+    def hold(self) -> object:
+        """Return an object that keeps the log while it exists. Without an earlier one, a new log begins."""
+        hold = self._hold()
+        if hold is None:
+            hold = _Hold()
+            self._hold = weakref.ref(hold)
             self.calls, self.gains = [], []
+        return hold
 
     def _note_move(self, previous: Chain | None, parent: ClusterItem) -> None:
         if parent.chain is not previous:

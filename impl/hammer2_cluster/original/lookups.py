@@ -131,7 +131,7 @@ async def lookup(
         item.chain, own_next = await on.chains.lookup(cparent.array[i], key_next, key_beg, key_end, flags)
         return own_next
 
-    match = Match(on, cparent, cluster, key_next, first_assertion=863)
+    match = Match(on, cparent, cluster, key_next, first_assertion=863)  # the rest of the loop, L838-871
     await search_members(on, cparent, cluster, match, lookup_member)
     found = await _resolve_or_drop(on, cparent, cluster, match)
     return found, match.key_next()
@@ -185,14 +185,16 @@ async def next(  # noqa: A001 - the original's name
                 on.chains.drop(chain)
             else:
                 on.chains.unlock(chain)
-            return None
+            return None  # only the repair emptied_slot clears the slot
         item.chain, own_next = await on.chains.next(cparent.array[i], chain, key_next, key_beg, key_end, flags)
         return own_next
 
-    match = Match(on, cparent, cluster, key_next, first_assertion=953)
+    match = Match(on, cparent, cluster, key_next, first_assertion=953)  # the rest of the loop, L932-960
     await advance_members(on, cparent, cluster, match, next_member)
     found = await _resolve_or_drop(on, cparent, cluster, match)
-    return found, match.key_next() if on.semantics.stored_key_next else key_next  # the original drops key_accum
+    if not on.semantics.stored_key_next:
+        return found, key_next  # the original drops key_accum
+    return found, match.key_next()
 
 
 async def _resolve_or_drop(on: Runner, cparent: Cluster, cluster: Cluster, match: Match) -> Cluster | None:
@@ -234,7 +236,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
         NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
-    cparent = await copy(on, cluster)
+    cparent = await copy(on, cluster)  # each slot then moves from the child to its parent
     cparent.flags = ClusterFlag.LOCKED
     released = await _let_go_of_all(on, cparent) if on.semantics.released_children else {}
 

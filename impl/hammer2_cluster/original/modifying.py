@@ -185,11 +185,11 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
 
     async def copy_to_member(i: int) -> bool:
         scan = deref(cluster.array[i].chain)
-        if on.semantics.tolerant_modsync and not _takes_the_edit(scan, edited):
+        if on.semantics.tolerant_modsync and not _admit_to_the_edit(scan, edited):
             return False
         kkassert(scan.flags & ChainFlag.MODIFIED, "L726")
         kkassert(edited.fits(scan), "L727")
-        if edited.extent():
+        if edited.extent():  # this panics for a type that must not be copied
             copy_edited(on.semantics, edited, deref(scan.data))
         return True
 
@@ -250,7 +250,7 @@ def copy_edited(semantics: Semantics, edited: Edited, data: bytearray) -> None:
                 data[part] = before[part]
 
 
-def _takes_the_edit(chain: Chain, edited: Edited) -> bool:
+def _admit_to_the_edit(chain: Chain, edited: Edited) -> bool:
     """Return whether the edit can be copied to a chain. One that modify has not loaded gets an error."""
     if chain.data is None:
         chain.error = Error.IO  # the error also removes a late member

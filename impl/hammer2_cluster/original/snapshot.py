@@ -77,7 +77,7 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
         NullDereference: there is no focus, device or data.
     """
     on.chains.kprintf_snapshot(name)
-    on.chains.dirhash(name)
+    on.chains.dirhash(name)  # the C does not use the key either
     ocluster = deref(ocluster)
     granted = write_access(ocluster)
     super_root = await parent(on, ocluster) if on.semantics.locked_superroot else None  # parents are locked first
@@ -95,7 +95,7 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
 async def _snapshot_at(
     on: Runner, ocluster: Cluster, ochain: Chain, name: str, ids: Ids | None = None
 ) -> tuple[int, Made | None]:
-    """Create the snapshot on one chain's node (L1130-1199). Return an Error and the new directory, still locked."""
+    """Create the snapshot on one chain's node (L1130-1199). Return an Error, and any new directory to release."""
     whole = on.semantics.whole_snapshot
     ripdata = ochain.data
     if whole and ripdata is None:
@@ -125,7 +125,7 @@ async def _snapshot_at(
 
     kkassert(whole or ocluster.nchains == 1, "L1192")
     wipdata[TABLE] = deref(ripdata)[TABLE]
-    await modsync(on, ncluster)
+    await modsync(on, ncluster)  # it cannot fail, because the new directory has one member
 
     async def flush_member(i: int) -> None:
         await on.chains.flush(deref(ncluster.array[i].chain))

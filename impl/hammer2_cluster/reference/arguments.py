@@ -137,6 +137,9 @@ def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None
     if attached is not None:
         if all(chain.parent is not None for _, chain in attached.members()):
             raise ValueError(f"{operation} attaches a cluster that has no parent; call delete first")
+        below = {inner for _, chain in attached.members() for inner in own(chain).subtree()}
+        if arguments["cparent"] is not None and any(chain in below for _, chain in arguments["cparent"].members()):
+            raise ValueError(f"{operation} cannot attach a cluster below itself")
 
 
 def _check_key_range(key: int, keybits: int) -> None:

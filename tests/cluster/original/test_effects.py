@@ -9,14 +9,18 @@ from icontract import ViolationError
 
 from hammer2_cluster import ReferenceCluster
 from hammer2_cluster.core.enforcement import Contracts
+from hammer2_cluster.original.call_log import CallLog
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference import operations
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, explore
 from hammer2_proofs.original.interleavings.model.values import World
+from hammer2_proofs.original.operations.chain_model import Model
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
+from hammer2_spec.original.effects.entry import Entry
 from hammer2_spec.original.semantics import REPAIRED_2, SEED
 
 BUGS = read_bugs(Path(__file__).with_name("effect_bugs.toml"))
@@ -112,3 +116,16 @@ def test_a_snapshot_may_change_its_source_only_if_that_is_a_super_root():
         edit = Edit("hammer2_cluster.original.snapshot:_snapshot_at", "deref(ripdata)[TABLE]", "wipdata[TABLE]")
         with injected(edit), pytest.raises(ViolationError, match="content and tid of its own node"):
             directory.call(operations.snapshot, directory.cluster, "empty")
+
+
+def test_the_log_outlasts_the_entry_that_began_it():
+    on = Sequential(CallLog(Model((), None, Script())))
+    of_a_failed_call = Entry(on)
+    outer = Entry(on)
+    del of_a_failed_call  # the collector frees it at any time
+    inner = Entry(on)
+    on.chains.kmalloc()
+    assert len(outer.calls("kmalloc")) == len(inner.calls("kmalloc")) == 1
+    del outer, inner
+    Entry(on)
+    assert on.chains.calls == []

@@ -157,3 +157,12 @@ def test_a_taken_key_is_refused_and_leaves_the_cluster_usable(operation, entries
         with cluster.lock() as file:
             file.modify(b"new")
         assert cluster.nodes[0].data == b"new"
+
+
+def test_a_cluster_cannot_be_attached_below_itself():
+    with ReferenceCluster(3) as cluster:
+        directory = cluster.lock_directory()
+        root = directory.cluster
+        directory.call(op.delete, directory.call(op.parent, root), root, 0)
+        with pytest.raises(ValueError, match="below itself"):
+            directory.call(op.rename, root, root, 0, (5, 0))

@@ -192,7 +192,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "operations",
         _module("original.operations", "1", "8", "--quick"),
-        25,
+        30,
         Kind.EXPLORED,
         "The repaired 2015 operations keep their contracts under faults",
         subject=Subject.ORIGINAL,

@@ -27,8 +27,8 @@ class LogView(Protocol):
     calls: list[Call]
     gains: list[Gain]
 
-    def keep_for(self, reader: object) -> None:
-        """Keep the log while the reader exists."""
+    def hold(self) -> object:
+        """Return an object that keeps the log while it exists."""
 
 
 class LoggedRunnerView(Protocol):
@@ -66,7 +66,7 @@ class Entry:
         ocluster: ClusterView | None = None,
         supplied: ClusterView | None = None,
     ) -> None:
-        on.chains.keep_for(self)
+        self._hold: Final = on.chains.hold()
         self._calls: Final = on.chains.calls
         self._gains: Final = on.chains.gains
         self._first_call: Final = len(self._calls)
