@@ -13,6 +13,7 @@ from typing import Any, Final, cast
 
 import icontract
 from crosshair.core import SymbolicFactory, register_type
+from crosshair.tracers import NoTracing
 
 from hammer2_cluster.core.enforcement import Check, Contracts, Values
 from hammer2_cluster.core.outcomes import deref
@@ -124,8 +125,9 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
         return not _first_failed(checks.preconditions, arguments_for(nodes))
 
     def arguments_for(nodes: SymbolicNodes) -> dict[str, Any]:
-        on = Sequential(cast("ChainLayer", nodes), REPAIRED_2)
-        return dict(zip(parameters, (on, nodes.cluster, nodes.flags), strict=False))
+        with NoTracing():  # type: ignore[no-untyped-call] # a traced call of dict gives a slow, symbolic one
+            on = Sequential(cast("ChainLayer", nodes), REPAIRED_2)
+            return dict(zip(parameters, (on, nodes.cluster, nodes.flags), strict=False))
 
     @icontract.require(meets_preconditions, enabled=True)
     @icontract.ensure(lambda result: result == "", enabled=True)
