@@ -78,3 +78,10 @@ def test_only_a_soft_member_may_be_absent_without_a_report(edit, promise):
     with injected(edit, with_contracts=True):
         assert failure_without(3) is None
         assert promise in str(failure_without(0))
+
+
+@pytest.mark.slow
+def test_a_served_soft_master_waits_for_the_late_unlock_of_another_client():
+    cut = "aim", (3, "mount", "read of a header", "cut", 0, 0)
+    steps = cut, ("soft_write", (0, 1, 700)), ("link", (0, 2, "slow")), WRITE, ("soft_read", (1, 0))
+    assert Program(LAPTOP._replace(seed=56427, layout="network"), steps).failure() is None

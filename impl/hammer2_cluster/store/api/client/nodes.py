@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.core import contracts, host, timing
-from hammer2_cluster.core.deadline import always
+from hammer2_cluster.core.deadline import always, pause
 from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
@@ -285,9 +285,16 @@ class NodeSet:
         return None if members.trouble[node] else members.devices[node], members.trouble[node]
 
     def try_again(self, node: int) -> None:
-        """Open or readmit one node, if it is out."""
+        """Open or readmit one node, if it is out. Wait for its lock, which a majority of the masters does not imply."""
         if node in self.failed() | self.missing() | self._unrecognized() | self.changed():
             self.retry([node])
+        give_up_at = host.now() + timing.BUSY_SECONDS
+        while self.is_remote(node) and self._is_locked_out(node) and host.now() < give_up_at:
+            pause(timing.POLL_SECONDS)
+            self.retry([node])
+
+    def _is_locked_out(self, node: int) -> bool:
+        return bool(self.members().trouble[node]) and self.queues[node].state is NodeState.LOCKED_OUT
 
     def is_remote(self, node: int) -> bool:
         """Return whether a node is served."""
