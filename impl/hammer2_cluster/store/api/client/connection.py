@@ -124,7 +124,7 @@ class Connection:
         if self.nodes.is_remote(node):
             self.nodes.readmit(())  # another client may have written to it alone
             self.nodes.begin(Mode.USUAL)
-            self.nodes.members()
+            self.nodes.await_lock(node)
         self.nodes.set_mode(Mode.PATIENT)
 
     def end(self) -> None:

@@ -285,16 +285,18 @@ class NodeSet:
         return None if members.trouble[node] else members.devices[node], members.trouble[node]
 
     def try_again(self, node: int) -> None:
-        """Open or readmit one node, if it is out. Wait for its lock, which a majority of the masters does not imply."""
+        """Open or readmit one node, if it is out."""
         if node in self.failed() | self.missing() | self._unrecognized() | self.changed():
             self.retry([node])
-        give_up_at = host.now() + timing.BUSY_SECONDS
-        while self.is_remote(node) and self._is_locked_out(node) and host.now() < give_up_at:
-            pause(timing.POLL_SECONDS)
-            self.retry([node])
 
-    def _is_locked_out(self, node: int) -> bool:
-        return bool(self.members().trouble[node]) and self.queues[node].state is NodeState.LOCKED_OUT
+    def await_lock(self, node: int) -> None:
+        """Wait while another client has a served node. ``members`` is content with a majority of the masters."""
+        give_up_at = host.now() + timing.BUSY_SECONDS
+        while self.members().trouble[node] and self.queues[node].state is NodeState.LOCKED_OUT:
+            if host.now() > give_up_at:
+                return
+            pause(timing.POLL_SECONDS)
+            self.readmit([node])
 
     def is_remote(self, node: int) -> bool:
         """Return whether a node is served."""
