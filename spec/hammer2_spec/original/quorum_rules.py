@@ -108,16 +108,17 @@ def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
 
 def readable_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
     """Return the trusted members that the cluster's flags allow to be read."""
-    return [
-        slot for slot in trusted_slots(on, cluster) if cluster.flags & CLUSTER_RDOK & _GRANTS[type_in(cluster, slot)]
-    ]
+    return _slots_with(on, cluster, cluster.flags & CLUSTER_RDOK)
 
 
 def writable_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
     """Return the trusted members that the cluster's flags allow to be written."""
-    return [
-        slot for slot in trusted_slots(on, cluster) if cluster.flags & CLUSTER_WROK & _GRANTS[type_in(cluster, slot)]
-    ]
+    return _slots_with(on, cluster, cluster.flags & CLUSTER_WROK)
+
+
+def _slots_with(on: RunnerView, cluster: ClusterView, access: int) -> list[int]:
+    """Return the trusted members that are used under any of these access flags."""
+    return [slot for slot in trusted_slots(on, cluster) if access & _GRANTS[type_in(cluster, slot)]]
 
 
 def is_majority(on: RunnerView, cluster: ClusterView, slots: Iterable[int]) -> bool:
@@ -159,7 +160,7 @@ def only_accepted_members_are_written(cluster: ClusterView, OLD: Rejected) -> bo
 
 
 def _rejected_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
-    accepted = [slot for slot in trusted_slots(on, cluster) if _GRANTS[type_in(cluster, slot)] & CLUSTER_WROK]
+    accepted = _slots_with(on, cluster, CLUSTER_WROK)
     items = cluster.array[: cluster.nchains]
     if not accepted and any(item.owes for item in items):
         return []  # the pending replies may still complete a quorum

@@ -1,15 +1,17 @@
 """The effects of lock and resolve."""
 
+from collections.abc import Iterable
+
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_locked
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.vocabulary import BrefType, Resolve
 
 
-def is_locked_as(cluster: ClusterView, how: int, old: Old) -> bool:
-    """Return whether the operation's last lock of each member had these Resolve flags."""
+def are_locked_as(chains: Iterable[ChainView], how: int, old: Old) -> bool:
+    """Return whether the operation's last lock of each chain had these Resolve flags."""
     locks = old.entry.last_calls("lock")
-    return all(chain in locks and locks[chain].arguments == (how,) for chain in chains_of(cluster))
+    return all(chain in locks and locks[chain].arguments == (how,) for chain in chains)
 
 
 def only_a_block_table_votes_with_another_tid(on: RunnerView, chain: ChainView, result: int) -> bool:
@@ -26,7 +28,7 @@ def the_verdict_is_the_specified_one(on: RunnerView, cluster: ClusterView) -> bo
 
 def each_member_is_locked_in_the_requested_mode(cluster: ClusterView, how: int, result: int, OLD: Old) -> bool:
     """On success, the lock is shared or exclusive, and loads the data or not, as ``how`` says (C30)."""
-    return result != 0 or is_locked_as(cluster, how, OLD)
+    return result != 0 or are_locked_as(chains_of(cluster), how, OLD)
 
 
 def a_locked_cluster_is_resolved(on: RunnerView, cluster: ClusterView, result: int) -> bool:

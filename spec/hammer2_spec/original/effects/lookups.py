@@ -11,7 +11,7 @@ from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
 from hammer2_spec.original.effects.entry import Call, Old
 from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived
-from hammer2_spec.original.effects.locking import is_locked_as
+from hammer2_spec.original.effects.locking import are_locked_as
 from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, is_resolved, readable_slots, type_in
 from hammer2_spec.vocabulary import BrefFlag, BrefType, Lookup, Resolve
 
@@ -78,7 +78,7 @@ def the_result_has_the_members_of_the_parent(cparent: ClusterView, result: Clust
 
 def each_member_is_loaded_and_locked_in_the_requested_mode(flags: int, result: ClusterView | None, OLD: Old) -> bool:
     """The lock is shared exactly with LOOKUP_SHARED."""
-    return result is None or is_locked_as(result, Resolve.ALWAYS | _shared(flags), OLD)
+    return result is None or are_locked_as(chains_of(result), Resolve.ALWAYS | _shared(flags), OLD)
 
 
 # ---- lookup and next
@@ -223,9 +223,9 @@ def each_slot_holds_the_parent_of_its_member(cluster: ClusterView, result: Clust
 
 def parent_and_child_are_loaded_and_locked_exclusively(cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
     """A member without a parent keeps the lock that it had."""
-    locks = OLD.entry.last_calls("lock")
-    children = [chain for slot, chain in members_of(cluster).items() if slot in members_of(result)]
-    return all(chain in locks and locks[chain].arguments == (Resolve.ALWAYS,) for chain in children + chains_of(result))
+    parents = members_of(result)
+    children = [chain for slot, chain in members_of(cluster).items() if slot in parents]
+    return are_locked_as([*children, *parents.values()], Resolve.ALWAYS, OLD)
 
 
 def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD: Old) -> bool:

@@ -97,7 +97,7 @@ def test_a_master_that_could_forget_something_is_not_revived(obstacle):
         lose(disk, "root")
     if obstacle != "older peer":
         lose(disks[2 if obstacle == "data" else 0], obstacle)
-    if obstacle == "data":  # or a snapshot on the others would mend it
+    if obstacle == "data":  # or a snapshot on the others would repair it
         for disk in disks[:2]:
             lose(disk, "data")
     with h2.Cluster(Connection(media := Devices(disks))) as cluster, pytest.raises(h2.ClusterError, match="back-up"):
