@@ -13,6 +13,7 @@ from itertools import product
 from random import Random
 from typing import Final, NamedTuple
 
+from hammer2_proofs.store.stateful.rules.tolerance import Damage
 from hammer2_proofs.store.stateful.scenarios import (
     ANYWHERE,
     ON_A_NETWORK,
@@ -36,7 +37,7 @@ SMALL: Final[tuple[Step, ...]] = (
     ("drop", (1, False, 20)),
     ("cut_power", (45,)),
     ("restart", ()),
-    ("rot", ("aa", 0b011)),
+    ("rot", ("aa", 0b001)),
     ("back_up", (1,)),
     ("restore", (1,)),
     ("heal", ()),
@@ -134,7 +135,7 @@ RESYNC_WITHOUT_SPACE: Final = Program(
 def exhaustive(depth: int) -> Iterator[Program]:
     """Yield every sequence of up to ``depth`` steps from SMALL, on three masters."""
     for length in range(1, depth + 1):
-        yield from (Program((3, 0, 0), steps) for steps in product(SMALL, repeat=length))
+        yield from (Program(Setup(damage=Damage.TOLERATED.value), steps) for steps in product(SMALL, repeat=length))
 
 
 def drawn(seed: int, length: int | None = None) -> Program:

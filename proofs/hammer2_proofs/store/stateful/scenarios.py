@@ -12,6 +12,7 @@ from hammer2_proofs.store.stateful.rules.outages import OUTAGES, PATIENT_SECONDS
 from hammer2_proofs.store.stateful.rules.reads import METHODS
 from hammer2_proofs.store.stateful.rules.streams import SOURCES
 from hammer2_proofs.store.stateful.rules.tampering import ZONES
+from hammer2_proofs.store.stateful.rules.tolerance import Damage
 from hammer2_proofs.store.stateful.simulator.contents import LIKENESSES, TWIN_OF_AA
 from hammer2_proofs.store.stateful.simulator.points import FLUSH, REQUESTS, Point
 
@@ -31,6 +32,7 @@ class Setup(NamedTuple):
     layout: str = "local"
     disks: str = "equal"
     schedule: int = 0
+    damage: str = Damage.ANY.value
 
 
 SHAPES: Final = (*[(3, 0)] * 6, *[(3, 1)] * 4, (4, 0), (4, 0), (5, 0), (5, 0), (3, 2), (2, 0), (2, 1), (1, 1), (1, 0))
@@ -56,7 +58,7 @@ _INDIRECT_SIZE: Final = 8 * _BLOCK + 8
 """The inode of a file of this size has no room for all its blocks."""
 _SOFT_FILES: Final = (0, 0, 0, 1)
 _SOFT_SIZES: Final = (8, 8, 700, 70_000, 0)
-_ROTTING_NODES: Final = (1, 2, 4, 0b11110, 0b11101, 0b11011, 0b11111)
+_ONE_NODE: Final = tuple(1 << node for node in _NODES)
 _WAITS: Final = (0, 0.0005, 0.002, 0.01, 0.05, 0.3, 30)
 _TIMEOUTS: Final = (None, None, 0.003, 0.02, 0.1, 1)
 _REPAIR_WAITS: Final = (_FOREVER, _FOREVER, _FOREVER, *_WAITS)
@@ -167,8 +169,8 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "echo": {"client": _CLIENTS},
     "swap": {"node": _NODES, "other": _NODES},
     "attach": {},
-    "rot": {"name": _NAMES, "nodes": _ROTTING_NODES, "block": range(3)},
-    "rot_table": {"name": _NAMES, "nodes": (*_ROTTING_NODES, 0b11111)},
+    "rot": {"name": _NAMES, "nodes": _ONE_NODE, "block": range(3)},
+    "rot_table": {"name": _NAMES, "nodes": _ONE_NODE},
     "rot_block": {"node": _NODES, "zone": (*ZONES, "tree"), "which": range(64)},
     "back_up": {"node": _NODES},
     "restore": {"node": _NODES},
@@ -218,7 +220,8 @@ def choose_setup(choose: Choose) -> Setup:
         ("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow", "one small", "aged", "laptop", "laptop")
     )
     masters, slaves = choose(_SHAPES_OF_DISKS.get(disks, SHAPES))
-    return Setup(masters, slaves, choose(range(256)) * 256 + choose(range(256)), layout, disks)
+    seed = choose(range(256)) * 256 + choose(range(256))
+    return Setup(masters, slaves, seed, layout, disks, damage=Damage.TOLERATED.value)
 
 
 class Scene:
@@ -247,6 +250,8 @@ class Scene:
         rule = self.pick(rules)
         usual = {"client": self.client, "node": self.node, "other": self.other_node, "file": self.name}
         fixed = usual | ({} if rule == "command" else {"name": self.name}) | given
+        if rule in ("rot", "rot_table"):
+            fixed = {"nodes": 1 << self.node} | fixed
         if rule == "aim":
             fixed = self._target(str(fixed.get("activity") or self.pick(("commit", *ACTIVITIES)))) | fixed
         arguments = {name: fixed[name] if name in fixed else self.pick(values) for name, values in RULES[rule].items()}
@@ -379,7 +384,7 @@ def client_without_resources(scene: Scene) -> None:
 def two_failing_disks(scene: Scene) -> None:
     """Disks fail in the same way on top of another fault, and an operator attends to both nodes."""
     network_faults = ("swap", "swap", "echo") if scene.setup.layout != "local" else ()
-    scene.add("rot", "slow_disk", *network_faults, nodes=~(1 << scene.node))
+    scene.add("rot", "slow_disk", "slow_disk", *network_faults)
     scene.add("read", "change")
     how = scene.pick(("read", "read", "write", "full", "gone"))
     for node in (scene.node, scene.other_node)[: scene.pick((0, 1, 1, 2, 2))]:
@@ -390,15 +395,15 @@ def two_failing_disks(scene: Scene) -> None:
 
 
 def rotting_blocks(scene: Scene) -> None:
-    """Blocks rot, and are read, copied or repaired."""
+    """Blocks of one node rot, and are read, copied or repaired, also while that node has a fault."""
     rules = scene.pick((("rot", "rot", "rot_block"),) * 3 + (("rot_table", "rot_table", "rot"),))
     scene.put((700, _INDIRECT_SIZE, _INDIRECT_SIZE) if "rot_table" in rules else (8, 700, *_LARGE_SIZES))
     scene.add("change", "idle", kind="snapshot", name="aa")
     scene.add("idle", seconds=0.1)
     for _ in range(scene.pick((1, 2))):
         scene.add(*rules)
-    scene.add("command", "read", "download", "fail")
-    scene.add("resync", "replace", "change", "status", "idle", node=scene.other_node)
+    scene.add("command", "read", "download", "fail", "glitch", "aim")
+    scene.add("resync", "replace", "change", "status", "idle")
     scene.end_faults()
 
 
@@ -470,24 +475,23 @@ def faults_in_repairs(scene: Scene) -> None:
 
 
 def rotating_absences(scene: Scene) -> None:
-    """The nodes are away in turn while files change, and a block rots on one of them in between."""
+    """The nodes are away in turn while files change. With equal disks, a block then rots on one of them."""
     is_tight = scene.setup.disks == "one small"  # node 2 cannot hold two large files
     sizes = (6 * _BLOCK,) if is_tight else (700, 70_000)
     first = scene.node % 2 if is_tight else scene.node
     second = 2 if is_tight else scene.other_node
     third = scene.pick([node for node in scene.nodes if node not in (first, second)] or scene.nodes)
-    rots_early = scene.pick((is_tight, is_tight, is_tight, not is_tight))
     scene.add("only_without", node=first)
     scene.add("put_many", files=7, size=scene.pick(sizes), wait=30, timeout=None)
-    if rots_early:
+    if scene.pick((is_tight, is_tight, is_tight, not is_tight)):
         scene.add("change", kind="snapshot", name="aa")
-        scene.add("rot", name="bb", nodes=1 << third)
         scene.add("change", kind="remove", name="bb")
     scene.add("only_without", node=second)
     scene.put(sizes, source="bytes")
-    if not rots_early:
+    if is_tight or scene.pick((False, False, True)):
+        scene.add("only_without", node=scene.pick((None, None, third)))
+    else:
         scene.add("rot_block", node=first, zone=scene.pick(("directory", "directory", "directory", *ZONES)))
-    scene.add("only_without", node=None if rots_early else third)
     scene.put((700,), name="cc", source="bytes")
     scene.end_faults()
 
@@ -626,7 +630,7 @@ def interrupted_renames(scene: Scene) -> None:
 
 
 def rot_in_a_moved_block(scene: Scene) -> None:
-    """A node misses a rename or a partial write. Its old version then has the only good copy of a block."""
+    """A node misses a rename or a partial write. A block of that file then rots on another node."""
     scene.put((8, 700, 700, *_LARGE_SIZES), source="bytes")
     scene.add("idle", seconds=0.1)
     scene.add("only_without")
@@ -635,9 +639,7 @@ def rot_in_a_moved_block(scene: Scene) -> None:
         scene.add("write", offset=_BLOCK, wait=30, timeout=None)
     scene.add("rename", new=new_name, wait=30, timeout=None)
     scene.add("change", "idle", "idle", kind="snapshot", name="aa", seconds=0.1)
-    scene.add("rot", "rot", "rot", "rot_table", name=new_name, nodes=~(1 << scene.node))
-    scene.add("away")
-    scene.add("restart")  # so that a write starts the copy, before the healer can rewrite the block
+    scene.add("rot", "rot", "rot", "rot_table", name=new_name, nodes=1 << scene.other_node)
     scene.add("change", "change", "read", "replace", kind="put", name="dd", size=8, node=scene.other_node)
     scene.end_faults()
 
@@ -652,8 +654,8 @@ def files_that_look_alike(scene: Scene) -> None:
         scene.add("rename", "rename", "write", name=name, new=other, wait=30, timeout=None)
         scene.add("only_without", node=None)
     else:
-        scene.add("rot", "rot", "rot_table", name=name, nodes=scene.pick((1 << scene.node, ~(1 << scene.node), 31)))
-    scene.add("resync", "resync", "replace", "read", node=scene.other_node, wait=_FOREVER)
+        scene.add("rot", "rot", "rot_table", name=name)
+    scene.add("resync", "resync", "replace", "read", wait=_FOREVER)
     scene.end_faults()
 
 
@@ -665,24 +667,22 @@ def rot_on_a_node_ahead(scene: Scene) -> None:
         scene.add("aim", node=node, activity="commit", point=str(FLUSH[0]), strike="hang", skips=0)
     kind = scene.pick(("put", "put", "write"))
     scene.add("start", kind=kind, size=scene.pick((700, 70_000)), wait=0.3, timeout=None, source="bytes")
-    scene.add("rot", "rot", "rot_table", nodes=1 << scene.node)
-    if scene.pick((False, False, True)):
-        scene.add("only_without", node=scene.other_node)
-    scene.add("idle", seconds=13)
+    scene.add("rot", "rot", "rot_table")
+    scene.add("idle", seconds=scene.pick((0.001, 13)))
     scene.add("read", "read", "change", "resync")
     scene.end_faults()
 
 
 def rot_beside_a_laggard(scene: Scene) -> None:
-    """A node misses a change. It returns when another node has gone, and the changed file has rotted on the rest."""
+    """A node misses a change. When it returns, the changed file has rotted on another node, which may fail too."""
     scene.put((700, 70_000, _INDIRECT_SIZE), source="bytes")
     scene.add("idle", seconds=0.1)
     scene.add("only_without")
     rule = scene.pick(("rename", "write", "change"))
     scene.add(rule, kind="put", new="cc", size=700, wait=30, timeout=None, source="bytes")
-    current_nodes = ~(1 << scene.node | 1 << scene.other_node)
-    scene.add("rot", "rot_table", "rot_table", name="cc" if rule == "rename" else scene.name, nodes=current_nodes)
-    scene.add("only_without", node=scene.other_node)
+    name = "cc" if rule == "rename" else scene.name
+    scene.add("rot", "rot_table", "rot_table", name=name, nodes=1 << scene.other_node)
+    scene.add("only_without", "fail", "idle", "idle", node=scene.other_node, seconds=0.001)
     scene.add("look", "look", "read", "change", "resync", label="")
     scene.end_faults()
 

@@ -2,12 +2,12 @@
 
 A program creates a ``System``, calls rules in any order, and ends with ``finish``. Most rules are inherited from the
 classes in ``rules``. ``finish`` ends all faults, waits for background healing, and repairs the rest as an operator
-would. A *marker* is the unique start of a file's block, by which the fault history tracks lost data.
+would.
 """
 
 import math
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from functools import partial
 
 from hammer2_cluster.core import timing
@@ -20,7 +20,7 @@ from hammer2_proofs.store.stateful.rules.inspection import Inspection
 from hammer2_proofs.store.stateful.rules.outages import Outages
 from hammer2_proofs.store.stateful.rules.soft import SoftCalls
 from hammer2_proofs.store.stateful.rules.traffic import Traffic
-from hammer2_proofs.store.stateful.simulator.contents import SIZE, markers_of
+from hammer2_proofs.store.stateful.simulator.contents import SIZE
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.world import Call
@@ -36,30 +36,21 @@ class System(Inspection, Traffic, Outages, SoftCalls):
     def replace(
         self, node: int, client: int = 0, wait: float = math.inf, grows: bool = False, timeout: float | None = None
     ) -> None:
-        """Call replace, perhaps to grow. It empties no other node, and destroys no last good copy that it can read."""
+        """Call replace, perhaps to grow. It empties no other node."""
         world = self.world
         history = self.history
         n = self._node(node)
+        if not self.tolerance.admits_fault({n}):
+            return
         if any(call.replaces is not None for call in world.calls):
             world.end_calls()
         began = world.now
-        lost = {*history.lost}
         was_idle = not world.calls
         size = world.disk(n).image.size + SIZE if grows else None
         reports = self._repair(client, wait, timeout, replaces=n, size=size)
-        if was_idle and not (world.calls or history.since(began) or history.worn):
-            if reports and reports[n].in_step:
-                require(size in (None, world.disk(n).image.size), f"the new image of node {n} has not {size} bytes")
-                require(not self.site.has_old_image(n), f"replace has kept the old image of node {n}")
-            for marker in sorted(history.lost - lost):
-                is_needed = all(marker in self._markers_of_whole_files(files, lost) for files in world.model.possible())
-                require(not is_needed, f"replace has destroyed the last good copy of {marker!r}")
-
-    @staticmethod
-    def _markers_of_whole_files(contents: dict[tuple[str, str], bytes], lost: set[bytes]) -> set[bytes]:
-        return {
-            marker for markers in map(markers_of, contents.values()) if lost.isdisjoint(markers) for marker in markers
-        }
+        if was_idle and not (world.calls or history.since(began) or history.worn) and reports and reports[n].in_step:
+            require(size in (None, world.disk(n).image.size), f"the new image of node {n} has not {size} bytes")
+            require(not self.site.has_old_image(n), f"replace has kept the old image of node {n}")
 
     @fault
     def delete_image(self, node: int, client: int, writes: bool) -> None:
@@ -133,7 +124,7 @@ class System(Inspection, Traffic, Outages, SoftCalls):
                 self._damage_after_a_read if self.site.auto_resync else healing.damage, Rare.HEALED_DAMAGE
             )
         history.expire()
-        if history.suspects and not history.has_damage:
+        if history.suspects and not history.damaged:
             self._await_end_of(self._status_problem)
         self.checks.majorities.check()
 
@@ -184,7 +175,7 @@ class System(Inspection, Traffic, Outages, SoftCalls):
         self.read()
 
     def _repair_as_an_operator(self) -> None:
-        """Resync, replace a node that cannot be repaired, and remove the lost files and the recovered snapshots."""
+        """Resync, and replace a node that cannot be repaired."""
         world = self.world
         history = self.history
         reports = self._repair(0)
@@ -196,24 +187,7 @@ class System(Inspection, Traffic, Outages, SoftCalls):
                 self.replace(n)
             self.restart()
             reports = self._repair(0)
-        files = (file for contents in world.model.possible() for file in contents.items())
-        lost = {(label, "" if label else name) for (label, name), data in files if history.lost & {*markers_of(data)}}
-        for label, name in sorted(lost):
-            self.change("delete_snapshot" if label else "remove", label or name)
-        recovered = {label for disk in world.disks() for label in disk.version.recovered}
-        for label in sorted(recovered):
-            self._delete_recovered_snapshot(label)
-        reports = self._repair(0) if lost or recovered else reports
-        if len(self.checks.healing.healable_nodes()) + len(history.worn) == len(world.nodes):
+        has_room = len(self.checks.healing.healable_nodes()) + len(history.worn) == len(world.nodes)
+        if has_room and not history.is_beyond_tolerance:
             causes = [report.why for report in reports]
             require(reports and not any(causes), f"resync has failed at the end: {causes}")
-
-    def _delete_recovered_snapshot(self, label: str) -> None:
-        """Delete a snapshot that the model does not have. One that only a replaced disk had is gone already."""
-        self.checks.last_copies.release_replaced_content()
-
-        def perform(_: Call, cluster: Cluster) -> None:
-            with suppress(ClusterError):  # the last resync must succeed, and finds any damage that remains
-                cluster.delete_snapshot(label)
-
-        self.world.call(0, perform)

@@ -11,7 +11,6 @@ from hammer2_proofs.store.stateful.checks.availability import Availability
 from hammer2_proofs.store.stateful.checks.freemap import Freemaps
 from hammer2_proofs.store.stateful.checks.headers import Headers
 from hammer2_proofs.store.stateful.checks.healing import Healing
-from hammer2_proofs.store.stateful.checks.last_copies import LastCopies
 from hammer2_proofs.store.stateful.checks.locks import NodeLocks
 from hammer2_proofs.store.stateful.checks.majorities import Majorities
 from hammer2_proofs.store.stateful.checks.protocol import Page
@@ -31,7 +30,6 @@ class Checks:
         """Let the checkers follow a world."""
         for follower in (Headers, Freemaps, Versions, NodeLocks, Views, Page):
             follower(world, history)
-        self.last_copies: Final = LastCopies(world, history)
         self.soft_files: Final = SoftFiles(world, history)
         self.queues: Final = Queues(world)
         self.majorities: Final = Majorities(world, history)

@@ -1,7 +1,7 @@
 """The promise of availability, as docs/explanation/replication.md states it. ``Availability.limits`` is that text.
 
-Whether a call must succeed follows from the faults and the disks alone, not from the error that it has raised. The
-damage that a read may meet depends on the version that it reads, so the model asks ``may_be_unreadable`` for that.
+Whether a call must succeed follows from the faults and the disks alone, not from the error that it has raised.
+Whether a read may find no copy depends on the version that it reads, so the model asks ``may_be_unreadable`` for that.
 
 The fault history gives three sets of nodes for a call. A *faulty* node had a fault that may have failed the call. An
 *impaired* node was faulty or merely slow. A node is *in doubt* if it was impaired, or if it is served over the network
@@ -38,6 +38,7 @@ _ROUNDING_SECONDS: Final = 1e-6
 class Limit(Enum):
     """A reason for which a call may fail, with the errors that it permits."""
 
+    TOLERANCE = "a written program had done more damage than the store tolerates", (ClusterError,)
     CLIENT = "its client was paused or short of resources", (ClusterError,)
     MAJORITY = "no majority of the masters was sound", (ClusterError,)
     CALLER = "Ctrl-C or its own stream ended it", (Interrupted, SourceFailed, UnknownOutcomeError)
@@ -68,6 +69,8 @@ class Availability:
         world = self._world
         history = self._history
         sound = self.sound_masters(call)
+        if history.is_beyond_tolerance:
+            yield Limit.TOLERANCE
         if history.is_client_impaired(call.client, call.began):
             yield Limit.CLIENT
         if len(sound) < world.majority:
@@ -126,7 +129,7 @@ class Availability:
         if must_answer and node in self._history.nodes_in_doubt(call):
             return True
         others = [call.disks[other].version for other in self.sound_masters(call)]
-        return all(version.damaged or version.missing_snapshots for version in others)
+        return all(version.missing_snapshots for version in others)
 
     def _needs_unreadable_file(self, call: Call) -> bool:
         """A write or a rename must read its file. Like a put, it must also tell apart the names with one hash."""
@@ -142,12 +145,17 @@ class Availability:
         return any(key in needed and self.may_be_unreadable(call, key, data) for key, data in files)
 
     def may_be_unreadable(self, call: Call, key: tuple[str, str], data: bytes) -> bool:
-        """Return whether a call may report a file as damaged: only if no node that it could use has a good copy."""
+        """Return whether read errors or dropped snapshots may have left a call without a copy of a file.
+
+        Damage that the store tolerates is no such reason.
+        """
         world = self._world
         history = self._history
+        if history.is_beyond_tolerance:
+            return True
         versions = [disk.version for disk in call.disks]
         is_dropped = any(key[0] in version.missing_snapshots for version in versions)
-        if not (history.may_be_damaged(data) or is_dropped or history.has_had(call.began, FaultKind.READS)):
+        if not (is_dropped or history.has_had(call.began, FaultKind.READS)):
             return False
         if history.is_client_impaired(call.client, call.began) or len(self.sound_masters(call)) < world.majority:
             return True

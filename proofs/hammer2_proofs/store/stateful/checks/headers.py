@@ -65,12 +65,10 @@ class Headers:
             drive.has_durable_name or not version.tid, f"node {node} is filled before its file name is durable"
         )
         for block in version.damaged:
-            is_permitted = self._history.has_damage and block.data == drive.cache.get(
-                block.entry.offset, len(block.data)
-            )
-            PROMISE.require(
-                is_permitted, f"node {node} gets a header before block {block.entry.offset:#x} of its tree is synced"
-            )
+            is_synced = block.data == drive.cache.get(block.entry.offset, len(block.data))
+            place = f"block {block.entry.offset:#x} of its tree"
+            PROMISE.require(is_synced, f"node {node} gets a header before {place} is synced")
+            PROMISE.require(node in self._history.damaged, f"node {node} gets a header although {place} is damaged")
         self._world.events.prepared(node, version)
 
     def _synced(self, drive: Drive, before: Disk) -> None:

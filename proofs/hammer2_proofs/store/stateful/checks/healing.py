@@ -9,7 +9,6 @@ from collections.abc import Callable
 from typing import Final
 
 from hammer2_proofs.store.stateful.model import Promise
-from hammer2_proofs.store.stateful.simulator.contents import markers_of
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
@@ -31,7 +30,7 @@ class Healing:
         """Return the nodes that are not corrupted and have space, or none if they are no majority of the masters."""
         world = self._world
         newest = world.newest_version()
-        nodes = [n for n in world.nodes if n not in self._history.worn and self._history.has_room(n, newest)]
+        nodes = [n for n in world.nodes if n not in self._history.worn and world.disk(n).version.has_room_for(newest)]
         voters = [n for n in nodes if n in world.masters and world.disk(n).tid]
         return nodes if len(voters) >= world.majority and len(world.nodes) > 1 else []
 
@@ -42,17 +41,15 @@ class Healing:
         for n, version in versions.items():
             if version.tid < newest:
                 return f"node {n} is at tid {version.tid}, not {newest}"
-            if version.missing_snapshots and not self._history.lost:
+            if version.missing_snapshots and not self._history.is_beyond_tolerance:
                 return f"node {n} lacks the snapshots {sorted(version.missing_snapshots)}"
         return ""
 
     def damage(self) -> str:
-        """Return a damaged file that has a good copy, on a node that can be healed, or the empty string."""
-        possible = self._world.model.possible()
-        for n in self.healable_nodes():
+        """Return a damaged file on a node that can be healed, or the empty string."""
+        for n in () if self._history.is_beyond_tolerance else self.healable_nodes():
             for key, data in self._world.current_version(n).seen.files.items():
-                markers = (marker for contents in possible for marker in markers_of(contents.get(key, b"")))
-                if data is None and self._history.lost.isdisjoint(markers):
+                if data is None:
                     return f"node {n} has a damaged copy of {'/'.join(key)}"
         return ""
 

@@ -7,7 +7,6 @@ name, with None for a damaged one. A ``Version`` lists in ``missing_snapshots`` 
 from collections import Counter
 from collections.abc import Hashable
 from contextlib import closing
-from functools import partial
 from itertools import combinations
 from operator import attrgetter
 from typing import Final
@@ -34,24 +33,20 @@ def mount_cold(images: list[Image | None]) -> Seen:
 
 
 def _rescued(versions: list[Version]) -> Seen:
-    """Return the files of the last version, and the snapshots that it lacks from the earlier ones. Good copies win."""
+    """Return the files of the last version, and the snapshots that it lacks from the earlier ones."""
     newest = [version for version in versions if version.tid == versions[-1].tid]
     missing = {label for version in newest for label in version.missing_snapshots}
     files: dict[tuple[str, str], bytes | None] = {}
     for version in versions:
-        for key, data in version.seen.files.items():
-            if (version in newest or key[0] in missing) and (data is not None or key not in files):
-                files[key] = data
-    return Seen(files, set.intersection(*(version.seen.incomplete for version in newest)))
+        files |= {key: data for key, data in version.seen.files.items() if version in newest or key[0] in missing}
+    return Seen(files)
 
 
 def _summary(disk: Disk) -> Hashable:
     """Return the facts about a disk that decide what a mount makes of it."""
     version = disk.version
     prepared = disk.prepared
-    damaged = frozenset(key for key, data in version.seen.files.items() if data is None)
-    listed = frozenset(version.seen.files)  # a damaged directory block hides its files
-    return version.tid, prepared and prepared.tid, version.missing_snapshots, listed, damaged
+    return version.tid, prepared and prepared.tid, version.missing_snapshots, frozenset(version.seen.files.items())
 
 
 class Majorities:
@@ -81,12 +76,12 @@ class Majorities:
             self._world.events.met(Rare.DROPPED_SNAPSHOT)
 
     def _trusted_masters(self) -> dict[int, Disk]:
-        """Return the disks of the masters, without those that are new, restored from a backup or corrupted."""
+        """Return the disks of the masters, without those that are new, restored from a backup or damaged."""
         disks = {node: self._world.disk(node) for node in self._world.masters}
         return {
             node: disk
             for node, disk in disks.items()
-            if disk.tid and node not in self._history.restored | self._history.worn
+            if disk.tid and node not in self._history.restored | self._history.damaged
         }
 
     def check(self) -> None:
@@ -100,9 +95,8 @@ class Majorities:
                 checked.add(summary_counts)
                 majority = {node: disks[node] for node in masters}
                 seen = self._files_after_mount(majority, summary_counts)
-                may_be_damaged = partial(self._may_be_damaged, [*majority.values()])
-                if not any(seen.matches(may_be_damaged, contents) for contents in possible):
-                    differences = ([*seen.differences(may_be_damaged, contents)] for contents in possible)
+                if seen.files not in possible:
+                    differences = ([*seen.differences(contents)] for contents in possible)
                     nearest = min(sorted(differences), key=len)
                     raise PROMISE.broken(f"on the disks of masters {masters} alone, {'; '.join(nearest[:3])}")
 
@@ -123,11 +117,6 @@ class Majorities:
                 PROMISE.require(is_full, f"the disks of masters {tuple(majority)} cannot be mounted: {error}")
                 self._mount_results[summary_counts] = _rescued(versions)
         return self._mount_results[summary_counts]
-
-    def _may_be_damaged(self, disks: list[Disk], key: tuple[str, str], data: bytes) -> bool:
-        newest = max(disk.tid for disk in disks)
-        has_good_copy = any(disk.tid == newest and disk.version.seen.files.get(key) == data for disk in disks)
-        return self._history.may_be_damaged(data) and not has_good_copy
 
     def _check_promises(self) -> None:
         """No later session may reuse the epoch of a version that a majority holds."""

@@ -134,5 +134,6 @@ class Reports:
                 PROMISE.require(not version.stray_roots, f"node {n} is called in sync, and keeps a deleted snapshot")
                 world.model.observed(version.seen.files.__eq__, f"{version.seen} on node {n}, which is called in sync")
                 PROMISE.require(history.has_copied_files or version.shares_files, f"node {n} holds a file twice")
-            elif had_to_succeed and not (impaired or history.lost):
-                PROMISE.require(not history.has_room(n, newest), f"resync has left node {n} behind: {report.why}")
+            elif had_to_succeed and not impaired:
+                has_room = disk.version.has_room_for(newest)
+                PROMISE.require(not has_room, f"resync has left node {n} behind: {report.why}")

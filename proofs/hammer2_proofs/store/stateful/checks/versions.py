@@ -6,7 +6,7 @@ with it. A *checkpoint* is the partial tree that an unfinished resync has saved.
 """
 
 from collections.abc import Hashable
-from typing import Final, NamedTuple
+from typing import Final
 
 from hammer2_cluster.store.files import file_data
 from hammer2_cluster.store.files.blocks import UNDER_WAY
@@ -16,22 +16,9 @@ from hammer2_proofs.store.stateful.simulator.audit import Block, Version
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 PROMISE: Final = Promise("a tid means the same content on every disk")
-
-
-class _Listing(NamedTuple):
-    """The files of a directory on one disk."""
-
-    files: frozenset[tuple[int, int]]
-    """The key and tid of each."""
-    hidden_keys: tuple[range, ...]
-    """The keys below damaged tables. A resync can carry such a table to any node, as a placeholder."""
-
-    def is_part_of(self, other: "_Listing") -> bool:
-        """Return whether the other disk has each of these files, or cannot read the table for its key."""
-        return all(any(key in keys for keys in other.hidden_keys) for key, _ in self.files - other.files)
 
 
 class Versions:
@@ -42,8 +29,6 @@ class Versions:
         self._world: Final = world
         self._history: Final = history
         self._known: Final[dict[Hashable, object]] = {}
-        self._listings: Final[dict[tuple[bytes, int], set[_Listing]]] = {}
-        """By the name and tid of the directory."""
         world.events.prepared.listeners.append(self._prepared)
         for node in world.masters[:1]:
             self._prepared(node, world.disk(node).version)
@@ -66,22 +51,12 @@ class Versions:
     def _check_directory(self, node: int, root: Block) -> None:
         name = InodeData.read(root.data).name
         tid = root.entry.mirror_tid
-        listing = self._listing_of(root)
-        known = self._listings.setdefault((name, tid), set())
-        is_same = all(listing.is_part_of(other) and other.is_part_of(listing) for other in known)
+        files = {(inode.entry.key, inode.entry.mirror_tid) for inode in root.files()}
+        # Beyond the tolerance, a placeholder may hide the files below a table.
+        is_same = self._history.is_beyond_tolerance or self._agrees((name, tid), files)
         PROMISE.require(is_same, f"node {node} gets other files for {name!r} at tid {tid} than another disk has")
-        known.add(listing)
         for inode in root.files():
             self._check_file(node, inode)
-
-    def _listing_of(self, root: Block) -> _Listing:
-        files = frozenset((inode.entry.key, inode.entry.mirror_tid) for inode in root.files())
-        if not self._history.decayed:  # the store's own damage excuses nothing
-            return _Listing(files, ())
-        if not root.is_good:
-            return _Listing(files, (range(KEY_MAX + 1),))
-        damaged_tables = (block.entry for block in root.elements() if block.entry.type == BrefType.INDIRECT)
-        return _Listing(files, tuple(range(table.key, table.last + 1) for table in damaged_tables))
 
     def _check_file(self, node: int, inode: Block) -> None:
         if (content := inode.content()) is not None:

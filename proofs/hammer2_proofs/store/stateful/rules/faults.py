@@ -8,6 +8,7 @@ store. ``site`` is the simulated deployment, and a *served* node is one on the n
 import math
 from collections.abc import Callable
 from functools import partial, wraps
+from inspect import signature
 from itertools import count
 from typing import Concatenate, Final, ParamSpec, TypeVar
 
@@ -37,8 +38,11 @@ _SLOW_SPELL_SECONDS: Final = 200
 """A disk stays slow for this long. Clients that waited for it much longer would exceed the bounds on a step."""
 
 
-def fault(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Concatenate[Rules, Arguments], None]:
-    """Make a rule do nothing after a restore. No store can detect one while the nodes with newer data are hidden."""
+def interruption(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Concatenate[Rules, Arguments], None]:
+    """Mark a rule that stops calls or machines, and keeps no client from a node.
+
+    It does nothing after a restore, because no store can detect one while the nodes with newer data are hidden.
+    """
 
     @wraps(rule)
     def unless_restored(self: Rules, /, *given: Arguments.args, **named: Arguments.kwargs) -> None:
@@ -46,6 +50,24 @@ def fault(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Conca
             rule(self, *given, **named)
 
     return unless_restored
+
+
+def fault(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Concatenate[Rules, Arguments], None]:
+    """Mark an interruption that may keep clients from its ``node``, or from any node if it has no such argument."""
+    parameters = signature(rule)
+
+    @wraps(rule)
+    def if_tolerated(self: Rules, /, *given: Arguments.args, **named: Arguments.kwargs) -> None:
+        arguments = parameters.bind(self, *given, **named).arguments
+        nodes = self.world.nodes
+        if "node" in arguments:
+            struck = [nodes[arguments["node"] % len(nodes)]] if arguments["node"] is not None else []
+        else:
+            struck = [*nodes]
+        if self.tolerance.admits_fault(struck):
+            rule(self, *given, **named)
+
+    return interruption(if_tolerated)
 
 
 class Faults(Operations):
@@ -131,7 +153,7 @@ class Faults(Operations):
             trouble = FaultKind.SLOW_DISK if seconds < limit else FaultKind.DISK_DELAY
             self.history.begin(trouble, node=n, seconds=seconds if hangs else _SLOW_SPELL_SECONDS)
 
-    @fault
+    @interruption
     def cut_power(self, after: int, kills: bool = False, at_header: bool = False) -> None:
         """Cut all power after so many more writes and syncs, or only those of headers. Or just kill the writer."""
         self.world.set_fuse(after, kills=kills, counts_only_headers=at_header)
@@ -174,7 +196,7 @@ class Faults(Operations):
         if n not in self.site.served:
             self.history.end(FaultKind.ABSENCE, node=n)
 
-    @fault
+    @interruption
     def reopen(self, client: int, kill: bool) -> None:
         """Let a client close the store, or kill it, and start it again."""
         if kill:
@@ -243,18 +265,18 @@ class Faults(Operations):
         if self.world.wait(1, lambda: owner.opened is not None):
             owner.process.lacks_until[Resource(resource)] = self.world.now + seconds
 
-    @fault
+    @interruption
     def interrupt(self, client: int, after: int) -> None:
         """Send Ctrl-C to a client's next call, once it has waited so many times."""
         self._interrupts[self._client(client)] = after
 
     # ---- the network
 
-    @fault
+    @interruption
     def link(self, client: int, nodes: int, how: str) -> None:
         """Make a client's links drop "requests" or "replies", or be "lossy", "slow" or "fine". ``nodes`` is a mask."""
         c = self._client(client)
-        for n in (n for n in self.site.served if nodes >> n & 1):
+        for n in (n for n in self.site.served if nodes >> n & 1 and self.tolerance.admits_fault({n})):
             route = self.site.network.routes[c, n]
             route.drops_requests = how == "requests"
             route.drops_replies = how == "replies"
@@ -278,13 +300,13 @@ class Faults(Operations):
         for n in self.site.served:
             self.site.network.routes[self._client(client), n].echoes = True
 
-    @fault
+    @interruption
     def swap(self, node: int, other: int) -> None:
         """Restart two served nodes at each other's addresses."""
         site = self.site
         a = self._node(node)
         b = self._node(other)
-        if {a, b} <= {*site.served}:
+        if {a, b} <= {*site.served} and self.tolerance.admits_fault({a, b}):
             for n in (a, b):
                 site.stop_node(n, loses_power=False)
             site.ports[a], site.ports[b] = site.ports[b], site.ports[a]

@@ -284,7 +284,7 @@ class Operations(Run):
         self._concurrently(strike, events)
 
     def _concurrently(self, act: Callable[[Clients], None], events: int) -> None:
-        if self.history.restored:
+        if self.history.restored or not self.tolerance.admits_fault(self.world.nodes):
             return
         if not self.history.is_lasting(FaultKind.INTERFERENCE):
             self.site.kill_client(0)

@@ -12,7 +12,7 @@ from typing import Final
 import hammer2_cluster
 from hammer2_cluster.store.api.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
 from hammer2_proofs.store.stateful.model import Promise
-from hammer2_proofs.store.stateful.rules.faults import Faults, fault
+from hammer2_proofs.store.stateful.rules.faults import Faults, interruption
 from hammer2_proofs.store.stateful.rules.reads import Read
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import AFTERMATH_SECONDS
@@ -30,7 +30,7 @@ _PAUSE_OF_A_DOWNLOAD: Final = 0.5
 class Outages(Faults):
     """The quorum is lost and returns, during a call that waits for it."""
 
-    @fault
+    @interruption
     def outage(
         self,
         client: int,
@@ -49,6 +49,8 @@ class Outages(Faults):
         steps of time, and lasts so many seconds.
         """
         world = self.world
+        if not self.tolerance.admits_fault(world.nodes):
+            return
         client = self._client(client)
         self._end_faults()
         self._reopen_to_wait(client)

@@ -14,6 +14,7 @@ from hammer2_cluster.store.api.errors import ClusterError, ExistsError, NotFound
 from hammer2_proofs.store.stateful.checks import Checks
 from hammer2_proofs.store.stateful.rules.aiming import Aims
 from hammer2_proofs.store.stateful.rules.streams import StreamError
+from hammer2_proofs.store.stateful.rules.tolerance import Damage, Tolerance
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory, FaultKind
 from hammer2_proofs.store.stateful.simulator.world import Call, Interrupted, SourceFailed, World
 
@@ -31,11 +32,14 @@ class Run:
         layout: str = "local",
         disks: str = "equal",
         schedule: int = 0,
+        damage: str = Damage.ANY,
     ) -> None:
-        """Start healthy. See ``World`` for the arguments."""
+        """Start healthy. See ``World`` for the arguments, and ``tolerance`` for ``damage``."""
+        permitted_damage = Damage(damage)
         self.world: Final = World(masters, slaves, seed, layout, disks, schedule)
         self.site: Final = self.world.site
         self.history: Final = FaultHistory(self.world)
+        self.tolerance: Final = Tolerance(self.world, self.history, permitted_damage)
         self.checks: Final = Checks(self.world, self.history)
         self.aims: Final = Aims(self.world)
         self._numbers: Final = count(2)

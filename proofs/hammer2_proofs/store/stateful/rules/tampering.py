@@ -1,14 +1,14 @@
 """The rules that change disks behind the store's back.
 
 *Rot* is silent damage to a block on a disk. A *restore* puts an older image in a node's place. A file's blocks are
-found by their *markers*, the unique bytes with which each one starts. The rules record the damage in the fault history,
-so that the checkers know which reads may fail.
+found by their *markers*, the unique bytes with which each one starts. ``tolerance`` says which damage a random
+program may do.
 """
 
 from contextlib import suppress
 from functools import cached_property
 from operator import methodcaller
-from typing import Final, NamedTuple
+from typing import Final
 
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.client.connection import Connection, peek
@@ -21,20 +21,17 @@ from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.store.stateful.checks.majorities import mount_cold
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.faults import Faults
+from hammer2_proofs.store.stateful.rules.tolerance import LEAST_MASTERS, Damage
 from hammer2_proofs.store.stateful.simulator.audit import Disk
-from hammer2_proofs.store.stateful.simulator.contents import MARKER_BYTES, markers_of
+from hammer2_proofs.store.stateful.simulator.contents import markers_of
 from hammer2_proofs.store.stateful.simulator.events import Rare
+from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_spec.vocabulary import BrefType
 
 ZONES: Final = ("header", "reserved", "tree", "directory")
 """The reserved part holds the freemap, the promise and the receipt."""
 _FIRST_MEDIA_OFFSET: Final = 33
 """A byte of the place of a table's first block. It differs between nodes, so no other node's table can supply it."""
-
-
-class _Backup(NamedTuple):
-    disk: Disk
-    rotted: frozenset[bytes]
 
 
 def _blocks_in(disk: Disk, zone: str) -> list[int]:
@@ -54,31 +51,41 @@ class Tampering(Faults):
     """A rule that changes a disk cuts the power first, because no cache of the store may hide its change."""
 
     @cached_property
-    def _backups(self) -> dict[int, _Backup]:
-        return {n: _Backup(disk, frozenset()) for n, disk in enumerate(self.world.first_disks)}
+    def _backups(self) -> dict[int, Disk]:
+        return dict(enumerate(self.world.first_disks))
+
+    def _stop_for_damage(self, nodes: list[int]) -> list[int]:
+        """Cut the power, which ends all hangs. Return the nodes if they may be damaged, or else none."""
+        site = self.site
+        site.cut_power()
+        if self.tolerance.damage is Damage.TOLERATED:
+            self._end_faults()
+            site.cut_power()
+        for drive in site.drives.all():
+            drive.hangs_until = 0
+        has_bad_links = self.history.is_lasting(FaultKind.LINK) or self.history.is_lasting(FaultKind.ADDRESS)
+        has_bad_disks = any(drive.faults for drive in site.drives.all())
+        has_faults = bool(site.gone or self.aims.waiting or has_bad_links or has_bad_disks)
+        if not (nodes and self.tolerance.admits_damage(nodes, has_faults=has_faults)):
+            return []
+        self.history.note_damage(nodes)
+        if len({disk.tid for disk in self.world.disks()}) > 1:
+            self.world.events.met(Rare.ROT_WHILE_LAGGING)
+        return nodes
 
     def rot(self, name: str, nodes: int, block: int = 0) -> None:
         """Damage a block of a live file, on the disks whose bits are set in ``nodes``."""
-        self.site.cut_power()
-        versions = [markers_of(contents.get(("", name), b"")) for contents in self.world.model.possible()]
-        markers = {markers[block % len(markers)] for markers in versions if markers}
-        chosen = [n for n in self.world.nodes if nodes >> n & 1]
-        for n in chosen:
-            for marker in markers:
+        for n in self._stop_for_damage([n for n in self.world.nodes if nodes >> n & 1]):
+            versions = [markers_of(contents.get(("", name), b"")) for contents in self.world.model.possible()]
+            for marker in {markers[block % len(markers)] for markers in versions if markers}:
                 self.site.drive(n).tamper(methodcaller("replace", marker, b"#" + marker[1:]))
-        self.history.note_rot(markers, chosen)
         self.restart()
 
     def rot_table(self, name: str, nodes: int) -> None:
         """Damage the table with the first block of a live file, on the disks whose bits are set in ``nodes``."""
-        self.site.cut_power()
-        chosen = [n for n in self.world.nodes if nodes >> n & 1]
-        markers: set[bytes] = set()
-        for n in chosen:
+        for n in self._stop_for_damage([n for n in self.world.nodes if nodes >> n & 1]):
             if table := self.world.current_version(n).first_table_of(name):
-                markers.update(block.data[:MARKER_BYTES] for block in table.elements() if block.is_good)
                 self._flip(n, table.entry.offset + len(table.data) - 1)
-        self.history.note_rot(markers, chosen)
         self.restart()
 
     def _flip(self, n: int, offset: int) -> None:
@@ -88,27 +95,24 @@ class Tampering(Faults):
 
     def rot_block(self, node: int, zone: str, which: int) -> None:
         """Flip a bit in any block of one of the ZONES, on one of three or more masters. The others must be sound."""
-        self.site.cut_power()
         history = self.history
-        disks = self.world.disks()
-        n = min(history.worn, default=self._node(node))
-        are_others_sound = history.decayed <= {n} and not history.restored and all(disk.tid for disk in disks)
-        if len(self.world.masters) >= 3 and are_others_sound:
-            if len({disk.tid for disk in disks}) > 1:
-                self.world.events.met(Rare.ROT_WHILE_LAGGING)
-            blocks = _blocks_in(disks[n], zone)
+        victim = min(history.worn, default=self._node(node))
+        # Otherwise a lost header could bring old content back, which even a written program must not see.
+        has_witnesses = len(self.world.masters) >= LEAST_MASTERS and all(disk.tid for disk in self.world.disks())
+        are_others_sound = has_witnesses and history.damaged <= {victim} and not history.restored
+        for n in self._stop_for_damage([victim] if are_others_sound else []):
+            blocks = _blocks_in(self.world.disk(n), zone)
             place = _FIRST_MEDIA_OFFSET if zone == "directory" else which % 16
             self._flip(n, blocks[which % len(blocks)] + place)
             self._backups.clear()
             history.worn.add(n)
-            history.note_rot(disks[n].version.markers - self.world.disk(n).version.markers, [n])
         self.restart()
 
     def back_up(self, node: int) -> None:
         """Copy a disk's image."""
         if not self.history.worn:
             n = self._node(node)
-            self._backups[n] = _Backup(self.world.disk(n), frozenset(self.history.rotted))
+            self._backups[n] = self.world.disk(n)
 
     def restore(self, node: int) -> None:
         """Put a disk's backup in its place, while all nodes are present and another master is up to date."""
@@ -121,12 +125,14 @@ class Tampering(Faults):
         newest = max((disk.prepared or disk.version).tid for disk in disks)
         witnesses = [m for m in self.world.masters if m != n and disks[m].tid == newest]
         backup = self._backups.get(n)
-        is_same_medium = backup and backup.disk.version.header.volume_id == disks[n].version.header.volume_id
-        if backup and is_same_medium and witnesses and all(disk.tid for disk in (backup.disk, *disks)):
-            self._check_fork(n, backup.disk, witnesses)
-            self.site.drive(n).load(backup.disk.image)
-            self.history.restored.add(n)
-            self.history.note_rot(backup.rotted, [n])
+        is_same_medium = backup and backup.version.header.volume_id == disks[n].version.header.volume_id
+        if backup and is_same_medium and witnesses and all(disk.tid for disk in (backup, *disks)):
+            has_damage = self.history.damaged or backup.version.damaged or (backup.prepared or backup.version).damaged
+            if self.tolerance.admits(is_tolerated=not has_damage):
+                self._check_fork(n, backup, witnesses)
+                self.site.drive(n).load(backup.image)
+                self.history.restored.add(n)
+                self.history.note_tampering([n])
         self.restart()
 
     def _check_fork(self, n: int, backup: Disk, witnesses: list[int]) -> None:
@@ -135,7 +141,7 @@ class Tampering(Faults):
         witness = self.world.disk(witnesses[0])
         receipt = at_once(read_receipt(peek(witness.image, NOTHING_CONFIRMED)))
         has_receipt = receipt is not None and receipt.tid == witness.tid and receipt.nodes >> witnesses[0] & 1
-        if has_receipt and not (self.history.rotted or witness.version.missing_snapshots):
+        if has_receipt and not (self.history.damaged or witness.version.missing_snapshots):
             with suppress(NoQuorumError, NoSpaceError, DivergedError):
                 without_witnesses = [None if m in witnesses else image for m, image in enumerate(images)]
                 with Cluster(Connection(Devices(without_witnesses))) as fork:

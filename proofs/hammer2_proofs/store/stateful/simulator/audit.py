@@ -7,7 +7,7 @@ A header is written in two copies: its version is *prepared* after the first, an
 
 import math
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
@@ -79,25 +79,6 @@ class Block(NamedTuple):
     def name(self) -> str:
         """The name in this inode."""
         return InodeData.read(self.data).name.decode(errors="replace")
-
-    def can_be_repaired(self, good_checks: Container[bytes]) -> bool:
-        """Return whether the tables of this file are intact, and each damaged data block has one of the check codes."""
-        damaged = (block.entry for block in self.elements() if not block.is_good)
-        return self.is_good and all(entry.type == BrefType.DATA and entry.check in good_checks for entry in damaged)
-
-    def leads_to(self, content: bytes) -> bool:
-        """Return whether this inode and its tables are intact, and describe a content. Its data may be damaged."""
-        if not self.is_good or InodeData.read(self.data).size != len(content):
-            return False
-        if (own_content := self.content()) is not None:
-            return own_content == content
-        for block in self.elements():
-            entry = block.entry
-            wanted = content[entry.key : entry.key + len(block.data)].ljust(len(block.data), b"\0")
-            is_wanted = block.data == wanted if block.is_good else matches(entry.methods, entry.check, wanted)
-            if entry.type != BrefType.DATA or not is_wanted:
-                return False
-        return True
 
     def content(self) -> bytes | None:
         """Return the content of the file with this inode, or None if a block is damaged."""
@@ -177,25 +158,6 @@ class Version:
                 found[root.name] = root
         return found
 
-    @cached_property
-    def all_inodes(self) -> list[Block]:
-        """The inode of each file that ``rescue`` can find, also in recovered snapshots."""
-        recovered = (inode for root in self.recovered.values() for inode in root.files())
-        return [*(inode for _, inode in self.files()), *recovered]
-
-    @cached_property
-    def _inodes_by_content(self) -> dict[bytes | None, list[Block]]:
-        """The damaged files are under None."""
-        inodes: dict[bytes | None, list[Block]] = {}
-        for inode in self.all_inodes:
-            inodes.setdefault(inode.content(), []).append(inode)
-        return inodes
-
-    def inodes_leading_to(self, content: bytes) -> list[Block]:
-        """Return the inodes that describe a content, whether or not its data is damaged."""
-        damaged = self._inodes_by_content.get(None, [])
-        return [*self._inodes_by_content.get(content, []), *(inode for inode in damaged if inode.leads_to(content))]
-
     @property
     def missing_snapshots(self) -> frozenset[str]:
         """The labels in the catalog that this disk has no copy of."""
@@ -233,7 +195,7 @@ class Version:
     @cached_property
     def seen(self) -> Seen:
         """Its files and snapshots."""
-        seen = Seen({(label, ""): b"" for label in self.snapshots}, {*self.missing_snapshots})
+        seen = Seen({(label, ""): b"" for label in self.snapshots})
         for label, inode in self.files():
             if not inode.name.startswith(SOFT):
                 seen.files[label, inode.name] = inode.content()
@@ -254,13 +216,6 @@ class Version:
         data = [block for block in self.blocks.values() if block.entry.type == BrefType.DATA]
         data_versions = {(block.entry.key, block.entry.mirror_tid, block.data[:MARKER_BYTES]) for block in data}
         return len(file_versions) == len({entry.data_off for entry in entries}) and len(data_versions) == len(data)
-
-    @cached_property
-    def markers(self) -> frozenset[bytes]:
-        """The markers of the file blocks that are intact."""
-        starts: dict[int, int] = {BrefType.DATA: 0, BrefType.INODE: TABLE_AT}
-        good = ((block.data, starts.get(block.entry.type)) for block in self.blocks.values() if block.is_good)
-        return frozenset(data[start : start + MARKER_BYTES] for data, start in good if start is not None)
 
     # ---- space
 
@@ -356,22 +311,6 @@ class Version:
 def newest_on(disks: Iterable["Disk"]) -> Version:
     """Return the last confirmed version, from the disk that can read most of it."""
     return max((disk.version for disk in disks), key=lambda version: (version.tid, len(version.data_blocks)))
-
-
-def files_beyond_repair(disks: Iterable["Disk"]) -> set[tuple[str, str]]:
-    """Return the label and name of each file whose newest version no disk can complete with the data of all."""
-    versions = [disk.version for disk in disks]
-    good_checks = {check for version in versions for check, _ in version.data_blocks}
-    copies: dict[tuple[str, str], list[Block]] = {}
-    for version in versions:
-        for label, inode in version.files():
-            copies.setdefault((label, inode.name), []).append(inode)
-    lost = set()
-    for file, inodes in copies.items():
-        newest = max(inode.entry.mirror_tid for inode in inodes)
-        if not any(inode.entry.mirror_tid == newest and inode.can_be_repaired(good_checks) for inode in inodes):
-            lost.add(file)
-    return lost
 
 
 class Disk:

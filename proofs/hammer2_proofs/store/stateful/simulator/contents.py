@@ -5,7 +5,7 @@ A file's content follows from the number of the change that wrote it, and each b
 image to damage it. The initial images are built with the real store, and cached between runs.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
 from itertools import count
@@ -16,7 +16,6 @@ from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.errors import DamagedError
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.files.replicas import UNNAMED
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.local import Store
 from hammer2_proofs.store.stateful.model import Contents, shown_content, shown_file
@@ -29,7 +28,6 @@ SIZE: Final = 1 << 20
 TWIN_OF_AA: Final = "bgdollijchebbgen"
 """This name has the same hash as "aa"."""
 TWINS: Final = {"aa": TWIN_OF_AA, TWIN_OF_AA: "aa"}
-ANY_LABEL: Final = "*"
 RECOVERED: Final = "recovered-"
 """The start of the label of a snapshot that the store has made by itself. The model leaves those out."""
 SOFT: Final = "soft-"
@@ -130,68 +128,37 @@ class Seen(NamedTuple):
 
     files: dict[tuple[str, str], bytes | None]
     """None for a file that is reported as damaged."""
-    incomplete: set[str]
-    """The labels whose listing is reported as incomplete, and ANY_LABEL if a snapshot's label is reported as lost."""
 
-    def matches(self, may_be_damaged: Callable[[tuple[str, str], bytes], bool], contents: Contents) -> bool:
-        """Return whether these contents were read. ``may_be_damaged`` permits a failed read, by key and content."""
-        return not any(self.differences(may_be_damaged, contents))
-
-    def differences(
-        self, may_be_damaged: Callable[[tuple[str, str], bytes], bool], contents: Contents
-    ) -> Iterator[str]:
+    def differences(self, contents: Contents) -> Iterator[str]:
         """Describe each file that keeps these contents from matching."""
-
-        def is_reported(key: tuple[str, str]) -> bool:
-            label, name = key
-            is_label_lost = label and ANY_LABEL in self.incomplete and (label, "") not in self.files
-            return bool(key in self.files or (name and label in self.incomplete) or is_label_lost)
-
         for key in sorted(self.files.keys() - contents.keys()):
             yield f"{shown_file(key)} exists, and should not"
         for key, data in sorted(contents.items()):
             found = self.files.get(key)
-            if found == data:
-                continue
             expected = f"should have {shown_content(data)}" if key[1] else "should exist"
-            if found is not None:
+            if found is None:
+                yield f"{shown_file(key)} is {'unreadable' if key in self.files else 'missing'}, and {expected}"
+            elif found != data:
                 yield f"{shown_file(key)} has {shown_content(found)}, and {expected}"
-            elif not is_reported(key):
-                yield f"{shown_file(key)} is missing, and {expected}"
-            elif not may_be_damaged(key, data):
-                yield f"{shown_file(key)} is unreadable, and {expected}"
 
     def __str__(self) -> str:
-        files = {"/".join(key): data and data[:MARKER_BYTES] for key, data in self.files.items()}
-        return f"{files}, and not all of {sorted(self.incomplete)}" if self.incomplete else str(files)
+        return str({"/".join(key): data and data[:MARKER_BYTES] for key, data in self.files.items()})
 
 
 def read_all(view: View) -> Seen:
     """Read every file and snapshot. Raises DamagedError if the snapshots cannot be listed."""
-    seen = Seen({}, set())
+    seen = Seen({})
     for label in (b"", *view.labels()):
         if label.startswith(RECOVERED.encode()):
             continue
-        if label.startswith(UNNAMED):
-            seen.incomplete.add(ANY_LABEL)
-            continue
         if label:
             seen.files[label.decode(), ""] = b""
-        try:
+        with suppress(DamagedError):  # the files that remain then count as unreadable or missing
             sizes, damaged, _ = view.listing(label or None)
-        except DamagedError:
-            sizes = {}
-            damaged = [UNNAMED]
-        for name in (*sizes, *damaged):
-            if name.startswith(UNNAMED):
-                seen.incomplete.add(label.decode())
-                continue
-            if name.startswith(SOFT.encode()):
-                continue
-            key = (label.decode(), name.decode())
-            content = bytearray()
-            seen.files[key] = None
-            with suppress(DamagedError):
+            for name in (name for name in (*sizes, *damaged) if not name.startswith(SOFT.encode())):
+                key = (label.decode(), name.decode())
+                content = bytearray()
+                seen.files[key] = None
                 view.copy(name, content.extend, label or None)
                 seen.files[key] = bytes(content)
     return seen

@@ -45,7 +45,6 @@ class Rare(Enum):
     ROLLBACK = "a prepared version is rolled back"
     UNDONE_FLUSH = "a mount undoes a confirmed flush"
     ROT_WHILE_LAGGING = "a block rots while a node lags"
-    RECOVERED_SNAPSHOT = "a node keeps its version in a snapshot before it takes a damaged one"
     TORN_HEADER = "a torn volume header"
     FAULT_WHILE_PREPARED = "a disk fails between the two copies of a header"
     UNEQUAL_MAJORITY = "a cold mount of masters that differ"

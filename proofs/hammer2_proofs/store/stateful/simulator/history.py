@@ -1,7 +1,7 @@
 """The faults of one run. A fault permits only the failures that it can cause, and only for as long as it lasts."""
 
 import math
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
@@ -9,8 +9,7 @@ from typing import Final
 from hammer2_cluster.core import timing
 from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_cluster.store.network import messages
-from hammer2_proofs.store.stateful.simulator.audit import Version, files_beyond_repair
-from hammer2_proofs.store.stateful.simulator.contents import markers_of
+from hammer2_proofs.store.stateful.simulator.audit import Version
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.events import Exchange
 from hammer2_proofs.store.stateful.simulator.world import Call, World
@@ -87,14 +86,12 @@ class FaultHistory:
         self._has_restarted_without_a_node = False
         self._view_tokens: Final[set[bytes]] = set()
         self._view_refused_at = -math.inf
-        self.rotted: Final[set[bytes]] = set()
-        """The markers of file blocks that have a damaged copy."""
-        self.lost: Final[set[bytes]] = set()
-        """Those whose last good copy a rule has destroyed."""
-        self.decayed: Final[set[int]] = set()
-        """The nodes on which a rule has damaged blocks, since all disks were last clean."""
+        self.damaged: Final[set[int]] = set()
+        """The nodes on which a rule has damaged blocks, until they are repaired."""
         self.worn: Final[set[int]] = set()
-        """The node, if any, with corruption in arbitrary blocks."""
+        """The damaged node, if any, with corruption in arbitrary blocks. It may need an operator."""
+        self.is_beyond_tolerance = False
+        """Whether a written program has done more damage than the store tolerates."""
         self.restored: Final[set[int]] = set()
         """The nodes that were restored from a backup, until the others have made up for that or they have caught up."""
         self.suspects: Final[set[int]] = set()
@@ -172,7 +169,6 @@ class FaultHistory:
             self.end(trouble, node=n)
         if n not in self._world.site.served:
             self.end(FaultKind.ABSENCE, node=n)
-        self.note_losses()
 
     def _killed(self, client: int, had_links: bool) -> None:
         own = [episode for episode in self._episodes if (episode.node, episode.client) == (None, client)]
@@ -189,14 +185,21 @@ class FaultHistory:
         self.end_all(FaultKind.PAUSE)
         self._episodes = [episode for episode in self._episodes if episode.ended > self._world.now]
 
-    def note_rot(self, markers: Iterable[bytes], nodes: Collection[int]) -> None:
-        """Record that these blocks may be damaged on these nodes."""
-        self.rotted.update(markers)
+    def note_tampering(self, nodes: Collection[int]) -> None:
+        """Record that a rule has changed these disks behind the store's back."""
         self.suspects.update(nodes)
-        self.decayed.update(nodes)
-        self.leaky.update(self._world.nodes)  # a placeholder can take the damage to any node
+        self.leaky.update(nodes)
         self.has_copied_files = True
-        self.note_losses()
+
+    def note_damage(self, nodes: Collection[int]) -> None:
+        """Record that these nodes may have damaged blocks."""
+        self.note_tampering(nodes)
+        self.damaged.update(nodes)
+
+    def exceed_tolerance(self) -> None:
+        """Count every node as damaged for the rest of the run, because a placeholder can take damage to any node."""
+        self.is_beyond_tolerance = True
+        self.note_damage(self._world.nodes)
 
     def note_commit(self) -> None:
         """A commit makes a restored node an ordinary laggard, unless it was needed for a snapshot's majority."""
@@ -204,28 +207,20 @@ class FaultHistory:
         if not any(world.disk(n).version.missing_snapshots for n in world.masters):
             self.restored.clear()
 
-    def note_losses(self) -> None:
-        """After a rule has destroyed copies: record the damaged blocks that have no good copy left."""
-        if not self.rotted:
-            return
-        disks = self._world.disks()
-        self.lost.update(self.rotted.difference(*(disk.version.markers for disk in disks)))
-        # After a rename or a partial write, an older version may have the blocks of a file whose own tables are lost.
-        for file in files_beyond_repair(disks):
-            for contents in self._world.model.possible():
-                self.lost.update(self.rotted.intersection(markers_of(contents.get(file, b""))))
-
     def expire(self) -> None:
         """Stop permitting failures for damage that the disks no longer have."""
         disks = self._world.disks()
         self.worn.intersection_update(n for n, disk in enumerate(disks) if disk.problem or not disk.has_four_headers)
         if all(disk.tid == disks[0].tid for disk in disks):
             self.restored.clear()
-        if not any((disk.prepared or disk.version).damaged or disk.version.damaged for disk in disks):
-            self.rotted.clear()
-            self.lost.clear()
-            self.decayed.intersection_update(self.worn)
-        if not (self.has_damage or self.has_had(self._world.now, FaultKind.READS)):
+        if not self.is_beyond_tolerance:
+            whole = {
+                n
+                for n, disk in enumerate(disks)
+                if not (disk.version.damaged or (disk.prepared or disk.version).damaged)
+            }
+            self.damaged.difference_update(whole - self.worn)
+        if not (self.damaged or self.has_had(self._world.now, FaultKind.READS)):
             self.leaky.intersection_update(n for n, disk in enumerate(disks) if disk.version.leak)
 
     # ---- questions about the time since a call began
@@ -292,18 +287,3 @@ class FaultHistory:
     def has_had(self, began: float, *troubles: FaultKind) -> bool:
         """Return whether any node or client had a fault of these kinds."""
         return any(episode.trouble in troubles for episode in self.since(began))
-
-    # ---- questions about damage
-
-    def may_be_damaged(self, data: bytes) -> bool:
-        """Return whether some disk may have a damaged copy of a file with this content."""
-        return bool(self.worn) or not self.rotted.isdisjoint(markers_of(data))
-
-    def has_room(self, n: int, newest: Version) -> bool:
-        """Return whether a node can hold a copy of a version beside its own."""
-        return self._world.disk(n).version.has_room_for(newest)
-
-    @property
-    def has_damage(self) -> bool:
-        """Whether any disk may have a damaged block."""
-        return bool(self.rotted or self.worn)
