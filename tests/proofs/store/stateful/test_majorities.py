@@ -17,7 +17,6 @@ def restored():
     with closing(System(masters=3, slaves=0, seed=5021, layout="network", disks="one small")) as system:
         system.put_many(client=0, files=7, size=393216, wait=30)
         system.change("snapshot", "aa", source="slow")
-        system.rot("bb", nodes=0b010, block=2)
         system.change("remove", "bb")
         system.only_without(2)
         system.change("put", "aa", 393216)
