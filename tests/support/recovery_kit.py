@@ -46,6 +46,12 @@ def spoil(disk, name, part):
     damage(disk, block_of(disk, name, Fault(part)))
 
 
+def unspoil(disk, intact, name, part):
+    """Undo ``spoil`` in place, as a scrub does. ``intact`` is an earlier copy of the disk."""
+    block = block_of(intact, name, Fault(part))
+    disk.put(block.offset, intact.get(block.offset, block.length))
+
+
 def rescued(disk, name):
     content = bytearray()
     RescueView({0: peek(disk, NOTHING_CONFIRMED)}).copy(name.encode(), content.extend)

@@ -42,13 +42,21 @@ def test_missed_renames_give_each_name_its_content_and_copy_no_data(disks):
     assert problems(disks) == []
 
 
+def test_missed_renames_give_each_name_its_content_without_an_audit(disks):
+    with opened(disks, 0) as cluster:
+        swap(cluster)
+    with opened(disks, 1) as cluster:
+        cluster.put("needs node 0", b"")
+    assert (rescued(disks[0], "a"), rescued(disks[0], "b")) == (B, A), "the files have each other's blocks"
+
+
 def test_missed_snapshot_shares_no_block_of_another_file(disks):
     with opened(disks, 0) as cluster:
         swap(cluster)
         cluster.snapshot("swapped")
         swap(cluster)
     with opened(disks) as cluster:
-        assert all(report.in_step for report in cluster.resync())
+        assert not "".join(report.why for report in cluster.resync())
     with opened(disks, 1) as cluster:
         assert (cluster.get("a", snapshot="swapped"), cluster.get("a")) == (B, A)
 

@@ -18,8 +18,8 @@ from hammer2_cluster.store.network.remote import RemoteNode
 from hammer2_cluster.store.network.views import Views
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_oracle.cli.store.fsck import check_nodes
-from hammer2_proofs.store.stateful.simulator.contents import first_images
-from hammer2_proofs.store.stateful.simulator.deployment import Deployment
+from hammer2_proofs.store.stateful.simulator.contents import SIZE, first_images
+from hammer2_proofs.store.stateful.simulator.deployment import Deployment, in_turn
 
 LARGE = Random(0).randbytes(600_000)
 
@@ -27,8 +27,9 @@ LARGE = Random(0).randbytes(600_000)
 class Store:
     """Three masters with the files aa and bb, and two open clients."""
 
-    def __init__(self, slaves=0, auto_resync=True, layout="network"):
-        self.site = site = Deployment(first_images(3, slaves, False), layout, Random(1), auto_resync=auto_resync)
+    def __init__(self, slaves=0, auto_resync=True, layout="network", sizes=(SIZE,)):
+        images = first_images(3, slaves, False, sizes)
+        self.site = site = Deployment(images, layout, Random(1), auto_resync=auto_resync)
         site.scheduler.run(0.1)
 
     def close(self):
@@ -455,6 +456,51 @@ def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeyp
     store.away(2, False)
     store.wait(25)
     assert "large" in store.files_on(2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("store", [{"sizes": (2 * SIZE, 2 * SIZE, 3 * SIZE // 4)}], indirect=True)
+def test_two_healers_give_up_a_copy_that_cannot_fit(store):
+    store.away(2)
+    store.put(0, "large", LARGE[:400_000])
+    store.put(0, "too much", LARGE[-400_000:])
+    for client in (0, 1):
+        for node in (0, 2):
+            store.site.network.routes[client, node].bytes_per_second = 1e6
+    store.away(2, False)
+    store.wait(20)
+    tid = store.site.drive(0).disk.tid
+    store.wait(6)
+    assert store.site.drive(0).disk.tid == tid, "the healers still open sessions"
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False, "layout": "local"}], indirect=True)
+def test_a_needed_node_takes_part_once_its_headers_can_be_read_again(store):
+    site = store.site
+    site.cut_power()
+    site.set_gone(2, True)
+    site.drive(1).faults.append(Fault(Kind.READ_ERROR))
+    site.start_clients()
+    store.wait(0.1)
+    assert isinstance(store.put(0, "refused"), h2.NoQuorumError)
+    site.drive(1).faults.clear()
+    assert store.put(0, "accepted") is None
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False, "layout": "local"}], indirect=True)
+def test_status_reports_a_failed_write_that_the_volume_first_notices_in_a_read(store):
+    def fail_in_the_queue_and_read(connection):
+        connection.open_session()
+        volume, queue = connection.engine.chains.volumes[1], connection.nodes.queues[1]
+        store.site.drive(1).faults.append(Fault(Kind.WRITE_ERROR))
+        at_once(queue.write(queue.size - 1024, bytes(1024)))
+        queue.drain()
+        with pytest.raises(DisconnectedError) as refusal:
+            at_once(queue.read(0, 1024))
+        volume.fail(refusal.value)  # as when it reads a block in order to change it
+
+    store.call(0, lambda cluster: in_turn(cluster, fail_in_the_queue_and_read))
+    assert "Input/output error" in store.status().nodes[1].problem
 
 
 def test_the_copy_of_a_snapshot_holds_up_no_put(store):
