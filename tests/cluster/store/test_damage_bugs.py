@@ -7,10 +7,11 @@ import pytest
 from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.store.conditions.states import parse
 from hammer2_proofs.store.conditions.trial import failures_in
+from hammer2_proofs.store.stateful import injected_bugs
 
 pytestmark = pytest.mark.slow
 HERE = Path(__file__).parent
-BUGS = read_bugs(HERE / "damage_bugs.toml")
+BUGS = read_bugs(HERE / "damage_bugs.toml") | {name: bug for name, bug in injected_bugs.BUGS.items() if bug.check}
 
 
 class Errors(list):

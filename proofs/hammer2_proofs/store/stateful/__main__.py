@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from hammer2_proofs.store.stateful.injected_bugs import BUGS, is_still_exposed, stored
+from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, is_still_exposed, stored
 from hammer2_proofs.store.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, drawn, exhaustive
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
@@ -36,8 +36,8 @@ def _exposed_bugs() -> int:
     """Replay each bug's stored program, and return how many still expose their bug. This never searches."""
     exposures = stored()
     exposed = 0
-    with progress_display("injected bugs", len(BUGS)) as update:
-        for bug in BUGS:
+    with progress_display("injected bugs", len(SIMULATED)) as update:
+        for bug in SIMULATED:
             if bug in exposures and is_still_exposed(bug, exposures[bug].program):
                 exposed += 1
                 print(f"found again in {len(exposures[bug].program.steps)} steps: {bug}", flush=True)
@@ -75,12 +75,12 @@ def main(depth: int, runs: int, bugs: bool, seed: int, seconds: int = 0) -> None
     except ValueError as error:
         print(f"stateful: {error}")
         sys.exit(ExitStatus.BAD_INPUT)
-    replayed = "" if exposed is None else f"; stored programs expose {exposed} of {len(BUGS)} injected bugs"
+    replayed = "" if exposed is None else f"; stored programs expose {exposed} of {len(SIMULATED)} injected bugs"
     print(
         f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 local "
         f"masters, and {runs} random programs on up to 5 local or served nodes and 3 clients (seed {seed}){replayed}"
     )
-    if exposed is not None and exposed < (1 - MAX_LOST_SHARE) * len(BUGS):
+    if exposed is not None and exposed < (1 - MAX_LOST_SHARE) * len(SIMULATED):
         sys.exit(ExitStatus.DIFFER)
 
 

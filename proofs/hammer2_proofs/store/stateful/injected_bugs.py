@@ -18,6 +18,8 @@ from hammer2_proofs.store.stateful.system import System
 from hammer2_proofs.support.paths import RESULTS
 
 BUGS: Final = read_bugs(Path(__file__).with_name("injected_bugs.toml"))
+SIMULATED: Final = tuple(name for name, bug in BUGS.items() if not bug.check)
+"""The others need more damage than random programs do, and name a written test."""
 STORED: Final = RESULTS / "injected_bugs.json"
 SCHEDULES: Final = 4
 """A stored program is tried with so many schedules, because a harmless change of the store may shift its own."""
@@ -42,7 +44,7 @@ def stored() -> dict[str, Exposure]:
 
 def store(exposures: dict[str, Exposure]) -> None:
     """Store the exposures, one on each line."""
-    lines = [f"{json.dumps(bug)}: {json.dumps(exposures[bug])}" for bug in BUGS if bug in exposures]
+    lines = [f"{json.dumps(bug)}: {json.dumps(exposures[bug])}" for bug in SIMULATED if bug in exposures]
     STORED.write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 

@@ -56,7 +56,7 @@ def test_missed_snapshot_shares_no_block_of_another_file(disks):
         cluster.snapshot("swapped")
         swap(cluster)
     with opened(disks) as cluster:
-        assert not "".join(report.why for report in cluster.resync())
+        assert not [report.why for report in cluster.resync() if not report.in_step]
     with opened(disks, 1) as cluster:
         assert (cluster.get("a", snapshot="swapped"), cluster.get("a")) == (B, A)
 

@@ -116,5 +116,7 @@ def test_beyond_the_tolerance_a_file_may_be_lost_but_never_wrong():
     counts = Counter()
     assert program.outcome(counts=counts).error is None
     assert counts["reads"] > counts["strict reads"] == 0
-    with edited(Edit("hammer2_cluster.store.tree.check_codes:matches", "algorithm(methods) not in _ALGORITHMS", "True")):
+    with edited(
+        Edit("hammer2_cluster.store.tree.check_codes:matches", "algorithm(methods) not in _ALGORITHMS", "True")
+    ):
         assert LINEARIZABLE.text in str(program.failure())
