@@ -114,11 +114,14 @@ def pause(seconds: float) -> None:
     wait_for(never, seconds=seconds, every=timing.IDLE_SECONDS)
 
 
-def always(work: Callable[[], Result], cleanup: Callable[[], object]) -> Result:
-    """Call ``work`` and then ``cleanup``, like ``try`` and ``finally``, even if Ctrl-C interrupts the cleanup.
+def always(work: Callable[[], Result], cleanup: Callable[[], object], *later_cleanups: Callable[[], object]) -> Result:
+    """Call ``work`` and then each cleanup in order, like ``try`` and ``finally``, even if Ctrl-C interrupts one.
 
-    The cleanup may be called twice, and must then complete what the first call has left undone.
+    A cleanup may be called twice, and must then complete what the first call has left undone. Its second call comes
+    before the next cleanup.
     """
+    if later_cleanups:
+        return always(lambda: always(work, cleanup), *later_cleanups)
     try:
         try:
             return work()

@@ -48,22 +48,33 @@ def _kind_of(error: DeviceError) -> Problem:
 
 
 def _faults_of(engine: Engine[Inline], node: int) -> dict[Problem, str]:
-    """Return the faults that an engine has met at a node. A queue's error is the cause of its volume's."""
+    """Return the faults that an engine has met at a node.
+
+    They have three sources: the failure that has stopped its I/O, a failure to open or mount it, and its bad blocks.
+    If the first two both find the node absent, the cause of the second is reported.
+    """
     volume = engine.chains.volumes[node]
-    faults = {}
-    if node in engine.queues and (error := engine.queues[node].problem):
-        faults[_kind_of(error)] = str(error)
-    elif volume is not None and volume.failed:
-        cause = about(volume.name, volume.refused or volume.unreadable or volume.failed)
-        if volume.is_settled:
-            faults[Problem.FULL if volume.refused else _kind_of(volume.failed)] = cause
-        elif not engine.control.state.nodes[node].connected:  # it was mounted only for reading
-            faults[Problem.ABSENT] = cause
+    faults = _io_failure(engine, node)
     if volume is None or engine.trouble[node]:
         faults[Problem.ABSENT] = about(f"node {node}", engine.why(node))
     if volume is not None:
         faults[Problem.DAMAGED] = volume.unreadable
     return faults
+
+
+def _io_failure(engine: Engine[Inline], node: int) -> dict[Problem, str]:
+    """Return the failure that has stopped a node's I/O, if any. Its queue comes first, as it fails the volume too."""
+    if node in engine.queues and (error := engine.queues[node].problem):
+        return {_kind_of(error): str(error)}
+    volume = engine.chains.volumes[node]
+    if volume is None or not volume.failed:
+        return {}
+    cause = about(volume.name, volume.refused or volume.unreadable or volume.failed)
+    if not volume.is_settled:  # it was mounted only for reading, which is no fault while it takes part
+        return {} if engine.control.state.nodes[node].connected else {Problem.ABSENT: cause}
+    if volume.refused:
+        return {Problem.FULL: cause}
+    return {_kind_of(volume.failed): cause}
 
 
 class Diagnosis:

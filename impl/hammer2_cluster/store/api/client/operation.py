@@ -4,6 +4,7 @@ import math
 import os
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final, TypeVar
 
 from hammer2_cluster.core import contracts, host, timing
@@ -128,8 +129,7 @@ class Operation(Turn):
         def perform() -> Result:
             self.enter()
             result = work(self)
-            if self.has_turn:
-                self.connection.require_quorum()
+            self._confirm_answer()
             return result
 
         return self._run(perform)
@@ -160,27 +160,35 @@ class Operation(Turn):
             raise StoreError("the cluster was opened read-only")
 
     def _run(self, perform: Callable[[], Result]) -> Result:
-        def registered() -> Result:
-            self._shared.operations.append(self)  # first, so that close either waits for it or is seen
-            if not self._shared.is_open:
-                raise StoreError("the cluster is closed")
-            try:
-                result = perform()
-            except (NotFoundError, ExistsError, DamagedError) as error:
-                if self.has_turn:
-                    self.connection.require_quorum()
-                if not isinstance(error, DamagedError):
-                    self.leave()
-                raise
-            self.leave()
-            return result
-
+        """Perform the operation. However that ends, first discard a failed engine, and then give up the turn."""
         earlier = sys.exception()
         try:
-            return always(lambda: always(registered, self._discard_engine), self._end)
+            return always(partial(self._register_and_perform, perform), self._discard_engine, self._end)
         except Exception as error:
             raise_hidden_interruption(error, earlier)
             raise
+
+    def _register_and_perform(self, perform: Callable[[], Result]) -> Result:
+        """Leave the turn after a result, or after the answer "not found" or "exists". Any other error keeps it."""
+        self._shared.operations.append(self)  # first, so that close either waits for it or is seen
+        if not self._shared.is_open:
+            raise StoreError("the cluster is closed")
+        try:
+            result = perform()
+        except (NotFoundError, ExistsError):
+            self._confirm_answer()
+            self.leave()
+            raise
+        except DamagedError:
+            self._confirm_answer()
+            raise
+        self.leave()
+        return result
+
+    def _confirm_answer(self) -> None:
+        """An answer is valid only if the quorum has lasted until now. Raises ClusterError."""
+        if self.has_turn:
+            self.connection.require_quorum()
 
     @contracts.require(lambda self: not self.has_turn)
     def enter(self) -> None:
