@@ -10,6 +10,7 @@ from hammer2_oracle.terminal.status import ExitStatus
 FILES: Final = {
     "c": "hammer2_conform.h",
     "c-cluster": "hammer2_conform_cluster.h",
+    "c-example": "resolve_example.c",
     "c-port": "hammer2_port.h",
     "c-port-example": "example_main.c",
     "c-vote": "hammer2_vote.h",
@@ -18,6 +19,7 @@ FILES: Final = {
     "python": "hammer2_conform.py",
 }
 COMPANIONS: Final = {
+    "c-example": ("hammer2_conform.h",),
     "c-port": ("hammer2_vote.h",),
     "c-port-example": (
         "example_hammer2.h",
@@ -40,7 +42,8 @@ def harness(language: str, directory: Path) -> ExitStatus:
 
     For current HAMMER2, c-port drives a port's own check, feed and collect, and c-port-example is a port that uses it.
     c-vote and c-vote-example are for a port with other structures, which supplies callbacks. All four need only libc.
-    c is for the 2015 resolve, and c-cluster adds whole clusters. perl and python support both.
+    c is for the 2015 resolve, c-example is the tutorial's port of it, and c-cluster adds whole clusters. perl and
+    python support both.
     """
     names = (FILES[language], *COMPANIONS.get(language, ()))
     files = {directory / name: (DIRECTORY / name).read_bytes() for name in names}
