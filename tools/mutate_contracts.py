@@ -2,7 +2,7 @@
 
 import sys
 
-from hammer2_oracle.mutation.__main__ import main
+from hammer2_oracle.mutation._released_contracts import main
 
 if __name__ == "__main__":
-    main(["contracts", "--sample=0", "--least=0", "--seed=0", *sys.argv[1:]])
+    main(sys.argv[1:])

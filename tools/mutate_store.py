@@ -6,6 +6,7 @@ killed.
 """
 # ruff: noqa: S311 - the sample is seeded, not secret
 
+import argparse
 import importlib
 import json
 import os
@@ -25,6 +26,7 @@ import pytest
 
 from hammer2_cluster.store.tree import chain
 from hammer2_cluster.store.tree.volume import Volume
+from hammer2_oracle.mutation.__main__ import main
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
 from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
@@ -312,5 +314,15 @@ def experiment(options: Options) -> Report:
     return Report(measure(f"the {options.target} code", results, draw.count), draw)
 
 
+def released_arguments(words: Sequence[str]) -> list[str]:
+    """Translate the released command line of this file to that of `python -m hammer2_oracle.mutation`."""
+    parser = argparse.ArgumentParser(add_help=False)
+    parser.add_argument("--of", choices=["store", *PARTS_OF_THEIR_OWN], default="store")
+    parser.add_argument("--nearest", action="store_true")
+    known, others = parser.parse_known_args(words)
+    target = "store-nearest" if known.nearest and known.of == "store" else known.of
+    return [target, "--sample=0", "--least=0", *others]
+
+
 if __name__ == "__main__":
-    sys.exit("this file is no command; run python -m hammer2_oracle.mutation --help")
+    main(released_arguments(sys.argv[1:]))

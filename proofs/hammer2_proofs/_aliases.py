@@ -32,6 +32,7 @@ MOVED = {
     "mutation_operators": "engines.mutation.operators",
     "obligations": "engines.smt.obligations",
     "operations": "original.operations",
+    "original.contracts.mutation": "hammer2_oracle.mutation._released_contracts",
     "original.operations.teeth": "original.operations.mutation",
     "property_proofs": "original.decision.property_proofs",
     "protocol": "store.protocol",

@@ -25,6 +25,7 @@ from hammer2_proofs.original.contracts.check import (
     Target,
     Verdict,
     examine,
+    present_function_name,
     read_list,
     target,
 )
@@ -80,7 +81,8 @@ def _judge(job: tuple[str, Mutant]) -> MutantResult:
 def experiment(options: Options) -> Report:
     """Run a sample of each of the named functions, or of each confirmed one."""
     found = targets_of(PACKAGE)
-    if unknown := sorted({*options.parts} - found.keys()):
+    parts = [*map(present_function_name, options.parts)]
+    if unknown := sorted({*parts} - found.keys()):
         raise click.UsageError(f"no function with contracts is called {unknown[0]!r}; see {LIST.name}")
     # A whole operation takes CrossHair too long for each mutant. The target `operations` mutates those.
     confirmed = [
@@ -90,7 +92,7 @@ def experiment(options: Options) -> Report:
     ]
     mutants = [
         (name, mutant)
-        for name in options.parts or confirmed
+        for name in parts or confirmed
         for mutant in draw_sample(mutants_of(name, found[name]), options.sample, options.seed)
     ]
     draw = options._replace(sample=None).draw(mutants)

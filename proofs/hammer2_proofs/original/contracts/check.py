@@ -27,6 +27,8 @@ from typing import Any, Final
 
 import click
 
+from hammer2_spec._compat import present_name
+
 os.environ["ICONTRACT_SLOW"] = "1"  # must precede the imports, to enable the costly contracts of small functions
 
 import icontract
@@ -417,6 +419,11 @@ def _is_within(function: str, names: Sequence[str]) -> bool:
     return any(function == name or function.startswith(f"{name}.") for name in names)
 
 
+def present_function_name(name: str, package: str = PACKAGE) -> str:
+    """Translate the name of a function whose module has moved since a release."""
+    return present_name(f"{package}.{name}").removeprefix(f"{package}.")
+
+
 @click.command()
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--write", "writes", is_flag=True, help="Rewrite the list.")
@@ -428,6 +435,7 @@ def main(
     functions: Sequence[str], writes: bool, package: str, file: Path, confirmed: bool = False, masters: int = MEMBERS
 ) -> None:
     """Check the contracts of a package, or of the named functions or subpackages, and compare with the list."""
+    functions = [present_function_name(name, package) for name in functions]
     found = {name: replace(one, masters=masters) for name, one in targets_in(package).items()}
     listed = {} if writes and not file.exists() else read_list(file)
     for name in functions:

@@ -3,6 +3,7 @@
 # The "shipped stack" is the whole store, on simulated disks, threads and links. A *rule* is one step of the state
 # machine, such as a put or a fault, and a *program* a sequence of rules with their arguments.
 
+import subprocess
 import sys
 import time
 from collections.abc import Iterable, Iterator
@@ -14,6 +15,7 @@ import click
 from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, is_still_exposed, stored
 from hammer2_proofs.store.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, drawn, exhaustive
 from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.paths import INSTALLED, ROOT
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
@@ -47,14 +49,24 @@ def _exposed_bugs() -> int:
     return exposed
 
 
+def _renew_stored_programs() -> None:
+    if INSTALLED:
+        raise click.UsageError("--write changes the project's files; use a checkout")
+    if status := subprocess.call([sys.executable, ROOT / "tools" / "find_injected_bugs.py"]):  # noqa: S603 - our script
+        sys.exit(status)
+
+
 @click.command(help=__doc__)
 @click.option("--depth", type=click.IntRange(0, 4), default=2, show_default=True, help="Of the exhaustive search.")
 @click.option("--runs", type=click.IntRange(0, 10**6), default=30, show_default=True, help="Random programs.")
 @click.option("--seconds", type=click.IntRange(0), default=0, help="CPU time for more random programs after those.")
 @click.option("--bugs", is_flag=True, help="Also replay the program that has exposed each injected bug.")
+@click.option("--write", is_flag=True, help="With --bugs, first run tools/find_injected_bugs.py in a checkout.")
 @seed_option(0)
-def main(depth: int, runs: int, bugs: bool, seed: int, seconds: int = 0) -> None:
+def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False, seconds: int = 0) -> None:
     """Exit with status 1 if a program fails, or if many bugs are missed."""
+    if bugs and write:
+        _renew_stored_programs()
     short = [*exhaustive(depth)]
     fixed = [*short, RESYNC_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]
 
