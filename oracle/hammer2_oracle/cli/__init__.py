@@ -21,23 +21,35 @@ from hammer2_oracle.terminal.standard_streams import make_standard_streams_whole
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.optional import FULL_INSTALL_ONLY, remedy
 
-COMMANDS: Final = {
-    "verify": "Run the proofs and model checkers.",
-    "fuzz": "Run the state machines with random steps.",
-    "resolve": "Explain one quorum decision.",
-    "check": "Check recorded calls, or a history for linearizability.",
-    "prove": "Run the SMT proofs.",
-    "claims": "Show the original's claims and their checks.",
-    "findings": "Show the defects found, and their repairs.",
-    "explore": "Visit every reachable state of a model.",
-    "conform": "Test a port or a cluster against the reference.",
-    "harness": "Write the C, Perl or Python harness for conform.",
-    "replay": "Rerun the failures that conform saved.",
-    "vectors": "Write test vectors and traces.",
-    "store": "Run a real cluster on file-backed nodes.",
-    "node": "Serve one node of a store over the network.",
-    "image": "Read, verify and compare real HAMMER2 images.",
+GROUPS: Final = {
+    "Verify the reference": {
+        "verify": "Run the proofs and model checkers.",
+        "resolve": "Explain one quorum decision.",
+        "findings": "Show the defects found, and their repairs.",
+        "claims": "Show the original's claims and their checks.",
+        "prove": "Run the SMT proofs.",
+        "explore": "Visit every reachable state of a model.",
+    },
+    "Fuzz it in CI": {
+        "fuzz": "Run the state machines with random steps.",
+    },
+    "Test another implementation": {
+        "harness": "Write the C, Perl or Python harness for conform.",
+        "conform": "Test a port or a cluster against the reference.",
+        "replay": "Rerun the failures that conform saved.",
+        "check": "Check recorded calls, or a history for linearizability.",
+        "vectors": "Write test vectors and traces.",
+    },
+    "Inspect upstream's disks": {
+        "image": "Read, verify and compare real HAMMER2 images.",
+    },
+    "Run the replicated store": {
+        "store": "Run a real cluster on file-backed nodes.",
+        "node": "Serve one node of a store over the network.",
+    },
 }
+"""The headings of the help text, each with its commands and their summaries."""
+COMMANDS: Final = {name: summary for group in GROUPS.values() for name, summary in group.items()}
 """Each command is the function of that name in ``hammer2_oracle.cli.commands.<name>``."""
 
 
@@ -58,10 +70,12 @@ class CommandLine(click.Group):
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the commands without importing them."""
+        """List the commands by their use, without importing them."""
         del ctx
-        with formatter.section("Commands"):
-            formatter.write_dl(list(COMMANDS.items()))
+        width = max(map(len, COMMANDS))
+        for heading, group in GROUPS.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), summary) for name, summary in group.items()])
 
     def make_context(
         self, info_name: str | None, args: list[str], parent: click.Context | None = None, **extra: object

@@ -59,6 +59,11 @@ def test_help_lists_every_command_and_the_exit_statuses() -> None:
     assert "2 bad usage" in text
 
 
+def test_help_begins_with_the_three_uses() -> None:
+    headings = [line for line in run("--help").stdout.splitlines() if line.endswith(":")]
+    assert headings[:4] == ["Options:", "Verify the reference:", "Fuzz it in CI:", "Test another implementation:"]
+
+
 BAD_USAGE: dict[str, tuple[Sequence[str], str]] = {
     "no such command": (["decide"], "No such command 'decide'"),
     "no such option": (["check", "--quick", "x"], "No such option '--quick'"),
@@ -122,7 +127,7 @@ def test_an_interrupt_while_the_program_is_loaded_is_one_line() -> None:
 def test_without_arguments_help_is_shown_and_it_is_bad_usage() -> None:
     result = run()
     assert result.exit_code == Status.BAD_INPUT
-    assert "Commands:" in result.output
+    assert "Verify the reference:" in result.output
 
 
 def test_worst_returns_the_status_with_the_highest_precedence() -> None:
