@@ -33,17 +33,17 @@ same in a terminal. `make pages` writes these pages. Upstream has [its own list]
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
 The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample,
-and the time that `findings --reproduce` takes to find it. The repairs were checked only in the model, in
-[this order](#the-order-in-the-model).
+and the time that `findings --reproduce` takes to find it. The repairs were checked only in the reference, in
+[this order](#the-order-in-the-reference).
 
 | finding | defect | claims | steps or slots | CPU-seconds |
 | --- | --- | --- | --- | --- |"""
 ORDER: Final = """
-<a id="the-safe-order"></a>
+<a id="the-safe-order"></a><a id="the-order-in-the-model"></a>
 
-## The order in the model
+## The order in the reference
 
-A repair can break a property on an input where the original was right. In the model, these steps do not.
+A repair can break a property on an input where the original was right. In the reference, these steps do not.
 `verify original-advice` checks each on every cluster of up to 6 slots (3 for the properties that compare two calls),
 and on the fault-free runs of the operations.
 

@@ -19,7 +19,7 @@ sees it.
 The properties are defined in [properties.py](../../spec/hammer2_spec/original/decision/properties.py), and formalize
 the [claims](claims.md) in the first column. `make pages` writes this page. Upstream has
 [its own table](vote-findings.md#properties). A set that suffices for one property can break another, so apply
-repairs in [the order that was checked in the model](findings/README.md#the-order-in-the-model).
+repairs in [the order that was checked in the reference](findings/README.md#the-order-in-the-reference).
 
 | claims | property | original | repaired | sufficient repairs |
 |---|---|---|---|---|"""

@@ -49,12 +49,12 @@ panic the kernel. R10 can also damage the master. Upstream calls clustering unfi
 Line numbers are those of `sys/vfs/hammer2` in DragonFly BSD f875a8eec7 (2020-07-24). `hammer2_synchro.c` is meant where
 no file is named. There are three kinds of evidence:
 
-- *model*: a counterexample in our [reference](sync.md), which has stand-ins for the chain layer, writes and flushes.
+- *model*: a counterexample in the [reference](sync.md), which runs over a model of the chain layer, writes and flushes.
 - *userland*: a run of [the whole filesystem's real code](real-code.md). R02 to R10 are *observed* findings, which have
-  recorded outcomes and no model. All R findings need only healthy nodes.
+  recorded outcomes and no counterexample. All R findings need only healthy nodes.
 - *kernel*: a report of the [Linux port](https://github.com/jdmanring/linux_hammer2). We ran no kernel ourselves.
 
-The vote, which the thread relies on, has [its own findings](vote-findings.md).
+Upstream's vote, which the thread relies on, has [its own findings](vote-findings.md).
 
 A *tid* is a `modify_tid`. In each *pass*, the thread asks the other nodes about an inode, and stops if its own tid is
 the same. Otherwise it *scans* the children, changes its own to match the masters' vote, and takes the inode's tid last.
@@ -62,9 +62,9 @@ the same. Otherwise it *scans* the children, changes its own to match the master
 | finding | defect | it takes | evidence |
 |---|---|---|---|"""
 ORDER: Final = """
-<a id="the-safe-order"></a>
+<a id="the-safe-order"></a><a id="the-steps-in-the-model"></a>
 
-## The steps in the model
+## The steps in the reference
 
 These *three patches* are not advice: on the real code, they left an exact replica of a mounted PFS in
 {mounted_patched} histories. All R findings remain after them, and so does S19's crash on a full disk.
@@ -72,10 +72,10 @@ Pass a step's options to `check FILE` to compare your records with it.
 
 {steps}
 
-In the model, no step makes a property fail on an input where it held before,
+In the reference, no step makes a property fail on an input where it held before,
 [within bounds and on large random inputs](sync.md#verification); a panic counts as the worst result.
 
-The model repairs {design} by a change of design. Without it, every group of the other patches makes some
+The reference repairs {design} by a change of design. Without it, every group of the other patches makes some
 input worse, because the thread gets further and meets another defect. For example, with the vote repaired, a thread
 that used to hang goes on to copy files, and a flush then marks its half-copied node as up to date.
 
@@ -84,7 +84,7 @@ stale nodes out. It shows that the properties can be met together, and is not ad
 """
 PROPERTY_TABLE: Final = """## Properties
 
-*Explored* means that a property holds in the model, [within the bounds](sync.md#verification).
+*Explored* means that a property holds in the reference, [within the bounds](sync.md#verification).
 `hammer2-cluster findings S02 --json`
 has a run for each property that a finding violates. `make regenerate` writes this page.
 

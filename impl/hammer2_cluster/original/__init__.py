@@ -1,4 +1,4 @@
-"""The port of hammer2_cluster.c of 2015. Read ``locking`` first, and then ``resolve``.
+"""The reference for hammer2_cluster.c of 2015. Read ``locking`` first, and then ``resolve``.
 
 The 33 operations, in the order of the C file:
 
@@ -23,6 +23,6 @@ The parts that they share:
     runner        the interface that sends steps to the nodes; ``sequential`` sends them as the C does
     contracts     the runs in which a contract applies; ``call_log`` serves the costly ones
 
-``on.semantics`` has one switch for each repair. With all of them off, the port behaves as the C does, bug for bug.
+``on.semantics`` has one switch for each repair. With all of them off, the code behaves as the C does, bug for bug.
 The loop body of each C function is a nested coroutine, because the store runs it on all nodes at once.
 """

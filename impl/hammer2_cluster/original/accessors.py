@@ -35,7 +35,7 @@ def _written(on: Runner, cluster: Cluster) -> list[Chain]:
 def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED) -> int:
     """Return 1 if any present chain's size differs from ``bytes`` (signed 32-bit), else 0 (L118-133).
 
-    The port of hammer2_cluster_need_resize.
+    Implements hammer2_cluster_need_resize.
 
     Args:
         cluster: the cluster.
@@ -53,7 +53,7 @@ def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED
 def type(cluster: Cluster | None) -> int:
     """Return the focus's BrefType (L135-139).
 
-    The port of hammer2_cluster_type.
+    Implements hammer2_cluster_type.
 
     Args:
         cluster: a cluster with a focus.
@@ -68,7 +68,7 @@ def type(cluster: Cluster | None) -> int:
 def modified(cluster: Cluster | None) -> int:
     """Return 1 if the focus is MODIFIED, else 0 (L141-145).
 
-    The port of hammer2_cluster_modified.
+    Implements hammer2_cluster_modified.
 
     Args:
         cluster: a cluster with a focus.
@@ -83,7 +83,7 @@ def modified(cluster: Cluster | None) -> int:
 def bref(cluster: Cluster | None) -> Blockref:
     """Return a copy of the focus's blockref with the size radix but without the per-node media offset (L147-159).
 
-    The port of hammer2_cluster_bref.
+    Implements hammer2_cluster_bref.
 
     Args:
         cluster: a cluster with a focus.
@@ -99,7 +99,7 @@ def bref(cluster: Cluster | None) -> Blockref:
 def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     """Return the UNLINKED bit (8) if any present chain has it, else 0 (L161-181). The cluster need not be locked.
 
-    The port of hammer2_cluster_isunlinked.
+    Implements hammer2_cluster_isunlinked.
 
     Args:
         cluster: the cluster.
@@ -117,7 +117,7 @@ def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
 def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Set flags (unsigned 32-bit) on every present chain (L183-194).
 
-    The port of hammer2_cluster_set_chainflags.
+    Implements hammer2_cluster_set_chainflags.
 
     Args:
         cluster: the cluster.
@@ -136,7 +136,7 @@ def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
 def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Clear flags (unsigned 32-bit) on every present chain (L196-207).
 
-    The port of hammer2_cluster_clr_chainflags.
+    Implements hammer2_cluster_clr_chainflags.
 
     Args:
         cluster: the cluster.
@@ -157,7 +157,7 @@ def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
 async def setflush(on: Runner, cluster: Cluster | None) -> None:
     """Schedule every present chain for the next flush (L209-220).
 
-    The port of hammer2_cluster_setflush.
+    Implements hammer2_cluster_setflush.
 
     Args:
         on: the runner.
@@ -187,7 +187,7 @@ def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> Non
 
     When repaired, only writable chains are changed.
 
-    The port of hammer2_cluster_setmethod_check.
+    Implements hammer2_cluster_setmethod_check.
 
     Args:
         on: the runner.

@@ -1,7 +1,7 @@
 """The runs in which an operation's contracts apply, and the contracts that several operations share.
 
-The port reproduces the original's defects, so not every contract can hold in every run. A contract names its ``needs``,
-and the runner's repairs decide whether they are met. No condition has to test that itself.
+The reference reproduces the original's defects, so not every contract can hold in every run. A contract names its
+``needs``, and the runner's repairs decide whether they are met. No condition has to test that itself.
 """
 
 import inspect

@@ -19,7 +19,7 @@ from hammer2_spec.vocabulary import ChainFlag, Error
 def rdata(cluster: Cluster | None) -> Chain:
     """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
 
-    The port of hammer2_cluster_rdata.
+    Implements hammer2_cluster_rdata.
 
     Args:
         cluster: a cluster with a focus.
@@ -36,7 +36,7 @@ def rdata(cluster: Cluster | None) -> Chain:
 def wdata(cluster: Cluster | None) -> Chain:
     """Return the chain to write data to: the focus (L1271-1276).
 
-    The port of hammer2_cluster_wdata.
+    Implements hammer2_cluster_wdata.
 
     Args:
         cluster: a modified cluster.
@@ -83,7 +83,7 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
     This never waits: the I/O layer calls back after a read. When repaired, a failed read is retried on another member;
     if all fail, the callback gets a control block with an ``error`` and no chain.
 
-    The port of hammer2_cluster_load_async.
+    Implements hammer2_cluster_load_async.
 
     Args:
         on: the runner.

@@ -22,7 +22,7 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
     The cluster takes over the caller's reference and lock. Its flags claim full access and synchronization without any
     check. When repaired, a chain's error becomes the cluster's and denies access.
 
-    The port of hammer2_cluster_from_chain.
+    Implements hammer2_cluster_from_chain.
 
     Args:
         on: the runner.
@@ -56,7 +56,7 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
 async def ref(on: Runner, cluster: Cluster | None) -> None:
     """Add a reference to the cluster and to each of its chains, so that it can be locked again (L271-289).
 
-    The port of hammer2_cluster_ref.
+    Implements hammer2_cluster_ref.
 
     Args:
         on: the runner.
@@ -89,7 +89,7 @@ async def ref(on: Runner, cluster: Cluster | None) -> None:
 async def drop(on: Runner, cluster: Cluster | None) -> None:
     """Drop a reference from the cluster and from each of its chains. The last one frees it (L291-319).
 
-    The port of hammer2_cluster_drop.
+    Implements hammer2_cluster_drop.
 
     Args:
         on: the runner.
@@ -122,7 +122,7 @@ async def drop(on: Runner, cluster: Cluster | None) -> None:
 def wait(on: Runner, cluster: Cluster | None) -> None:
     """Sleep for a clock tick, on the focus (L321-325).
 
-    The port of hammer2_cluster_wait.
+    Implements hammer2_cluster_wait.
 
     Args:
         on: the runner.
@@ -142,7 +142,7 @@ def wait(on: Runner, cluster: Cluster | None) -> None:
 async def copy(on: Runner, ocluster: Cluster | None) -> Cluster:
     """Return a referenced, unlocked cluster of the same chains, without a focus (L556-584).
 
-    The port of hammer2_cluster_copy.
+    Implements hammer2_cluster_copy.
 
     Args:
         on: the runner.

@@ -71,7 +71,7 @@ def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
 def resolve(on: Runner, cluster: Cluster | None) -> None:
     """Decide which members to trust, and set the focus, the error and the six ZFLAGS (L379-554).
 
-    The port of hammer2_cluster_resolve.
+    Implements hammer2_cluster_resolve.
 
     Args:
         on: the runner.
@@ -115,7 +115,7 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
 
     Returns 0. When repaired, returns the cluster's error, if any, and then leaves it unlocked with no new reference.
 
-    The port of hammer2_cluster_lock.
+    Implements hammer2_cluster_lock.
 
     Args:
         on: the runner.
@@ -161,7 +161,7 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
 async def unlock(on: Runner, cluster: Cluster | None) -> None:
     """Unlock and dereference the cluster and its chains; the focus is cleared, the last reference frees (L586-618).
 
-    The port of hammer2_cluster_unlock.
+    Implements hammer2_cluster_unlock.
 
     Args:
         on: the runner.

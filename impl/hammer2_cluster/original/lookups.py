@@ -44,7 +44,7 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
 
     When repaired, returns None and sets the parent's ``error`` if it cannot be locked.
 
-    The port of hammer2_cluster_lookup_init.
+    Implements hammer2_cluster_lookup_init.
 
     Args:
         on: the runner.
@@ -79,7 +79,7 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
 async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
     """Release the result of lookup_init, which may be NULL (L787-792).
 
-    The port of hammer2_cluster_lookup_done.
+    Implements hammer2_cluster_lookup_done.
 
     Args:
         on: the runner.
@@ -103,7 +103,7 @@ async def lookup(
     When repaired, outvoted members are removed from both clusters. Without a majority, the result is None and the
     parent has an error.
 
-    The port of hammer2_cluster_lookup.
+    Implements hammer2_cluster_lookup.
 
     Args:
         on: the runner.
@@ -151,7 +151,7 @@ async def next(  # noqa: A001 - the original's name
 
     At the end of the scan the cluster is consumed. Arguments and repairs are as for lookup.
 
-    The port of hammer2_cluster_next.
+    Implements hammer2_cluster_next.
 
     Args:
         on: the runner.
@@ -226,7 +226,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
 
     Both end up locked exclusively. When repaired, the caller must check the ``error`` of both.
 
-    The port of hammer2_cluster_parent.
+    Implements hammer2_cluster_parent.
 
     Args:
         on: the runner.

@@ -49,7 +49,7 @@ async def resize(
 
     Returns 0 or, when repaired, an Error if too few members were resized.
 
-    The port of hammer2_cluster_resize.
+    Implements hammer2_cluster_resize.
 
     Args:
         on: the runner.
@@ -95,7 +95,7 @@ async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags
 
     Returns the focus, whose data is now writable, or, when repaired, None if modify fails.
 
-    The port of hammer2_cluster_modify_ip.
+    Implements hammer2_cluster_modify_ip.
 
     Args:
         on: the runner.
@@ -129,7 +129,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 
     Returns 0 or, when repaired, an Error if too few members were modified. The caller must not edit the data then.
 
-    The port of hammer2_cluster_modify.
+    Implements hammer2_cluster_modify.
 
     Args:
         on: the runner.
@@ -167,7 +167,7 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
 
     Returns 0 or, when repaired, an Error if too few members have the data.
 
-    The port of hammer2_cluster_modsync.
+    Implements hammer2_cluster_modsync.
 
     Args:
         on: the runner.

@@ -65,7 +65,7 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     the focus's device. When repaired, it works on every writable node, each with its own block table, and a failure
     leaves nothing behind.
 
-    The port of hammer2_cluster_snapshot.
+    Implements hammer2_cluster_snapshot.
 
     Args:
         on: the runner.

@@ -78,7 +78,7 @@ async def create(
     When repaired, a failing node is removed from both clusters. If too few remain, the creation is undone and an Error
     is returned; a new cluster is then released and returned as None.
 
-    The port of hammer2_cluster_create.
+    Implements hammer2_cluster_create.
 
     Args:
         on: the runner.
@@ -132,7 +132,7 @@ async def rename(
 
     Returns 0 or, when repaired, an Error if too few members were moved.
 
-    The port of hammer2_cluster_rename.
+    Implements hammer2_cluster_rename.
 
     Args:
         on: the runner.
@@ -174,7 +174,7 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
 
     Returns 0 or, when repaired, an Error if too few members were deleted.
 
-    The port of hammer2_cluster_delete.
+    Implements hammer2_cluster_delete.
 
     Args:
         on: the runner.

@@ -1,6 +1,6 @@
 """HAMMER2's cluster layer, one step at a time: lock, modify, fail and resync.
 
-``ReferenceCluster`` is the entry. It runs the port of hammer2_cluster.c (``hammer2_cluster.original``) and the
+``ReferenceCluster`` is the entry. It runs the 33 operations of 2015 (``hammer2_cluster.original``) and the
 replication code on disks in memory, in the calling thread. This package only starts that code and reports its results.
 """
 

@@ -1,1 +1,1 @@
-"""A replicated file store that runs on the port in ``original``. Start with ``api``."""
+"""A replicated file store that runs on the reference in ``original``. Start with ``api``."""

@@ -1,1 +1,1 @@
-"""The port of upstream HAMMER2 of 2020: cluster_check, xop_collect and the resynchronization thread."""
+"""The reference for upstream HAMMER2 of 2020: cluster_check, xop_collect and the resynchronization thread."""

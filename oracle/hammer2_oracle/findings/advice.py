@@ -14,7 +14,7 @@ def _names(names: Sequence[str]) -> str:
 
 
 def when_to_apply(repair: str, groups: Sequence[Sequence[str]]) -> str:
-    """Name a repair's step in the model's order, with the repairs that precede and accompany it."""
+    """Name a repair's step in the reference's order, with the repairs that precede and accompany it."""
     step = next(i for i, group in enumerate(groups) if repair in group)
     earlier = [repair for group in groups[:step] for repair in group]
     others = [name for name in groups[step] if name != repair]
@@ -22,5 +22,6 @@ def when_to_apply(repair: str, groups: Sequence[Sequence[str]]) -> str:
     company = f"the other {len(others)} repairs of this step" if len(others) > 12 else _names(others)
     together = f", and only together with {company}" if others else ""
     return (
-        f"In the model, this is step {step + 1} of {len(groups)}: it makes nothing worse if applied {after}{together}."
+        f"In the reference, this is step {step + 1} of {len(groups)}: "
+        f"it makes nothing worse if applied {after}{together}."
     )

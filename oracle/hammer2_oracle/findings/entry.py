@@ -49,13 +49,14 @@ class Evidence(NamedTuple):
 
     def section(self) -> Section:
         """Describe the evidence."""
+        repair = self.repair.replace("in the model", "in the reference")  # JSON keeps the released wording
         items = [
-            f"- **In the model:** {self.model or 'Not modelled.'}",
+            f"- **In the reference:** {self.model or 'Not reproduced.'}",
             f"- **On the real code in userland:** {self.userland or 'Not tried on the whole filesystem.'}",
         ]
         if self.kernel:
             items.append(f"- **In a kernel, by the Linux port:** {self.kernel}")
-        return Section("Evidence", [*items, f"- **The repair:** {self.repair}"])
+        return Section("Evidence", [*items, f"- **The repair:** {repair}"])
 
 
 class Again(NamedTuple):

@@ -1,6 +1,6 @@
 """The findings R02 to R10. They have recorded outcomes of the real code in place of a counterexample.
 
-The model does not have these defects, so nothing can be searched or replayed. This module presents them as an ``Entry``
+The reference lacks these defects, so nothing can be searched or replayed. This module presents them as an ``Entry``
 for the command ``findings`` and the manual. The texts are in ``real.defects``, the fixes in ``real.changes``, and the
 counts of runs in ``real.figures``.
 """
@@ -22,7 +22,7 @@ from hammer2_oracle.findings.real.figures import FIGURES, filled
 
 class _Observed(Entry):
     decision = SYNC.name
-    heading = "Observed on the real code; the model has no switch for these:"
+    heading = "Observed on the real code; the reference has no switch for these:"
 
     def __init__(self, number: str, defect: Defect) -> None:
         self.number = number

@@ -168,7 +168,7 @@ class _InResolve(_Original):
         yield from super().sections()
         yield Section(
             "Counterexample in the original",
-            _example("The original, semantics seed,", shown)
+            _example("The original", shown)
             if shown
             else ["No smallest counterexample of the original is fixed by this repair alone."],
         )

@@ -1,7 +1,7 @@
-"""R01 and the S findings: the defects of upstream's resynchronization that the model shows.
+"""R01 and the S findings: the defects of upstream's resynchronization that the reference shows.
 
 This module joins the texts in ``hammer2_spec.upstream.sync.findings`` with their stored example runs, for the command
-``findings`` and the manual. A *step* of the model is one of the three groups of repairs in ``GROUPS``. One defect can
+``findings`` and the manual. A *step* is one of the three groups of repairs in ``GROUPS``. One defect can
 hide another, so an example runs with the repairs in its finding's ``shown_with``.
 """
 
@@ -26,7 +26,7 @@ from hammer2_spec.upstream.sync.runs import Case
 from hammer2_spec.upstream.vote import findings as of_vote
 
 LEGEND: Final = (
-    '"explored" means that the property holds in the model, within the bounds, and "refuted" that it does not.',
+    '"explored" means that the property holds in the reference, within the bounds, and "refuted" that it does not.',
     '"vote repaired" has only the repairs of cluster_check and xop_collect.',
     '"repaired" has all switches, including an idealized change of design. Neither set is advice.',
 )
@@ -34,12 +34,12 @@ VOTE_TABLE: Final = "decision-table.md"
 
 
 def step_of(finding: Finding) -> int | None:
-    """Return the number of the model's step that has a finding's repair, if one does."""
+    """Return the number of the reference's step that has a finding's repair, if one does."""
     return next((number for number, group in enumerate(GROUPS, 1) if finding.repair in group), None)
 
 
 def semantics_after(step: int) -> str:
-    """Return the value of ``--semantics`` that applies the model's first steps."""
+    """Return the value of ``--semantics`` that applies the reference's first steps."""
     return describe(repairs_of([switch for group in GROUPS[:step] for switch in group]))
 
 
@@ -51,8 +51,8 @@ def _repair_text(finding: Finding) -> str:
         origin = " and ".join(number for number, entry in of_vote.FINDINGS.items() if entry.repair == finding.repair)
         text += f" This is {origin}; write the patch from [the vote's decision table]({VOTE_TABLE})."
     if step := step_of(finding):
-        return f"{text} This is step {step} of {len(GROUPS)} in the model."
-    return f"{text} In the model, it lets the thread run into other defects."
+        return f"{text} This is step {step} of {len(GROUPS)} in the reference."
+    return f"{text} In the reference, it lets the thread run into other defects."
 
 
 class _InTheThread(Entry):

@@ -32,7 +32,7 @@ TARGETS: Final = {
     "operations": Target(OPERATIONS, "the operations, against their contracts", 150, 88),
     "replay": Target(OPERATIONS, "the operations, against the recorded traces", 300, 92),
     "conform": Target(CONFORM, "resolve and the operations as ports, against the command conform", 60, 75, "SEMANTICS"),
-    "vote": Target(VOTE, "the vote, against its properties and the cases of conform", 300, 91),
+    "vote": Target(VOTE, "upstream's vote, against its properties and the cases of conform", 300, 91),
     "port": Target(PORT, "the example port in C, against the cases of conform"),
     "protocol": Target(PROTOCOL, "the models `protocol` and `tree`, against the model checker", 150, 65, "MODEL"),
     "failures": Target(STORE, "failure handling and resync, against their tests", 40, 65),

@@ -84,8 +84,9 @@ def semantics_option(default: str) -> Callable[[F], F]:
         metavar="seed|repaired|repaired-2|+NAME,..|-NAME,..",
         default=default,
         show_default=True,
-        help="Repairs to apply: none (seed or upstream), a complete set (repaired; repaired-2 has three more "
-        "repairs for the 2015 code), those named, or all but those named.",
+        help="Repairs to apply: none (original for the 2015 code, upstream for that of 2020, or seed for either), "
+        "a complete set (repaired; repaired-2 has three more repairs for the 2015 code), those named, or all but "
+        "those named.",
     )
 
 

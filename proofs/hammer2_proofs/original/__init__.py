@@ -1,1 +1,1 @@
-"""The checks of the port of 2015: its vote, operations, contracts and interleavings."""
+"""The checks of the reference for the 2015 code: its vote, operations, contracts and interleavings."""

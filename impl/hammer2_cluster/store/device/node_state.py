@@ -15,7 +15,7 @@ class NodeState(Enum):
     EVICTED = auto()
     """The client goes on without it. Its queued writes still arrive."""
     LOCKED_OUT = auto()
-    """The client has lost the node's lock, and the writes behind that were dropped. The node itself is sound."""
+    """The client has lost the node's lock, and the writes behind that were dropped. The node itself is healthy."""
     FAILED = auto()
     """A call has failed, and the writes behind it were dropped."""
     HUNG = auto()

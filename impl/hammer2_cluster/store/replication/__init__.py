@@ -16,6 +16,7 @@ holds related steps.
   ``reclaim`` frees space on a full node.
 - ``disks``: work that changes no version. ``comparison`` and ``tree_diff`` compare trees, ``scrub`` repairs blocks, and
   ``compaction`` joins free space that is scattered.
+- ``outbox``: the writes of a soft master without a quorum, and their merge. ``soft`` connects it to the engine.
 - ``state``: the control state, and the order in which clients take turns.
 
 Every step of the protocol is an action of ``control.Control``, which runs the specification's own function.

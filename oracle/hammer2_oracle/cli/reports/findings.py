@@ -25,7 +25,7 @@ from hammer2_spec.transition_system import for_display
 
 LEGEND: Final = (
     "A finding is a defect of HAMMER2's clustering. Upstream is DragonFly BSD of July 2020. The evidence is:",
-    "  model     a counterexample in our model",
+    "  model     a counterexample in the reference, over a model of the layers below it",
     "  userland  a run of the whole filesystem's real code",
     "  kernel    a report of the Linux port",
 )
@@ -90,7 +90,7 @@ def _print_counts(screen: Screen, groups: Mapping[str, Sequence[Entry]]) -> None
 
 
 def _print_list(screen: Screen, groups: Mapping[str, Sequence[Entry]]) -> None:
-    screen.line("Brackets give the evidence, unless it is only the model. Parentheses name the repair in the model.")
+    screen.line("Brackets give the evidence, unless it is only [model]. Parentheses name the reference's repair.")
     for subject, listed in groups.items():
         screen.line()
         screen.line(f"Findings in {subject}", "bold")

@@ -22,7 +22,7 @@ from hammer2_oracle.decision.explanation import (
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
 from hammer2_spec.original.decision.notation import draw, format_flags, format_focus
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, Semantics, describe
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, SEED, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 
@@ -43,7 +43,8 @@ def show(configuration: Configuration, explanation: Explanation, decision: Decis
     for line in draw(configuration.slots, {"focus before": configuration.prior, "focus after": verdict.focus}):
         screen.line(line)
     screen.line()
-    screen.line(f"decision  {decision.name} ({decision.function}, {decision.lines}), semantics {describe(semantics)}")
+    name = "original" if semantics == SEED else describe(semantics)
+    screen.line(f"decision  {decision.name} ({decision.function}, {decision.lines}), semantics {name}")
     screen.line(f"quorum    {explanation.quorum_why}")
     for i, part in enumerate(parts):
         word = "counted " if part.counted else "left out"

@@ -43,7 +43,7 @@ from hammer2_oracle.conform.output.divergence import (
     ScenarioProgram,
 )
 from hammer2_oracle.conform.output.pictures import title
-from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison, heading
+from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison, heading, semantics_in_words
 from hammer2_oracle.conform.port.examination import Failed
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, Introduction, StepResult, answer, question
@@ -315,13 +315,13 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
     who = report.introduction
     yield heading(who)
     if report.matches:
-        yield f"its answers match {report.described}"
+        yield f"its answers match {semantics_in_words(report.described)}"
     elif report.matches is not None:
-        yield f"it matches none of the known semantics; the closest is {report.described}"
+        yield f"it matches none of the known semantics; the closest is {semantics_in_words(report.described)}"
     if report.untold:
         yield f"shown by no answer, so assumed as claimed: {', '.join(report.untold)}"
     if _is_compared(report):
-        yield f"compared with {report.described}"
+        yield f"compared with {semantics_in_words(report.described)}"
     if report.properties:
         yield from (f"{verdict}: {name}" for name, verdict in report.properties.verdicts.items() if verdict != HOLDS)
     for judgement, path in zip_longest(report.tally.first, kept):

@@ -71,9 +71,16 @@ class Results(NamedTuple):
         return closing_lines(status, self.restrictions)
 
 
+def semantics_in_words(semantics: str) -> str:
+    """Name a set of repairs of the 2015 code in a sentence. The pipe protocol and JSON call the original ``seed``."""
+    return "the original" if semantics in ("seed", "original") else semantics
+
+
 def heading(port: Introduction) -> str:
     """Return the first line of the text."""
-    return f"{port.name} {port.version} ({port.language}), which claims to be {port.semantics}"
+    is_of_upstream = "check" in port.parts or "collect" in port.parts
+    claim = port.semantics if is_of_upstream else semantics_in_words(port.semantics)
+    return f"{port.name} {port.version} ({port.language}), which claims to be {claim}"
 
 
 def comparison(port: Introduction, semantics: str, matches: bool | None) -> str:

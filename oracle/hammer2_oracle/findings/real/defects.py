@@ -1,4 +1,4 @@
-"""The defects that were observed on the real code, and lie outside the model. R01 is modelled, with the S findings.
+"""The defects that were observed on the real code, and lie outside the reference. R01 is modelled, with the S findings.
 
 All of them need only healthy nodes, and remain after the three patches.
 """

@@ -102,7 +102,7 @@ STEPS: tuple[Step, ...] = (
         _module("upstream.vote", "prove"),
         75,
         Kind.PROVED,
-        "In the model, the repaired cluster_check has all its properties",
+        "The reference's repaired cluster_check has all its properties",
         quick=True,
         subject=Subject.UPSTREAM,
     ),
@@ -153,7 +153,7 @@ STEPS: tuple[Step, ...] = (
         _module("upstream.vote", "explore"),
         35,
         Kind.EXPLORED,
-        "In the model, the repaired xop_collect is right in any order",
+        "The reference's repaired xop_collect is right in any order",
         subject=Subject.UPSTREAM,
     ),
     Step(
@@ -161,7 +161,7 @@ STEPS: tuple[Step, ...] = (
         _module("upstream.vote", "advice"),
         15,
         Kind.EXPLORED,
-        "In the model, neither step makes the vote worse",
+        "In the reference, neither step makes upstream's vote worse",
         subject=Subject.UPSTREAM,
     ),
     Step(
@@ -169,7 +169,7 @@ STEPS: tuple[Step, ...] = (
         _module("upstream.vote", "callers"),
         2,
         Kind.EXPLORED,
-        "A model of the vote's callers shows which defects they reach",
+        "A model of xop_collect's callers shows which defects they reach",
         subject=Subject.UPSTREAM,
     ),
     Step(
@@ -177,7 +177,7 @@ STEPS: tuple[Step, ...] = (
         _module("upstream.sync", "explore"),
         25,
         Kind.EXPLORED,
-        "In the model, an idealized resynchronization is right",
+        "In the reference, an idealized resynchronization is right",
         subject=Subject.UPSTREAM,
     ),
     Step(
@@ -257,14 +257,14 @@ STEPS: tuple[Step, ...] = (
         "collect-random",
         _module("upstream.vote", "random"),
         5,
-        about="The results for the vote hold on random larger clusters",
+        about="The results for upstream's vote hold on random larger clusters",
         subject=Subject.UPSTREAM,
     ),
     Step(
         "sync-random",
         _module("upstream.sync", "random"),
         10,
-        about="The model's results for the thread hold on random clusters",
+        about="The reference's results for the thread hold on random clusters",
         subject=Subject.UPSTREAM,
     ),
     Step(
@@ -329,7 +329,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         _module("upstream.sync", "advice", "--derive"),
         90,
         Kind.EXPLORED,
-        "In the model, none of three patches makes the thread worse",
+        "In the reference, none of three patches makes the thread worse",
         subject=Subject.UPSTREAM,
     ),
     _larger("every-small-configuration", 180, _module("original.decision.enumeration", "--deep"))._replace(
@@ -341,7 +341,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         _module("original.operations.advice", "--slots", "6"),
         60,
         Kind.EXPLORED,
-        "In the model, no step of repairs makes the 2015 code worse",
+        "In the reference, no step of repairs makes the 2015 code worse",
         subject=Subject.ORIGINAL,
     ),
     _extended(

@@ -121,7 +121,7 @@ def _property_counts(run: Run) -> Iterator[tuple[str, str]]:
         remaining = sum(not row.repaired for row in rows) or "none"
         yield f"  {title:{TITLE_WIDTH}} {violated} of {len(rows)}; {remaining} in the repaired reference", ""
     if tables:
-        yield "  The repairs hold in the model. The real code needs more: see docs/how-to/fix-clustering.md.", ""
+        yield "  The repairs hold in the reference. The real code needs more: see docs/how-to/fix-clustering.md.", ""
 
 
 def _property_tables(run: Run) -> Iterator[tuple[str, str]]:

@@ -1,4 +1,4 @@
-"""The steps in which the repairs of the 2015 code make nothing worse in the model.
+"""The steps in which the repairs of the 2015 code make nothing worse in the reference.
 
 ``python -m hammer2_proofs.original.operations.advice`` derives the groups of resolve, and fails if a group does harm.
 

@@ -1,10 +1,10 @@
 """The runs to which the properties of the thread apply.
 
-The real code breaks two assumptions, so a property that holds in the model can fail on a real cluster:
+The real code breaks two assumptions, so a property that holds in the reference can fail on a real cluster:
 
 - Tids identify contents. A flush can lower a master's tid to one that a stale node still has (R03).
 - A current node gets every write. A late node misses some, and still gets a later tid (R05). Every explored write
-  reaches the own node, and the model has no write of which a node runs only a part.
+  reaches the own node, and the reference has no write of which a node runs only a part.
 
 The thread resynchronizes one node, the *own* node. A ``Case`` is its input, and a ``History`` its run, with the trees
 of all nodes at each *moment*. It makes up to three *requests* of the other nodes for each visit of an inode.

@@ -1,4 +1,4 @@
-"""The defects of upstream's resynchronization, as the model shows them.
+"""The defects of upstream's resynchronization, as the reference shows them.
 
 ``python -m hammer2_proofs.upstream.sync`` checks that the properties named here are exactly those that upstream
 violates. ``hammer2_oracle.findings.real`` has the evidence from the real code, and the defects that lie outside the
@@ -7,7 +7,7 @@ model. data/findings/sync.jsonl has a smallest run for each finding and property
 Upstream resynchronizes each node with a kernel thread. The *own node* is the one that this thread brings up to date. A
 *visit* of an inode compares it with the quorum's, and inserts, replaces and destroys its children to match.
 
-A *switch* turns on one repair in the model. Some repairs do harm alone, so they are applied in *steps*: groups of
+A *switch* turns on one repair in the reference. Some repairs do harm alone, so they are applied in *steps*: groups of
 switches that make no input worse. ``PATCHES`` are the candidates for a step, and ``GROUPS`` the three steps that were
 found, also called the *three patches*. So "step 3" is ``avoid_panics``.
 """
@@ -25,13 +25,13 @@ GROUPS: Final[tuple[tuple[str, ...], ...]] = (
     ("scan_inodes_only",),
     ("avoid_panics",),
 )
-"""The three patches. None makes an input of the model worse, but they do not give a correct replica."""
+"""The three patches. None makes an input of the reference worse, but they do not give a correct replica."""
 THREE_PATCHES: Final = applying([switch for group in GROUPS for switch in group])
 """The ``Repairs`` in which exactly the switches of ``GROUPS`` are on."""
 REMAINING: Final = {"R01": "copies_reach_the_disk", "S19": "the_thread_never_panics"}
 """Failures of the real code with the three patches, and the properties by which the explorer must find them."""
 GUARANTEED: Final = ("the_thread_never_panics", "no_worker_is_stranded")
-"""The properties that hold in the model after the last step, except that a create which fails halfway crashes."""
+"""The properties that hold in the reference after the last step, except that a create which fails halfway crashes."""
 DESIGN: Final = ("hold_writes", "skip_stale", "quiet_flush", "complete_handles")
 """These switches do what the upstream kernel cannot. They only show that the properties can be met together."""
 PATCHES: Final = (VOTE, *(repair for repair in OF_THE_THREAD if repair not in DESIGN))
@@ -72,7 +72,7 @@ class Finding(NamedTuple):
 
     @property
     def needs_design(self) -> bool:
-        """Whether the model's repair is one that the upstream kernel could not carry out."""
+        """Whether the reference's repair is one that the upstream kernel could not carry out."""
         return self.repair in DESIGN
 
     @property
@@ -105,7 +105,8 @@ FINDINGS: Final = {
         example="The slave copies a file, and is unmounted cleanly. Its disk has the new root without that copy.",
         loss="Every new or changed file on this node. After the next mount the roots have equal tids, so the thread "
         "does nothing.",
-        remedy="Let the flush of the root descend into the inodes. The model does so on any node, and the real change "
+        remedy="Let the flush of the root descend into the inodes. The reference does so on any node, and the real "
+        "change "
         "only on a slave.",
         recorded=None,
     ),
@@ -173,7 +174,8 @@ FINDINGS: Final = {
         needs="more than four chains below one inode",
         cause="Insert creates a block or directory entry with its final tid. If the parent is full, "
         "`hammer2_chain_create` makes an indirect block and gives that tid to the parent (`hammer2_chain.c`, line "
-        "4058). The thread later finds equal tids, and skips the parent. The model makes an indirect block only for "
+        "4058). The thread later finds equal tids, and skips the parent. The reference makes an indirect block "
+        "only for "
         "the fifth child. The real code makes more, and showed the defect at a later child.",
         example="A new slave copies a few files. The fifth chain gives the root the master's tid, so the root's own "
         "attributes are never copied.",
@@ -247,7 +249,8 @@ FINDINGS: Final = {
         example="The slave is behind when a write reaches both nodes. Their roots now have the same tid.",
         loss="Everything that the node had missed. A master in this state votes with the right tid.",
         remedy="A slave can be left out of all writes. For a master, the front end would have to leave it out while it "
-        "is stale, and know when it has missed a write. In the model that alone starves the node under steady writes. "
+        "is stale, and know when it has missed a write. In the reference that alone starves the node under steady "
+        "writes. "
         "Writes must be held off for a last pass, as the 2015 design says.",
         recorded=4897,
     ),
@@ -389,7 +392,7 @@ FINDINGS: Final = {
         cause="If the scan of the root fails, the inodes that it has deferred stay on the list. A later pass visits "
         "them with their old chains.",
         example="The scan of the root fails after one inode. That inode is deleted before the next pass reaches it.",
-        loss="The kernel panics, which step 3 prevents in the model. After a stop, the inodes leak.",
+        loss="The kernel panics, which step 3 prevents in the reference. After a stop, the inodes leak.",
         remedy="Before line 242, empty the list as lines 230-235 do.",
         recorded=5296,
     ),
@@ -401,7 +404,7 @@ FINDINGS: Final = {
         needs="the key 2^64-1",
         cause="Collect returns that key again and again. The second time, the thread inserts a chain that exists.",
         example="The master has a directory entry with that key.",
-        loss="The kernel panics, which step 3 prevents in the model.",
+        loss="The kernel panics, which step 3 prevents in the reference.",
         remedy="End the scan after the largest key.",
         recorded=5981,
     ),

@@ -1,4 +1,4 @@
-"""The steps in which the repairs of the vote make nothing worse in the model. The real code needs more changes.
+"""The steps in which the repairs of the vote make nothing worse in the reference. The real code needs more changes.
 
 ``python -m hammer2_proofs.upstream.vote advice`` derives the groups, and fails if one makes any input worse.
 

@@ -133,7 +133,7 @@ def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: 
     if shown is None:
         assert "No smallest counterexample of the original is fixed by this repair alone." in text
         return
-    assert f"The original, semantics seed, violates {shown['property']}; the smallest example:" in text
+    assert f"The original violates {shown['property']}; the smallest example:" in text
     prop = next(prop for prop in PROPERTIES if prop.name == shown["property"])
     example = stored_matrix.example_from_json(shown["example"])
     assert not judge(prop, example, SEED).holds

@@ -45,7 +45,7 @@ def test_the_example_in_the_manual_prints_the_documented_output() -> None:
         "focus before  none",
         "focus after   none",
         "",
-        "decision  resolve (hammer2_cluster_resolve, L379-554), semantics seed",
+        "decision  resolve (hammer2_cluster_resolve, L379-554), semantics original",
         "quorum    not reached: 1 for tid 6, 2 needed (3 / 2 + 1), 2 masters present",
         "slot 0    counted   votes for tid 6, which is too few for a quorum (L472)",
         "slot 1    left out  votes for tid 5, behind tid 6 (L422-429)",

@@ -32,7 +32,7 @@ class Audit(NamedTuple):
     unchecked: dict[int, LostView]
 
     def objection(self, node: int) -> str:
-        """Return why a node cannot be called sound, or the empty string."""
+        """Return why a node cannot be called healthy, or the empty string."""
         if node in self.unchecked:
             return self.unchecked[node].cause
         return self.problems.get(node, "")
