@@ -67,7 +67,7 @@ def as_markdown(path: Path) -> str:
 
 def navigation() -> list[dict[str, Any]]:
     """Turn the headings and list items of docs/README.md into sections and pages."""
-    top: list[dict[str, Any]] = [{"Contents": "README.md"}]
+    top: list[dict[str, Any]] = [{"Home": "README.md"}]
     section = top
     listed = (DOCS / "README.md").read_text(encoding="utf-8")
     for line in listed.splitlines():

@@ -9,7 +9,7 @@ from hammer2_oracle.findings import observed, sync
 from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.claims.evidence import Record
-from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS
+from hammer2_oracle.selfcheck.verify.steps import ORIGINAL_RECORDINGS
 from hammer2_spec.original.findings import FINDINGS
 from properties import ROOT, replaced
 
@@ -53,7 +53,7 @@ def page(records: Sequence[Record]) -> str:
 def pages() -> dict[Path, str]:
     """Return the text of each file."""
     counts: dict[str, object] = {
-        r"[\d,]+(?=\srecorded\scalls)": f"{CURRENT_RECORDINGS + ORIGINAL_RECORDINGS:,}",
+        r"[\d,]+(?=\srecorded\scalls)": f"{ORIGINAL_RECORDINGS:,}",
         r"\d+(?= defects\]\(docs/reference/findings/)": len(FINDINGS),
         r"\d+(?= defects\]\(docs/reference/sync-findings)": len(entries(sync.KIND, observed.KIND)),
     }

@@ -11,6 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.selfcheck.verify.steps import STEPS
+from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from tests.support.paths import ROOT
 
 HOW_TO = ROOT / "docs" / "how-to"
@@ -42,6 +44,19 @@ def test_examples_print_the_documented_output(name: str, commands: int, tmp_path
         )
         assert without_lines(finished.stdout.rstrip()) == without_lines(output), command
         assert finished.stderr == ""
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/README.md"])
+def test_the_front_pages_show_the_counterexample_as_resolve_prints_it(page: str) -> None:
+    [(command, output)] = examples(ROOT / page)
+    assert CliRunner().invoke(main, command.split()[1:]).stdout.rstrip() == output
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/README.md"])
+def test_the_front_pages_quote_the_statements_of_make_verify(page: str) -> None:
+    shown = re.findall(r"(?m)^  passed  (\S+) +(.*)", (ROOT / page).read_text())
+    assert shown
+    assert set(shown) <= {(step.name, step.about) for step in steps_for(["original"], STEPS, deep=False)}
 
 
 def test_every_json_key_is_documented() -> None:

@@ -106,8 +106,7 @@ FINDINGS: Final = {
         loss="Every new or changed file on this node. After the next mount the roots have equal tids, so the thread "
         "does nothing.",
         remedy="Let the flush of the root descend into the inodes. The reference does so on any node, and the real "
-        "change "
-        "only on a slave.",
+        "change only on a slave.",
         recorded=None,
     ),
     "S02": Finding(
@@ -175,8 +174,7 @@ FINDINGS: Final = {
         cause="Insert creates a block or directory entry with its final tid. If the parent is full, "
         "`hammer2_chain_create` makes an indirect block and gives that tid to the parent (`hammer2_chain.c`, line "
         "4058). The thread later finds equal tids, and skips the parent. The reference makes an indirect block "
-        "only for "
-        "the fifth child. The real code makes more, and showed the defect at a later child.",
+        "only for the fifth child. The real code makes more, and showed the defect at a later child.",
         example="A new slave copies a few files. The fifth chain gives the root the master's tid, so the root's own "
         "attributes are never copied.",
         loss="The root's new attributes. If the pass is interrupted, also whatever was not yet copied.",
@@ -250,8 +248,7 @@ FINDINGS: Final = {
         loss="Everything that the node had missed. A master in this state votes with the right tid.",
         remedy="A slave can be left out of all writes. For a master, the front end would have to leave it out while it "
         "is stale, and know when it has missed a write. In the reference that alone starves the node under steady "
-        "writes. "
-        "Writes must be held off for a last pass, as the 2015 design says.",
+        "writes. Writes must be held off for a last pass, as the 2015 design says.",
         recorded=4897,
     ),
     "S16": Finding(
