@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.selfcheck.verify.steps import STEPS
+from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from tests.support.paths import ROOT
 
@@ -56,7 +56,8 @@ def test_the_front_pages_show_the_counterexample_as_resolve_prints_it(page: str)
 def test_the_front_pages_quote_the_statements_of_make_verify(page: str) -> None:
     shown = re.findall(r"(?m)^  passed  (\S+) +(.*)", (ROOT / page).read_text())
     assert shown
-    assert set(shown) <= {(step.name, step.about) for step in steps_for(["original"], STEPS, deep=False)}
+    steps = steps_for(["original"], level(deep=False, nightly=False), deep=False)
+    assert set(shown) <= {(step.name, step.about) for step in steps}
 
 
 def test_every_json_key_is_documented() -> None:
