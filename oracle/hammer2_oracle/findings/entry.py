@@ -40,7 +40,7 @@ class Evidence(NamedTuple):
     """On the whole filesystem, in userland."""
     kernel: str = ""
     """The report of the Linux port."""
-    repair: str = "Checked in the model. It was not tried on the real code."
+    repair: str = "Checked in the reference. It was not tried on the real code."
 
     @property
     def levels(self) -> list[str]:
@@ -49,14 +49,13 @@ class Evidence(NamedTuple):
 
     def section(self) -> Section:
         """Describe the evidence."""
-        repair = self.repair.replace("in the model", "in the reference")  # JSON keeps the released wording
         items = [
             f"- **In the reference:** {self.model or 'Not reproduced.'}",
             f"- **On the real code in userland:** {self.userland or 'Not tried on the whole filesystem.'}",
         ]
         if self.kernel:
             items.append(f"- **In a kernel, by the Linux port:** {self.kernel}")
-        return Section("Evidence", [*items, f"- **The repair:** {repair}"])
+        return Section("Evidence", [*items, f"- **The repair:** {self.repair}"])
 
 
 class Again(NamedTuple):

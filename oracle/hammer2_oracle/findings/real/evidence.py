@@ -59,5 +59,5 @@ def of_modelled(number: str, repair: str, linux_port: str = "") -> Evidence:
     return Evidence(
         userland=filled(IN_USERLAND.get(number, "")),
         kernel=linux_port,
-        repair=f"Checked in the model. {on_the_real_code}",
+        repair=f"Checked in the reference. {on_the_real_code}",
     )

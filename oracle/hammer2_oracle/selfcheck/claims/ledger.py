@@ -188,9 +188,8 @@ def _survival_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 def _sync_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for name, function in sync_properties.BY_NAME.items():
-        statement = (
-            f"In the model of upstream's thread, with all patches and an idealized design: {_statement_of(function)}"
-        )
+        scope = "In the reference for upstream's thread, with all patches and an idealized design"
+        statement = f"{scope}: {_statement_of(function)}"
         yield _claims_cited_by(function), Check(Means.EXPLORATION, name, statement, "sync-orders")
 
 

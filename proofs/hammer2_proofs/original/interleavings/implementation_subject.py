@@ -1,7 +1,7 @@
 """Another implementation as a subject.
 
-It only has to answer calls, so this module keeps the books: which clients hold a lock, and which nodes are sound. Where
-designs may differ, the books favour the implementation.
+It only has to answer calls, so this module keeps the books: which clients hold a lock, and which nodes are in sync.
+Where designs may differ, the books favour the implementation.
 """
 
 from collections.abc import Sequence

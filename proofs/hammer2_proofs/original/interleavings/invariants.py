@@ -176,7 +176,7 @@ def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
             and len(answer.sound_masters) >= now.majority
         ):
             call = "a resync or a merge" if answer.client is None else f"a call of client {answer.client}"
-            yield f"{call} has failed, although masters {sorted(answer.sound_masters)} are sound"
+            yield f"{call} has failed, although masters {sorted(answer.sound_masters)} are in sync"
     seen = now.seen
     waiting = [lock.client for lock in seen.locks if lock.is_waiting]
     if not waiting or seen.nodes_in(NodeState.RESYNCING):

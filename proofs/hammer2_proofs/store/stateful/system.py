@@ -30,7 +30,7 @@ class System(Inspection, Traffic, Outages, SoftCalls):
     """All rules. This class adds those that repair the store."""
 
     def resync(self, client: int = 0, wait: float = math.inf, timeout: float | None = None) -> None:
-        """Call resync. Every node that it calls in sync is sound and holds everything (C90)."""
+        """Call resync. Every node that it calls in sync is healthy and holds everything (C90)."""
         self._repair(client, wait, timeout)
 
     def replace(

@@ -88,7 +88,7 @@ def explore_all(deep: bool) -> None:
     finish(
         [],
         f"sync: {counts['upstream']} of {len(table)} properties refuted upstream, {counts['repaired_vote']} with the "
-        f"vote repaired, none with all repairs, in the model; {total:,} runs "
+        f"vote repaired, none with all repairs, in the reference; {total:,} runs "
         "of 1 to 4 masters in every arrival order",
     )
 
@@ -97,7 +97,7 @@ def explore_all(deep: bool) -> None:
 @click.option("--derive", is_flag=True, help="Use larger bounds, and also look for a further such step.")
 @seed_option()
 def advice(derive: bool, seed: int) -> None:
-    """Check that none of the three patches makes any property fail on an input where it held, in the model."""
+    """Check that none of the three patches makes any property fail on an input where it held, in the reference."""
     plans = planner(BOUNDS if derive else SMALL_BOUNDS)
     with progress_display("checking the steps") as update:
         for problem in plans.unsafe(GROUPS, lambda case, _: str(case)):
@@ -105,7 +105,7 @@ def advice(derive: bool, seed: int) -> None:
         update(text="looking for a further step")
         if derive and (group := further_step(planner(BOUNDS, [*map(numbered_case, range(seed, seed + SAMPLES))]))):
             finish([f"no input was found that {' + '.join(group)} makes worse after the three patches"], "")
-    summary = f"sync: in the model, none of the {len(GROUPS)} steps makes an input worse"
+    summary = f"sync: in the reference, none of the {len(GROUPS)} steps makes an input worse"
     finish([], summary + ", and every group of the other patches does" * derive)
 
 
@@ -127,7 +127,7 @@ def random_runs(examples: int, minutes: int | None, seed: int) -> None:
             update(text=f"{done:,} random cases")
     finish(
         [],
-        f"sync: in the model, no step makes any of {done:,} random cases worse, "
+        f"sync: in the reference, no step makes any of {done:,} random cases worse, "
         f"and the property table holds (seed {seed})",
     )
 

@@ -1,4 +1,4 @@
-"""Check that, in the model, each of the three patches makes nothing worse, and that every further step does.
+"""Check that, in the reference, each of the three patches makes nothing worse, and that every further step does.
 
 A step makes an input worse if a property fails that held before, with the same schedule and the same events. A panic
 counts as a failure of every property: it is the worst result, and the run has no later behaviour to compare with.

@@ -112,7 +112,7 @@ def explore_all(more_faults: int) -> None:
 
 @main.command
 def advice() -> None:
-    """Check that the groups of repairs are the smallest that make nothing worse in the model."""
+    """Check that the groups of repairs are the smallest that make nothing worse in the reference."""
     from hammer2_proofs.engines.smt.regressions import Undecided  # noqa: PLC0415 - slow to import
     from hammer2_proofs.upstream.vote.advice import SCANS, problems  # noqa: PLC0415 - slow to import
 

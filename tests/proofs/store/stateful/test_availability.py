@@ -49,4 +49,4 @@ def test_a_read_waits_for_nodes_that_sync_for_another_client():
 def test_a_store_that_gives_syncs_too_little_time_is_caught(monkeypatch):
     monkeypatch.setattr("hammer2_cluster.store.api.storage.directory._limit", lambda *_: 10)
     failure = str(Program((3, 0, 0), (PUT, *SLOW_DISKS, PUT)).failure())
-    assert "the put of 'aa' by client 0 failed beside the sound masters [0, 1, 2]; expected success" in failure
+    assert "the put of 'aa' by client 0 failed beside the healthy masters [0, 1, 2]; expected success" in failure

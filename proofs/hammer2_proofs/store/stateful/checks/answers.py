@@ -23,9 +23,9 @@ from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.thresholds import QUEUE_BYTES
 from hammer2_proofs.store.stateful.simulator.world import Call, World
 
-PROMISE: Final = Promise("beside a sound majority a call succeeds, and it ends within its timeout")
+PROMISE: Final = Promise("beside a healthy majority a call succeeds, and it ends within its timeout")
 LONGEST_CALL_SECONDS: Final = 40
-"""Beside a sound majority, a call that is alone ends within this time, whatever the other nodes do."""
+"""Beside a healthy majority, a call that is alone ends within this time, whatever the other nodes do."""
 TIMEOUT_SLACK_SECONDS: Final = 0.25
 
 
@@ -55,10 +55,12 @@ class Answers:
         self._count(call, error, limits)
         self._check_duration(call, seconds, must_succeed=not limits)
         if error is not None and not any(isinstance(error, limit.errors) for limit in limits):
-            sound = self._availability.sound_masters(call)
+            healthy = self._availability.healthy_masters(call)
             permitted = sorted({kind.__name__ for limit in limits for kind in limit.errors})
             expected = " or ".join(["success", *permitted])
-            raise PROMISE.broken(f"{call} failed beside the sound masters {sound}; expected {expected}, not {error!r}")
+            raise PROMISE.broken(
+                f"{call} failed beside the healthy masters {healthy}; expected {expected}, not {error!r}"
+            )
 
     def _count(self, call: Call, error: ClusterError | None, limits: list[Limit]) -> None:
         events = self._world.events

@@ -36,7 +36,7 @@ _ROUNDING_SECONDS: Final = 1e-6
 
 
 class Limit(Enum):
-    """A reason for which a call may fail, with the errors that it permits."""
+    """A reason for which a call may fail, with the errors that it permits. Its description is a key in records."""
 
     TOLERANCE = "a written program had done more damage than the store tolerates", (ClusterError,)
     CLIENT = "its client was paused or short of resources", (ClusterError,)
@@ -68,18 +68,18 @@ class Availability:
         """Yield the limits that a call has met in so many seconds. Without any, it must succeed."""
         world = self._world
         history = self._history
-        sound = self.sound_masters(call)
+        healthy = self.healthy_masters(call)
         if history.is_beyond_tolerance:
             yield Limit.TOLERANCE
         if history.is_client_impaired(call.client, call.began):
             yield Limit.CLIENT
-        if len(sound) < world.majority:
+        if len(healthy) < world.majority:
             yield Limit.MAJORITY
         if call.has_failing_stream or history.was_interrupted(call):
             yield Limit.CALLER
         if seconds + _ROUNDING_SECONDS >= self._time_allowed(call):
             yield Limit.TIME
-        if sum(self._has_space(call, node, self._new_bytes(call)) for node in sound) < world.majority:
+        if sum(self._has_space(call, node, self._new_bytes(call)) for node in healthy) < world.majority:
             yield Limit.SPACE
         if self._needs_unreadable_file(call):
             yield Limit.DAMAGE
@@ -90,7 +90,7 @@ class Availability:
         if call.replaces is not None and self._is_irreplaceable(call, call.replaces):
             yield Limit.REPLACEMENT
 
-    def sound_masters(self, call: Call) -> list[int]:
+    def healthy_masters(self, call: Call) -> list[int]:
         """Return the masters that had no fault during a call, were filled, and had space for the last version."""
         world = self._world
         faulty = self._history.faulty_nodes(call.client, call.began) | {call.replaces}
@@ -98,9 +98,9 @@ class Availability:
         return [node for node in filled if node not in faulty and self._has_space(call, node, new_bytes=None)]
 
     def quick_masters(self, call: Call) -> list[int]:
-        """Return the sound masters that were not slow either."""
+        """Return the healthy masters that were not slow either."""
         impaired = self._history.impaired_nodes(call.client, call.began)
-        return [node for node in self.sound_masters(call) if node not in impaired]
+        return [node for node in self.healthy_masters(call) if node not in impaired]
 
     def _time_allowed(self, call: Call) -> float:
         """Return the call's timeout, or the longest wait for other clients if there are any."""
@@ -128,7 +128,7 @@ class Availability:
         must_answer = node in self._world.site.served or node == self._world.soft_node
         if must_answer and node in self._history.nodes_in_doubt(call):
             return True
-        others = [call.disks[other].version for other in self.sound_masters(call)]
+        others = [call.disks[other].version for other in self.healthy_masters(call)]
         return all(version.missing_snapshots for version in others)
 
     def _needs_unreadable_file(self, call: Call) -> bool:
@@ -157,7 +157,7 @@ class Availability:
         is_dropped = any(key[0] in version.missing_snapshots for version in versions)
         if not (is_dropped or history.has_had(call.began, FaultKind.READS)):
             return False
-        if history.is_client_impaired(call.client, call.began) or len(self.sound_masters(call)) < world.majority:
+        if history.is_client_impaired(call.client, call.began) or len(self.healthy_masters(call)) < world.majority:
             return True
         usable = {*world.nodes} - history.impaired_nodes(call.client, call.began) - call.left_out
         newest = max(disk.tid for disk in world.disks())

@@ -1,8 +1,8 @@
 """The promise of ``status``, warnings, ``fsck`` and ``resync``: they report every fault of the disks, and no other.
 
 The simulation knows the true content of every disk, so it can check both that a report names each fault and that it
-blames no sound node. A report about a disk that changed during the call, or that the client could not read, may rightly
-differ from that content. Most conditions below exclude such cases.
+blames no healthy node. A report about a disk that changed during the call, or that the client could not read, may
+rightly differ from that content. Most conditions below exclude such cases.
 """
 
 from collections.abc import Mapping, Sequence
@@ -75,10 +75,10 @@ class Reports:
             elif disk.tid == newest.tid == reached and n not in history.suspects and version.has_room_for(newest, 0):
                 lacking = recovered - version.recovered.keys()  # one node makes them, and only a resync spreads them
                 is_true = not row.problem or any(label in row.problem for label in lacking)
-                PROMISE.require(is_true, f"status blames the sound node {n}: {status}")
+                PROMISE.require(is_true, f"status blames the healthy node {n}: {status}")
         writers = [n for n in disks.keys() & world.masters if n not in history.suspects and disks[n].tid]
         if sum(disks[n].version.has_room_for(newest, 0) for n in writers) >= world.majority and not history.restored:
-            PROMISE.require(status.writable and status.readable, f"status misses a sound majority: {status}")
+            PROMISE.require(status.writable and status.readable, f"status misses a healthy majority: {status}")
 
     def check_warnings(self, call: Call, warnings: Mapping[int, str]) -> None:
         """After an acknowledged change, the warnings name the absent nodes, and no node of a store without faults."""
@@ -87,7 +87,7 @@ class Reports:
             for n in {*history.nodes_absent_since_restart()} - {self._world.soft_node}:  # that one may be away
                 PROMISE.require(n in warnings, f"a change has not warned of the absent node {n}, only of {warnings}")
             if self._is_untroubled(call) and len({disk.tid for disk in call.disks}) == 1:
-                PROMISE.require(not warnings, f"a change warns of sound nodes: {warnings}")
+                PROMISE.require(not warnings, f"a change warns of healthy nodes: {warnings}")
 
     def check_closed(self, call: Call, warnings: Mapping[int, str]) -> None:
         """A cluster that closes lets the nodes finish their writes, or warns of them."""
@@ -116,7 +116,7 @@ class Reports:
                 )
 
     def check_resync(self, call: Call, reports: list[NodeReport], *, had_to_succeed: bool) -> None:
-        """Require that exactly the sound nodes with the last version and all snapshots are called in sync."""
+        """Require that exactly the healthy nodes with the last version and all snapshots are called in sync."""
         world = self._world
         history = self._history
         if not call.is_alone or history.is_client_impaired(call.client, call.began):

@@ -48,7 +48,7 @@ class Inspection(Tampering):
         try:
             status = look()
         except StoreError as error:
-            require(not self.checks.answers.must_succeed(call), f"status has failed beside a sound majority: {error}")
+            require(not self.checks.answers.must_succeed(call), f"status has failed beside a healthy majority: {error}")
             return None
         self.checks.reports.check_status(call, status)
         return status

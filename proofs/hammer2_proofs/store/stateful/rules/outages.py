@@ -17,7 +17,7 @@ from hammer2_proofs.store.stateful.rules.reads import Read
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import AFTERMATH_SECONDS
 
-PROMISE: Final = Promise("a call that waits for a quorum gets its answer once a sound majority is back")
+PROMISE: Final = Promise("a call that waits for a quorum gets its answer once a healthy majority is back")
 OUTAGES: Final = ("write", "away", "power", "requests", "replies")
 """The masters fail writes or are switched off, or their links lose messages. With "power", the other nodes restart too,
 so that no view survives. Local images can only fail writes."""

@@ -26,7 +26,7 @@ from hammer2_proofs.store.stateful.simulator.world import Call, Interrupted
 Result = TypeVar("Result")
 
 SOFT_NAMES: Final = (f"{SOFT}a", f"{SOFT}b")
-AVAILABLE: Final = Promise("a sound soft master serves its calls without any master")
+AVAILABLE: Final = Promise("a healthy soft master serves its calls without any master")
 _ROOMY_BYTES: Final = 8 << 16
 
 

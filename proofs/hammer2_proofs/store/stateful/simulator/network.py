@@ -95,7 +95,7 @@ class Network:
                 self.scheduler.call_at(route.free_at, route.deliver_next)
 
     def end_faults(self) -> None:
-        """Replace all routes by sound ones. Messages in flight arrive first, or later ones could overtake them."""
+        """Replace all routes by healthy ones. Messages in flight arrive first, or later ones could overtake them."""
         for route in self.routes.values():
             while route.in_flight:
                 route.deliver_next()
