@@ -115,7 +115,7 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 STARTED = time.time()
 OUTCOMES: dict[str, str] = {}
 REPLAYED = "An example that had failed was drawn again."
-"""`make fuzz` counts a failure as fixed only if it sees this line."""
+"""Tells `make fuzz` that the saved choices of a failure still fit their test."""
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -21,8 +21,8 @@ from typing import Any
 
 import click
 
-from hammer2_oracle.selfcheck.fuzz.campaign import TURN_SECONDS
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
+from hammer2_oracle.selfcheck.fuzz.schedule import TURN_SECONDS
 from hammer2_proofs.store.stateful.injected_bugs import (
     BUGS,
     Exposure,

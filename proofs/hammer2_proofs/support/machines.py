@@ -1,11 +1,19 @@
 """The base of the public state machines. Hypothesis only skips a test without examples, so pytest would exit with 0."""
 
 import unittest
+from collections.abc import Callable, Iterable, Mapping
 from functools import cache, wraps
 from typing import Any
 
 from hypothesis import Phase
 from hypothesis.stateful import RuleBasedStateMachine
+
+Simplifications = Mapping[str, Callable[[Any], Iterable[object]]]
+"""For the name of a rule's argument: a function that yields simpler values, all of which the rule accepts."""
+
+
+class StaleStepError(Exception):
+    """A recorded step is not one that the machine can take now. This is no failure of the code under test."""
 
 
 class _TestCaseProperty:

@@ -5,11 +5,12 @@ and none fails. The search ends if every candidate is simpler than its case in s
 equals its case is skipped.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import TypeVar
 
 Case = TypeVar("Case")
+Item = TypeVar("Item")
 
 
 def shrink(
@@ -39,3 +40,18 @@ def shrink(
             if not skipped:
                 return case
             skipped = 0
+
+
+def without_blocks(items: tuple[Item, ...]) -> Iterator[tuple[Item, ...]]:
+    """Yield a sequence without each block of neighbours, long blocks first. Pairs may begin anywhere."""
+    for power in reversed(range(len(items).bit_length())):
+        length = 2**power
+        for start in range(0, len(items), length):
+            yield items[:start] + items[start + length :]
+    for start in range(1, len(items) - 1, 2):
+        yield items[:start] + items[start + 2 :]
+
+
+def smaller_numbers(number: int) -> list[int]:
+    """Return a few numbers below a natural number, smallest first."""
+    return sorted(other for other in {0, 1, 2, 3, number // 2} if other < number)

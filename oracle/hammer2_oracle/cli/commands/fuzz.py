@@ -19,6 +19,7 @@ from hammer2_oracle.terminal.files import require_writable
 from hammer2_oracle.terminal.options import FiniteRange, given_options, json_option
 from hammer2_oracle.terminal.restrictions import Gap, accept_option
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.words import escaped
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
 from hammer2_proofs.support.options import scheduler_option, seed_option, usable_cores
@@ -39,7 +40,9 @@ from hammer2_proofs.support.options import scheduler_option, seed_option, usable
 )
 @seed_option(None, least=0)
 @click.option("--machine", "names", type=click.Choice([*MACHINES]), multiple=True, help="Run only this machine.")
-@click.option("--replay", metavar="EXAMPLE", help="Repeat one failure of --machine, as its report prints it.")
+@click.option(
+    "--replay", metavar="EXAMPLE", help="Take the steps of one failure of --machine again, as its report prints them."
+)
 @click.option(
     "--kept",
     type=click.Path(dir_okay=False, path_type=Path),
@@ -86,17 +89,10 @@ def fuzz(  # noqa: PLR0913 - one for each option
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with it ignored
     import msgspec
 
-    from hammer2_oracle.selfcheck.fuzz import campaign, machines, record
+    from hammer2_oracle.selfcheck.fuzz import campaign, record
 
     if replay is not None:
-        if not machines.is_example(replay):
-            raise click.UsageError("--replay: this is not an example; copy the whole last line of the failure's report")
-        result, failure = machines.replay(names[0], replay)
-        if failure:
-            click.echo(f"{failure.report}\n{record.REPRODUCE}{failure.command}")
-            return ExitStatus.DIFFER
-        click.echo("fuzz: the example passes" if result == record.FIXED else f"fuzz: {result}")
-        return ExitStatus.AGREE if result == record.FIXED else ExitStatus.UNDECIDED
+        return _replay(names[0], replay)
     before = record.failing_before(kept)
     with suppress(FileExistsError):  # a file has the name, which the next line reports
         kept.parent.mkdir(parents=True, exist_ok=True)
@@ -110,3 +106,23 @@ def fuzz(  # noqa: PLR0913 - one for each option
     if as_json:
         click.echo(msgspec.json.encode({"command": "fuzz", "status": status, **msgspec.structs.asdict(this)}))
     return status
+
+
+def _replay(name: str, text: str) -> ExitStatus:
+    from hammer2_oracle.selfcheck.fuzz import examples, machines, record
+
+    try:
+        result, failed, cause = machines.replay_example(name, text)
+    except examples.NoExampleError:
+        raise click.ClickException(
+            "--replay: this is not an example; copy the whole last line of the failure's report"
+        ) from None
+    if failed:
+        report, command = machines.failure_of(name, failed)
+        click.echo(f"{report}\n{record.REPRODUCE}{command}")
+        return ExitStatus.DIFFER
+    if result == record.FIXED:
+        click.echo("fuzz: the example passes")
+        return ExitStatus.AGREE
+    click.echo(escaped(f"fuzz: the example cannot be replayed: {cause}" if cause else f"fuzz: the example {result}"))
+    return ExitStatus.UNDECIDED

@@ -1,14 +1,14 @@
 """A fuzzing campaign: replay the kept failures, then run rounds with new seeds.
 
 This is the main loop of the command ``fuzz``. In a *round*, each Hypothesis state machine gets a *turn* with the same
-seed. A turn has a share of the time, or, where the seconds are None, a fixed number of runs. A failure is kept as the
-command line that reproduces it, and does not keep the other machines from running. A campaign without a whole round is
-undecided.
+seed. A turn has a share of the time, or a fixed number of runs. A failure is kept as the command line that reproduces
+it, and does not keep the other machines from running. A campaign without a whole round is undecided, and so is one that
+cannot tell whether a kept failure is fixed.
 """
 
 import shlex
 import time
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import count
 from typing import Final
@@ -16,8 +16,20 @@ from typing import Final
 import click
 
 from hammer2_oracle.selfcheck.fuzz import machines, pytest_rounds, remote
-from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
-from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS, WEIGHTS
+from hammer2_oracle.selfcheck.fuzz.examples import NoExampleError
+from hammer2_oracle.selfcheck.fuzz.record import (
+    CHANGED,
+    FAILS,
+    FIXED,
+    REPLACED,
+    REPRODUCE,
+    UNCONFIRMED,
+    UNFINISHED,
+    Campaign,
+)
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.schedule import TURN_SECONDS, Schedule
+from hammer2_oracle.selfcheck.fuzz.tally import Tally
 from hammer2_oracle.terminal.restrictions import (
     ONLY_THE_REFERENCE,
     Gap,
@@ -32,9 +44,8 @@ from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 
-TURN_SECONDS: Final = 30
-"""The longest turn of a machine. Shrinking first repeats the turn."""
 STATUS: Final = {"passed": ExitStatus.AGREE, "failed": ExitStatus.DIFFER}
+_UNDECIDED_REPLAYS: Final = frozenset({CHANGED, UNCONFIRMED, UNFINISHED})
 
 
 def fuzz(
@@ -58,23 +69,20 @@ def fuzz(
     def left() -> float:
         return max(0, 60 * minutes - (time.monotonic() - started))
 
+    tally = Tally(campaign)
     try:
         for number, command in enumerate(before):
             print(f"failed in an earlier campaign: {escaped(command)}", flush=True)
             share = left() / (len(before) - number + 1)  # one share is for the rounds
-            campaign.repeated[command] = _again(command, campaign, share)
-            campaign.failing += [command] * (campaign.repeated[command] == FAILS)
+            campaign.repeated[command] = _again(command, tally, share)
         repeated = campaign.passed
-        at_once = sum(cluster.threads.values()) if cluster else jobs
         if campaign.arguments:
             _run_tests(campaign, left)
         elif rounds is None:
-            _run_for_a_time(names, campaign, left, cluster, at_once)
+            _run_machines(Schedule(names, count(campaign.seed), left), tally, cluster, jobs)
         else:
-            seeds = range(campaign.seed, campaign.seed + rounds)
-            for first in range(0, rounds, at_once):
-                _run_at_once(names, seeds[first : first + at_once], campaign, None, cluster)
-        if not campaign.rounds or campaign.passed == repeated or UNFINISHED in campaign.repeated.values():
+            _run_machines(Schedule(names, range(campaign.seed, campaign.seed + rounds), None), tally, cluster, jobs)
+        if not campaign.rounds or campaign.passed == repeated or _UNDECIDED_REPLAYS & {*campaign.repeated.values()}:
             campaign.outcome = "undecided"
     except KeyboardInterrupt:
         campaign.outcome = "stopped"
@@ -100,7 +108,7 @@ def _conclude(campaign: Campaign, restrictions: Sequence[Restriction]) -> ExitSt
     for command, result in campaign.repeated.items():
         click.echo(escaped(f"fuzz: {'fixed' if result == FIXED else result}: {command}"))
     if campaign.outcome == "undecided":
-        click.echo("fuzz: a round or the replay of a kept failure did not finish, or nothing ran")
+        click.echo("fuzz: a round did not finish, a kept failure could not be checked, or nothing ran")
     status = restricted(STATUS.get(campaign.outcome, ExitStatus.UNDECIDED), restrictions)
     if campaign.outcome == "passed" and status is ExitStatus.UNDECIDED:
         campaign.outcome = "undecided"
@@ -121,90 +129,71 @@ def _run_tests(campaign: Campaign, left: Callable[[], float]) -> None:
     campaign.failing = pytest_rounds.one_for_each_test(campaign.failing)
 
 
-def _run_for_a_time(
-    names: Sequence[str], campaign: Campaign, left: Callable[[], float], cluster: DaskCluster | None, at_once: int
-) -> None:
-    """Run rounds until the time is up. A machine that fails drops out, because it would find the same defect again."""
-    for seed in count(campaign.seed, at_once):
-        weights = [WEIGHTS[name] for name in names]
-        seconds = min(left(), TURN_SECONDS * sum(weights) / max(weights))
-        known = len(campaign.failing)
-        _run_at_once(names, range(seed, seed + at_once), campaign, seconds, cluster)
-        words = {word for command in campaign.failing[known:] for word in shlex.split(command)}
-        names = [name for name in names if f"--machine={name}" not in words]
-        if not left() or not names or campaign.outcome != "passed":
-            return
+def _run_machines(schedule: Schedule, tally: Tally, cluster: DaskCluster | None, jobs: int) -> None:
+    """Run the rounds of a schedule on a cluster, or else in this process and in further jobs."""
+    spent = defaultdict[str, float](float)
+    round_ = None if cluster else schedule.next_round(spent)
+    others = remote.Jobs(schedule, tally, cluster)
+    first_rounds = [schedule.next_round({}) for _ in range(sum(cluster.threads.values()) if cluster else jobs - 1)]
+    with others.running([*filter(None, first_rounds)]):
+        while round_:
+            print(remote.heading(tally.campaign, round_.seed), flush=True)
+            turns = [machines.Turn(name, round_.seed) for name in round_.turns]
+            for turn in turns:
+                _take_turn(turn, round_.turns[turn.name], schedule, tally)
+                spent[turn.name] += turn.seconds
+            tally.campaign.rounds += not any(turn.failed for turn in turns)
+            others.collect()
+            round_ = schedule.next_round(spent)
 
 
-def _run_at_once(
-    names: Sequence[str], seeds: range, campaign: Campaign, seconds: float | None, cluster: DaskCluster | None
-) -> None:
-    """Run a round for each seed, side by side."""
-    print(f"round {seeds[0] - campaign.seed + 1}, seed {seeds[0]}", flush=True)
-    if cluster:
-        remote.run_rounds(cluster, names, seeds[0], campaign, seconds, len(seeds))
-    else:
-        with remote.beside(names, seeds[1:], campaign, seconds):
-            _run_round(names, seeds[0], campaign, seconds)
-
-
-def _run_round(names: Sequence[str], seed: int, campaign: Campaign, seconds: float | None) -> None:
-    began = time.monotonic()
-    known = len(campaign.failing)
-    for number, name in enumerate(names):
-        share = WEIGHTS[name] / sum(WEIGHTS[later] for later in names[number:])
-        limit = None if seconds is None else share * (began + seconds - time.monotonic())
-        _take_turn(machines.Turn(name, seed), campaign, limit)
-    campaign.rounds += not campaign.failing[known:]
-
-
-def _take_turn(turn: machines.Turn, campaign: Campaign, seconds: float | None) -> None:
-    began = time.monotonic()
+def _take_turn(turn: machines.Turn, seconds: float | None, schedule: Schedule, tally: Tally) -> None:
     try:
         with progress_display(turn.name):
-            if seconds is None:
-                turn.generate_runs(RUNS[turn.name])
-            else:
-                turn.generate(seconds)
-            if turn.failure:
-                print(f"  {turn.name}: a run has failed; shrinking it, which can take a minute", flush=True)
-                turn.shrink()
-    finally:
-        campaign.passed += turn.passed
-        campaign.runs[turn.name] = campaign.runs.get(turn.name, 0) + turn.passed
-        campaign.steps[turn.name] = campaign.steps.get(turn.name, 0) + turn.steps
-        counts = {name: number for name, number in turn.counts.items() if name != "steps"}
-        campaign.counts = dict(Counter(campaign.counts) + Counter(counts))
-        speed = f"{counted(round(turn.steps / (time.monotonic() - began)), 'step')} per second"
-        print(f"  {turn.name}: {counted(turn.passed, 'run')} passed, {speed}", flush=True)
-        if turn.failure:
-            print(turn.failure.report, flush=True)
-            campaign.failed += 1
-            campaign.failing.append(turn.failure.command)
+            turn.generate(seconds)
+    except KeyboardInterrupt:
+        tally.add([turn], shrinks=False)
+        raise
+    if turn.failed:
+        schedule.note_failure(turn.name)
+    tally.add([turn])
 
 
-def _again(command: str, campaign: Campaign, seconds: float) -> str:
-    """Replay a kept failure. The record is data: its program is never executed."""
+def _again(command: str, tally: Tally, seconds: float) -> str:
+    """Replay a kept failure, and keep it if it fails. The record is data: its program is never executed."""
     try:
         _, *words = shlex.split(command)
     except ValueError:
         return CHANGED
     match [word.split("=", 1) for word in words]:
         case [["-m"], ["pytest"], *_]:
-            return pytest_rounds.again(words[2:], campaign, seconds)
-        case [["fuzz"], ["--machine", name], ["--replay", blob]] if name in MACHINES:
-            result, failure = machines.replay(name, blob)
+            result = pytest_rounds.again(words[2:], tally.campaign, seconds)
+            tally.campaign.failing += [command] * (result == FAILS)
+            return result
+        case [["fuzz"], ["--machine", name], ["--replay", text]] if name in MACHINES:
+            replayed = _replay(name, text)
+            if not replayed.failed:
+                return replayed.result
+            kept = tally.keep(name, replayed.failed)
         case [["fuzz"], ["--machine", name], ["--seed", seed]] if name in MACHINES and seed.isdecimal():
-            turn = machines.Turn(name, int(seed))  # the failure was flaky, so Hypothesis gave no example
+            turn = machines.Turn(name, int(seed))  # the failure was flaky, so it has no example
             turn.run(TURN_SECONDS)
-            result = FAILS if turn.failure else CHANGED
-            failure = turn.failure
+            if not turn.failed:
+                return UNCONFIRMED
+            kept = tally.keep(name, turn.failed, turn.seed)
         case _:
             return CHANGED
-    if failure:
-        print(failure.report, flush=True)
-        campaign.failed += 1
-    return result
+    return FAILS if kept == command else REPLACED
+
+
+def _replay(name: str, text: str) -> machines.Replay:
+    try:
+        replayed = machines.replay_example(name, text)
+    except NoExampleError:
+        replayed = machines.Replay(CHANGED, cause="its example is damaged, or is of a later release")
+    if replayed.cause:
+        print(escaped(f"  cannot be replayed: {replayed.cause}"), flush=True)
+    return replayed
 
 
 def _summary(campaign: Campaign) -> Iterator[str]:
@@ -222,6 +211,9 @@ def _summary(campaign: Campaign) -> Iterator[str]:
 
         called = [name for name in coverage.NAMES if coverage.CALLERS + name in campaign.counts]
         yield f"fuzz: the runs of interleavings called {coverage.described(called)}"
+    if campaign.runs:
+        programs = (f"{name} {campaign.runs[name]:,}" for name in MACHINES if name in campaign.runs)
+        yield f"fuzz: programs that passed: {', '.join(programs)}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     subject = "" if campaign.arguments else f"; {ONLY_THE_REFERENCE}"
     yield (

@@ -1,52 +1,49 @@
-"""Run a packaged state machine for a time or a number of runs, shrink its failure, and replay a kept one.
+"""Let Hypothesis generate runs of a packaged state machine, shrink a failure, and replay a kept one.
 
-Hypothesis stops after a number of examples, not after a time, so the factory of the machines raises ``_TurnOver`` when
-the time is up. A failure is first found without shrinking, and the same seed is then run again to shrink it. A *blob*
-is Hypothesis's encoding of a run's choices. A replay gives CHANGED if the blob no longer fits the machine.
+Hypothesis stops after a number of examples, not after a time, and would run a failure again. So ``_SearchOver`` ends
+its search. From then on a failure is only its steps, which are shrunk and replayed without Hypothesis.
 """
 
-import re
+import base64
 import sys
 import time
-import traceback
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass, field
 from pkgutil import resolve_name
-from types import SimpleNamespace
 from typing import Any, Final, NamedTuple, cast
-from unittest.mock import patch
 
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
+from hypothesis.control import current_build_context
 from hypothesis.core import decode_failure, encode_failure
-from hypothesis.errors import DidNotReproduce, HypothesisException, InvalidArgument, UnsatisfiedAssumption
+from hypothesis.errors import DidNotReproduce, InvalidArgument, UnsatisfiedAssumption
 from hypothesis.reporting import with_reporter
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform.searching import BACKEND
+from hammer2_oracle.selfcheck.fuzz import failed_runs
+from hammer2_oracle.selfcheck.fuzz.examples import MAX_TOKEN_CHARACTERS, NoExampleError, decompressed, example_in
+from hammer2_oracle.selfcheck.fuzz.failed_runs import EndlessLoopError, FailedRun, failed_run, play
 from hammer2_oracle.selfcheck.fuzz.interrupts import insistent_interrupts
-from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED
-from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.player import Player, new_player
+from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, UNCONFIRMED
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
+from hammer2_oracle.selfcheck.fuzz.shrinking import shrink_steps
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
+from hammer2_proofs.support.machines import StaleStepError
 
-LEAST_RUNS: Final = 2
-"""Runs in every turn, however short. The first one that Hypothesis draws is trivial."""
-SHRINK_SECONDS: Final = 30
-"""The limit for shrinking. It is in CPU time, so that a busy machine prints the same program as a quiet one."""
-RUN_CPU_SECONDS: Final = 60
-"""A run that takes longer has an endless loop."""
-BLOB: Final = re.compile(r"\s*You can reproduce .*@reproduce_failure\('[^']*', b'([^']*)'\).*", re.DOTALL)
-OWN_PROGRAM: Final = "\n# "
-"""The start of a note in which a machine gives a plainer program than that of Hypothesis."""
+LEAST_RUNS: Final = 1
+"""Runs in every turn, however short."""
 SETTINGS: Final = settings(
     settings.get_profile("default"),
-    max_examples=10**9,  # _TurnOver ends a turn
+    max_examples=10**9,  # _SearchOver ends a turn
     stateful_step_count=100,
+    phases=[Phase.generate],
     database=None,
     deadline=None,
-    print_blob=True,
     report_multiple_bugs=False,
     suppress_health_check=list(HealthCheck),
 )
@@ -61,39 +58,46 @@ class Failure(NamedTuple):
     """The command line that reproduces it."""
 
 
-class EndlessLoopError(Exception):
-    """A run has used its CPU time. A TimeoutError would pass for the OSError of a disk."""
+def failure_of(name: str, failed: FailedRun, seed: int = 0) -> Failure:
+    """Add the command to the failure of a machine. It names the seed of the turn if no steps repeat the failure."""
+    option = f"--replay={failed.token}" if failed.token else f"--seed={seed}"
+    return Failure(failed.report, pasted("fuzz", f"--machine={name}", option))
 
 
-class _TurnOver(BaseException):
-    """Ends a turn between two runs. Hypothesis would take an Exception for a failure."""
-
-
+@dataclass(eq=False)
 class Turn:
-    """One machine with one seed."""
+    """One machine with one seed. Its fields are plain data, which a job sends to the campaign."""
 
-    def __init__(self, name: str, seed: int) -> None:
-        self.name = name
-        self.seed = seed
-        self.passed = 0
-        self.counts: Final = Counter[str]()
-        """The steps, and whatever else the machine counts."""
-        self.failure: Failure | None = None
-        """Set as soon as one is found, so that Ctrl-C during shrinking does not lose it."""
+    name: str
+    seed: int
+    passed: int = 0
+    seconds: float = 0.0
+    """The real time in which it has generated runs."""
+    counts: Counter[str] = field(default_factory=Counter)
+    """The steps, and whatever else the machine counts."""
+    failed: FailedRun | None = None
+    """Set as soon as a run fails, and replaced by each smaller one, so that Ctrl-C does not lose it."""
 
     @property
     def steps(self) -> int:
         """The number of steps in all runs so far."""
         return self.counts["steps"]
 
+    @property
+    def failure(self) -> Failure | None:
+        """The report and the command of the failed run, if there is one."""
+        return failure_of(self.name, self.failed, self.seed) if self.failed else None
+
     def run(self, seconds: float) -> None:
         """Generate runs until one fails or the time is up, and shrink a failure."""
         self.generate(seconds)
-        if self.failure:
-            self.shrink()
+        self.shrink()
 
-    def generate(self, seconds: float) -> None:
-        """Generate runs until one fails or the time is up."""
+    def generate(self, seconds: float | None) -> None:
+        """Generate runs until one fails or the time is up. Without a time, generate those of a fixed round."""
+        if seconds is None:
+            self.generate_runs(RUNS[self.name])
+            return
         deadline = time.monotonic() + seconds
         self._generate(lambda: self.passed >= LEAST_RUNS and time.monotonic() >= deadline)
 
@@ -102,134 +106,160 @@ class Turn:
         self._generate(lambda: self.passed >= runs)
 
     def _generate(self, is_enough: Callable[[], bool]) -> None:
-        def is_over(passed: int) -> bool:
-            self.passed = passed
-            return is_enough()
+        has_begun = False
 
-        self._search(is_over, self.counts, Phase.generate)
+        def before_run() -> None:
+            nonlocal has_begun
+            if not has_begun:  # Hypothesis begins with its simplest example, which is the same for every seed
+                has_begun = True
+                current_build_context().data.draw_boolean()  # or it would conclude that there is no other
+                hypothesis.reject()
+            if is_enough():
+                raise _SearchOver
+
+        began = time.monotonic()
+        try:
+            _search(self, hypothesis.seed(self.seed), settings(SETTINGS, backend=BACKEND), before_run)
+        except Exception as error:  # noqa: BLE001 - the machine cannot even be created
+            self.failed = failed_run(error)
+        finally:
+            self.seconds += time.monotonic() - began
 
     def shrink(self) -> None:
-        """Repeat the runs up to the failure, and shrink it."""
-        # Hypothesis has no setting for this limit, and would warn of "five minutes" when it is reached.
-        cpu_clock = SimpleNamespace(**vars(time) | {"perf_counter": time.process_time})
-        limit = patch.multiple(
-            "hypothesis.internal.conjecture.engine", MAX_SHRINKING_SECONDS=SHRINK_SECONDS, time=cpu_clock
-        )
-        with limit, with_reporter(lambda _: None):
-            self._search(lambda passed: passed > self.passed, Counter(), Phase.generate, Phase.shrink)
-
-    def _search(self, is_over: Callable[[int], bool], counts: Counter[str], *phases: Phase) -> None:
-        try:
-            with suppress(_TurnOver):
-                limits = settings(SETTINGS, phases=phases, backend=BACKEND)
-                _run(self.name, hypothesis.seed(self.seed), limits, is_over, counts)
-        except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
-            self.failure = _failure(self.name, error, f"--seed={self.seed}")
+        """Shrink the failure, if there is one. If its steps do not repeat it, they are no test of a fix."""
+        if not (self.failed and self.failed.token) or self.failed.kind == EndlessLoopError.__name__:
+            return
+        player = new_player(self.name)
+        with suppress(StaleStepError):
+            played = play(player, example_in(self.failed.token).steps)
+            if played.error:
+                shrink_steps(player, played, lambda smaller: setattr(self, "failed", smaller))
+                return
+        self.failed = self.failed._replace(token=None)
 
 
-def is_example(blob: str) -> bool:
-    """Return whether a text encodes the choices of a run."""
-    try:
-        decode_failure(blob.encode())
-    except (InvalidArgument, UnicodeError):
-        return False
-    return True
+class _SearchOver(BaseException):
+    """Ends a search between two runs. Hypothesis would take an Exception for a failure."""
 
 
-def replay(name: str, blob: str) -> tuple[str, Failure | None]:
-    """Repeat the run that a blob encodes. Return FAILS with the failure, FIXED or CHANGED."""
-    printed: list[str] = []
-    try:
-        # A run that failed in a step lacks the last choice, "stop here", which it needs once it passes.
-        example = encode_failure([*decode_failure(blob.encode()), True])
-        source = hypothesis.reproduce_failure(hypothesis.__version__, example)
-        # Hypothesis would call the run a failing one before it has run.
-        with with_reporter(lambda line: printed.append(str(line))):
-            _run(name, source, SETTINGS, lambda _: False, Counter())
-    except (DidNotReproduce, InvalidArgument) as error:
-        return FIXED if "completed successfully" in str(error) else CHANGED, None
-    except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
-        return FAILS, _failure(name, error, f"--replay={blob}", printed)
-    return FIXED, None
+def _search(turn: Turn, source: Callable[[Any], Any], limits: settings, before_run: Callable[[], None]) -> None:
+    """Let Hypothesis run a machine until a run fails, and note the results in the turn.
 
-
-def _run(
-    name: str,
-    source: Callable[[Any], Any],
-    limits: settings,
-    is_over: Callable[[int], bool],
-    counts: Counter[str],
-) -> None:
-    """Run a machine.
-
-    It may set its own ``rules_per_run``, keep ``counts`` of its own, with those of its steps, and offer a
-    ``shortened_error`` that improves on Hypothesis's shrinking.
+    The machine may set its own ``rules_per_run``, and keep ``counts`` of its own, with those of its steps.
     """
-    machine_class = resolve_name(MACHINES[name])
-    passed = 0
-    failed = False
-    latest: Any = None
+    machine_class = resolve_name(MACHINES[turn.name])
     limits = settings(limits, stateful_step_count=getattr(machine_class, "rules_per_run", limits.stateful_step_count))
 
     def make() -> RuleBasedStateMachine:
-        nonlocal latest
         check_interrupts()
-        if not failed and is_over(passed):
-            raise _TurnOver
+        before_run()
         restart_cpu_limit()
-        machine = latest = machine_class()
-        teardown = machine.teardown
-        check_invariants = machine.check_invariants
+        player = new_player(turn.name)
+        _watch(player, turn, check_interrupts)
+        return cast("RuleBasedStateMachine", player.machine)
 
-        def after_step(*arguments: object, **options: object) -> None:
-            check_interrupts()
-            check_cpu_limit()
-            counts["steps"] += not hasattr(machine, "counts")
-            check_invariants(*arguments, **options)
+    with (
+        suppress(_SearchOver),
+        insistent_interrupts() as check_interrupts,
+        cpu_limit(failed_runs.RUN_CPU_SECONDS, EndlessLoopError),
+    ):
+        run_state_machine_as_test(source(make), settings=limits)
 
-        def finish() -> None:
-            nonlocal passed, failed
-            error = sys.exception()
-            failed_so_far, failed = failed, True  # teardown checks too
-            try:
-                if error is not None:
-                    restart_cpu_limit()
-                teardown()
-                check_cpu_limit()
-            finally:
-                counts.update(getattr(machine, "counts", ()))
-                if isinstance(error, KeyboardInterrupt):  # it leaves the machine in the middle of a step
-                    raise error
-            failed = failed_so_far or (isinstance(error, Exception) and not isinstance(error, UnsatisfiedAssumption))
-            passed += error is None
 
-        machine.teardown = finish
-        machine.check_invariants = after_step
-        return cast("RuleBasedStateMachine", machine)
+def _watch(player: Player, turn: Turn, check_interrupts: Callable[[], None]) -> None:
+    """Hook into the two methods that Hypothesis calls after each step and after each run."""
+    machine = player.machine
+    teardown = machine.teardown
+    check_invariants = machine.check_invariants
 
-    with insistent_interrupts() as check_interrupts, cpu_limit(RUN_CPU_SECONDS, EndlessLoopError):
+    def after_step(*arguments: object, **options: object) -> None:
+        check_interrupts()
+        check_cpu_limit()
+        check_invariants(*arguments, **options)
+
+    def after_run() -> None:
+        error = sys.exception()
+        steps = player.steps()
         try:
-            run_state_machine_as_test(source(make), settings=limits)
-        except (EndlessLoopError, HypothesisException):
-            raise
-        except Exception as error:
-            may_shorten = Phase.shrink in limits.phases and hasattr(latest, "shortened_error")
-            shorter = latest.shortened_error() if may_shorten else None
-            if shorter is None or shorter is error:
-                raise
-            for blob in filter(BLOB.fullmatch, error.__notes__):
-                shorter.add_note(blob)
-            raise shorter from None
+            if error is not None:
+                restart_cpu_limit()
+            teardown()
+            check_cpu_limit()
+        except Exception as final_error:  # noqa: BLE001 - any exception is a failure of the code under test
+            error = error or final_error
+        finally:
+            turn.counts.update(getattr(machine, "counts", {"steps": len(steps)}))
+        check_interrupts()
+        if isinstance(error, Exception) and not isinstance(error, UnsatisfiedAssumption):
+            turn.failed = failed_run(error, player, steps)
+            raise _SearchOver
+        turn.passed += error is None and len(steps) > 1  # the first step only sets the run up
+
+    machine.check_invariants = after_step
+    machine.teardown = after_run
 
 
-def _failure(name: str, error: Exception, fallback: str, printed: Sequence[str] = ()) -> Failure:
-    """Describe an error. ``printed`` has the lines that Hypothesis has reported instead of adding them as notes."""
-    notes = [*getattr(error, "__notes__", []), *printed]
-    option = next((f"--replay={blob[1]}" for blob in map(BLOB.fullmatch, notes) if blob), fallback)
-    program = [note for note in notes if note.startswith(OWN_PROGRAM)]
-    if not program:
-        program = [note for note in notes if not BLOB.fullmatch(note)]
-        start = next((i for i, line in enumerate(program) if line.startswith("state = ")), len(program))
-        program.insert(start, "from {} import *".format(MACHINES[name].partition(":")[0]))
-    error.__notes__ = program
-    return Failure("".join(traceback.format_exception(error, limit=-6)), pasted("fuzz", f"--machine={name}", option))
+class Replay(NamedTuple):
+    """The result of repeating a kept failure."""
+
+    result: str
+    """FAILS, FIXED, CHANGED or UNCONFIRMED."""
+    failed: FailedRun | None = None
+    cause: str = ""
+    """Why it cannot be replayed."""
+
+
+def replay(name: str, blob: str) -> tuple[str, Failure | None]:
+    """Repeat the run that a token or a blob encodes. Return the result, and the failure if it is FAILS."""
+    try:
+        result, failed, _ = replay_example(name, blob)
+    except NoExampleError:
+        return CHANGED, None
+    return result, failure_of(name, failed) if failed else None
+
+
+def replay_example(name: str, text: str) -> Replay:
+    """Repeat the run that a token or a blob encodes. Raise NoExampleError if the text is neither."""
+    try:
+        return _replay_steps(name, text) if "." in text else _replay_choices(name, text)
+    except StaleStepError as error:
+        return Replay(CHANGED, cause=str(error))
+
+
+def _replay_steps(name: str, token: str) -> Replay:
+    example = example_in(token)
+    if example.machine != name:
+        return Replay(CHANGED, cause=f"it is an example of the machine {example.machine!r}")
+    player = new_player(name)
+    played = play(player, example.steps)
+    if played.error:  # the token stays, because this error may have come before its last step
+        return Replay(FAILS, failed_run(played.error, player, played.steps)._replace(token=token))
+    if not example.draws.begin(player.drawn()):
+        return Replay(CHANGED, cause="its steps pass, but their seeds now give other values")
+    return Replay(FIXED)
+
+
+def _replay_choices(name: str, blob: str) -> Replay:
+    """Run the blob of an earlier release. A changed generator reads its choices as another program, unnoticed."""
+    # A run that failed in a step lacks the last choice, "stop here", which it needs once it passes.
+    source = hypothesis.reproduce_failure(hypothesis.__version__, encode_failure([*_choices_in(blob), True]))
+    turn = Turn(name, seed=0)
+    # Hypothesis would call the run a failing one before it has run.
+    with suppress(DidNotReproduce, InvalidArgument), with_reporter(lambda _: None):
+        _search(turn, source, SETTINGS, lambda: None)
+    if turn.failed:
+        return Replay(FAILS, turn.failed._replace(token=turn.failed.token or blob))
+    if turn.passed:
+        return Replay(UNCONFIRMED)
+    return Replay(CHANGED, cause="its choices no longer fit the machine")
+
+
+def _choices_in(blob: str) -> list[Any]:
+    if len(blob) > MAX_TOKEN_CHARACTERS:
+        raise NoExampleError
+    try:
+        if (data := base64.b64decode(blob)).startswith(b"\1"):
+            decompressed(data[1:])  # Hypothesis sets no limit
+        return [*decode_failure(blob.encode())]
+    except (InvalidArgument, ValueError):
+        raise NoExampleError from None

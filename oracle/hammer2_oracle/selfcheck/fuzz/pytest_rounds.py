@@ -2,8 +2,8 @@
 
 ``fuzz`` uses these in place of its state machines when it is given pytest arguments. pytest runs in its own process
 group, so that its workers can be stopped with it. Failures are read from the "Reproduce with" lines of its output, and
-from the file that FUZZ_FOUND names, which survives if pytest is killed. An old failure counts as fixed only if its
-example was really replayed.
+from the file that FUZZ_FOUND names, which survives if pytest is killed. An old failure never counts as fixed:
+Hypothesis saves its choices, which a changed strategy may read as another example.
 """
 
 import os
@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 import click
 from junitparser import JUnitXml
 
-from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
+from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, REPRODUCE, UNCONFIRMED, UNFINISHED, Campaign
 from hammer2_proofs.support import paths
 
 REPLAYED: Final = "An example that had failed was drawn again."
@@ -131,7 +131,7 @@ def again(arguments: Sequence[str], campaign: Campaign, seconds: float) -> str:
     if ending.failing:
         return FAILS
     if ending.replayed:
-        return FIXED
+        return UNCONFIRMED
     return UNFINISHED if ending.status is None else CHANGED
 
 

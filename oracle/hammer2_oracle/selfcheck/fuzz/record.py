@@ -1,8 +1,8 @@
 """The record of a fuzzing campaign. A file holds one per line.
 
 A *campaign* is one run of the command ``fuzz``. The file carries failures from one campaign to the next, as the command
-lines that reproduce them. A failure stays open until a later record says that it is fixed, or that it can no longer be
-replayed.
+lines that reproduce them. A failure stays open until a later record says that it is fixed, that it can no longer be
+replayed or confirmed, or that its steps have replaced it.
 """
 
 from datetime import datetime
@@ -22,7 +22,10 @@ REPRODUCE: Final = "Reproduce with: "
 FAILS: Final = "fails"
 FIXED: Final = "mended"
 CHANGED: Final = "cannot be replayed: its test has changed, or no example was saved"
+UNCONFIRMED: Final = "passes, but was not kept as its steps, so it cannot be confirmed that the same program ran"
+REPLACED: Final = "fails, and is kept under a new command"
 UNFINISHED: Final = "not repeated to its end, and stays on the list"
+_CLOSED: Final = (FIXED, CHANGED, UNCONFIRMED, REPLACED)
 
 
 class Campaign(msgspec.Struct):
@@ -54,6 +57,8 @@ class Campaign(msgspec.Struct):
     """Tests that pytest skipped."""
     restrictions: list[dict[str, Any]] = []
     """What the campaign left out, as every command writes it."""
+    machine_seconds: dict[str, float] = {}
+    """Real time per machine, summed over the jobs, without shrinking."""
 
 
 def read_campaigns(kept: Path) -> list[Campaign]:
@@ -79,6 +84,6 @@ def failing_before(kept: Path) -> list[str]:
     """Return the commands of earlier failures that no later campaign has cleared."""
     found: dict[str, None] = {}
     for campaign in read_campaigns(kept):
-        found = {command: None for command in found if campaign.repeated.get(command) not in (FIXED, CHANGED)}
+        found = {command: None for command in found if campaign.repeated.get(command) not in _CLOSED}
         found |= dict.fromkeys(campaign.failing)
     return list(found)

@@ -10,7 +10,12 @@ MACHINES: Final = {
     "interleavings": "hammer2_proofs.original.interleavings:InterleavingMachine",
     "cluster": "hammer2_proofs.store.stateful.machine:ClusterMachine",
 }
-WEIGHTS: Final = dict.fromkeys(MACHINES, 1) | {"interleavings": 4, "cluster": 12}
-"""The shares of a round's time. The store has the most code, and the least of it is proved."""
-RUNS: Final = {"vote": 4, "sync": 8, "resolve": 30, "operations": 12, "interleavings": 15, "cluster": 5}
+PLAYERS: Final = {
+    "interleavings": "hammer2_oracle.selfcheck.fuzz.interleavings_player:InterleavingsPlayer",
+    "cluster": "hammer2_oracle.selfcheck.fuzz.cluster_player:ClusterPlayer",
+}
+"""For the machines whose steps are not their Hypothesis rules."""
+WEIGHTS: Final = {"vote": 1, "sync": 1, "resolve": 1, "operations": 2, "interleavings": 8, "cluster": 7}
+"""The shares of a campaign's time. The 2015 code gets over half, and ``interleavings`` finds bugs most quickly."""
+RUNS: Final = {"vote": 2, "sync": 6, "resolve": 25, "operations": 12, "interleavings": 15, "cluster": 2}
 """The runs of a round that has no time limit. They divide its time roughly as the weights do."""

@@ -1,57 +1,112 @@
 """Fuzzing rounds in other processes, on further cores or on a Dask cluster. Each has a seed of its own.
 
-A *round* gives each state machine one turn. Here it is a child ``fuzz --json`` command, run as a step of ``verify`` to
-reuse its time limits and its handling of Ctrl-C. The child keeps no file of failures. It prints its record as its last
-line, and the parent adds that to its own.
+A *job* is a thread that starts one process after another, each for one round. They run as steps of ``verify``, to reuse
+its time limits and its handling of Ctrl-C. The main thread collects their turns.
 """
 
-import os
-import shlex
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import Final
+from queue import SimpleQueue
+from typing import Final, NamedTuple
 
 import msgspec
 
-from hammer2_cluster.core.program import NAME, pasted
+from hammer2_oracle.selfcheck.fuzz import job
+from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_oracle.selfcheck.fuzz.record import Campaign
+from hammer2_oracle.selfcheck.fuzz.schedule import Round, Schedule, divided
+from hammer2_oracle.selfcheck.fuzz.tally import Tally
 from hammer2_oracle.selfcheck.verify import process
-from hammer2_oracle.selfcheck.verify.process import Stopper
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import Result, Step
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.dask_cluster import DaskCluster
 
-UNTIMED_ROUND_SECONDS: Final = 30
-"""The CPU time that a round without a time limit is expected to take, at most."""
+UNTIMED_TURN_SECONDS: Final = 10
+"""The CPU time that a turn without a time limit is expected to take, at most."""
 
 
-def _round(names: Sequence[str], seed: int, seconds: float | None) -> Step:
-    """Return a round as a command, because contracts must be switched on before the first import."""
-    options = [
-        "--rounds=1" if seconds is None else f"--minutes={max(seconds, 0.001) / 60}",
-        f"--kept={os.devnull}",
-        *(f"--machine={name}" for name in names),
-    ]
-    cpu_budget = 60 + int(UNTIMED_ROUND_SECONDS if seconds is None else seconds)
-    return Step("fuzz", (NAME, "fuzz", "--json", "--jobs=1", f"--seed={seed}", *options), cpu_budget)
+class _Ended(NamedTuple):
+    """A round whose process has ended."""
+
+    seed: int
+    turns: list[Turn]
+    result: Result
 
 
-@contextmanager
-def beside(names: Sequence[str], seeds: range, campaign: Campaign, seconds: float | None) -> Iterator[None]:
-    """Run rounds on this machine during the block. They are stopped if the block raises an exception."""
-    stopper = Stopper()
-    with ThreadPoolExecutor(len(seeds) or 1) as pool:
-        rounds = [pool.submit(process.run, _round(names, seed, seconds), stopper, lambda _: None) for seed in seeds]
-        try:
-            yield
-            wait(rounds)
-        except BaseException:
-            stopper.interrupt(0, None)
-            raise
-    for round_ in rounds:
-        _add(round_.result(), campaign)
+class Jobs:
+    """Jobs that take rounds from a schedule."""
+
+    def __init__(self, schedule: Schedule, tally: Tally, cluster: DaskCluster | None) -> None:
+        self._schedule: Final = schedule
+        self._tally: Final = tally
+        self._cluster: Final = cluster
+        self._stopper: Final = process.Stopper()
+        self._news: Final[SimpleQueue[_Ended | Future[None]]] = SimpleQueue()
+        """Rounds that have ended, and jobs that have."""
+        self._running = 0
+
+    @contextmanager
+    def running(self, first_rounds: Sequence[Round]) -> Iterator[None]:
+        """Run a job for each of these rounds. Await their end after the block, or stop them if it raises."""
+        with ThreadPoolExecutor(len(first_rounds) or 1) as pool:
+            try:
+                for first in first_rounds:
+                    pool.submit(self._work, first).add_done_callback(self._news.put)
+                    self._running += 1
+                yield
+                while self._running:
+                    self._add(self._news.get())
+            except BaseException:
+                self._stopper.interrupt(0, None)
+                pool.shutdown()
+                self.collect()
+                raise
+
+    def collect(self) -> None:
+        """Add the rounds that have ended to the campaign."""
+        while not self._news.empty():
+            self._add(self._news.get())
+
+    def _add(self, news: _Ended | Future[None]) -> None:
+        if isinstance(news, Future):
+            self._running -= 1
+            news.result()
+            return
+        campaign = self._tally.campaign
+        print(heading(campaign, news.seed), flush=True)
+        if news.result.status is ExitStatus.AGREE:
+            campaign.rounds += not any(turn.failed for turn in news.turns)
+        elif not self._stopper.interrupted:
+            print(f"  round lost: {news.result.summary[:200]}", flush=True)
+            campaign.outcome = "undecided"
+        self._tally.add(news.turns, shrinks=not self._stopper.interrupted)
+
+    def _work(self, round_: Round | None) -> None:
+        spent = defaultdict[str, float](float)
+        while round_ and not self._stopper.interrupted:
+            result = self._run(round_)
+            turns = job.turns_in(result.output)
+            for turn in turns:
+                spent[turn.name] += turn.seconds
+                if turn.failed:
+                    self._schedule.note_failure(turn.name)
+            self._news.put(_Ended(round_.seed, turns, result))
+            round_ = self._schedule.next_round(spent) if result.status is ExitStatus.AGREE else None
+
+    def _run(self, round_: Round) -> Result:
+        cpu_budget = 60 + int(sum(seconds or UNTIMED_TURN_SECONDS for seconds in round_.turns.values()))
+        step = Step("fuzz", ("python", "-m", job.__name__, msgspec.json.encode(round_).decode()), cpu_budget)
+        if self._cluster:
+            return run_on(self._cluster, step, self._stopper, lambda _: None)
+        return process.run(step, self._stopper, lambda _: None)
+
+
+def heading(campaign: Campaign, seed: int) -> str:
+    """Return the line above the turns of a round."""
+    return f"round {seed - campaign.seed + 1}, seed {seed}"
 
 
 def run_rounds(
@@ -63,35 +118,7 @@ def run_rounds(
     count: int | None = None,
 ) -> None:
     """Run rounds, by default one per worker thread, and add them to the campaign. It is undecided if one is lost."""
-    stopper = Stopper()
-    count = count or sum(cluster.threads.values())
-
-    def run(seed: int) -> Result:
-        return run_on(cluster, _round(names, seed, seconds), stopper, lambda _: None)
-
-    with stopper.listening(), ThreadPoolExecutor(count) as pool:
-        for result in pool.map(run, range(seed, seed + count)):
-            _add(result, campaign)
-    if stopper.interrupted:
-        raise KeyboardInterrupt
-
-
-def _add(result: Result, campaign: Campaign) -> None:
-    try:
-        part = msgspec.json.decode(result.summary, type=Campaign)
-    except msgspec.DecodeError:
-        print(f"  round lost: {result.summary}", flush=True)
-        campaign.outcome = "undecided"
-        return
-    print(f"  seed {part.seed}: {part.outcome}, {part.passed:,} runs passed", flush=True)
-    if part.failing:
-        print(result.output.partition("\nfuzz: failed")[0], flush=True)
-    elif part.outcome != "passed":
-        campaign.outcome = "undecided"
-    campaign.rounds += part.outcome == "passed"
-    campaign.passed += part.passed
-    campaign.failed += part.failed
-    campaign.runs = dict(Counter(campaign.runs) + Counter(part.runs))
-    campaign.steps = dict(Counter(campaign.steps) + Counter(part.steps))
-    campaign.counts = dict(Counter(campaign.counts) + Counter(part.counts))
-    campaign.failing += [pasted(*shlex.split(command)[1:]) for command in part.failing]
+    turns = dict.fromkeys(names) if seconds is None else divided(names, seconds, {})
+    rounds = [Round(seed + number, turns) for number in range(count or sum(cluster.threads.values()))]
+    with Jobs(Schedule(names, (), None), Tally(campaign), cluster).running(rounds):
+        pass

@@ -1,6 +1,10 @@
 """A state machine that compares resolve with its specification while members join, change and leave."""
 
+from typing import ClassVar
+
+from hammer2_oracle.conform.resolve.shrinking import smaller
 from hammer2_oracle.testing import DecisionMachine
+from hammer2_proofs.support.machines import Simplifications
 from hammer2_spec.original.decision.configuration import Configuration, Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
 from hammer2_spec.original.semantics import REPAIRED_2
@@ -13,6 +17,12 @@ class ResolveMachine(DecisionMachine):
     """DecisionMachine with the specification in the place of a port."""
 
     semantics = REPAIRED_2
+    simplifications: ClassVar[Simplifications] = {"configuration": smaller}
+
+    def shortcut(self) -> tuple[str, dict[str, object]]:
+        """Return the step that begins with the present cluster. A verdict does not depend on the way there."""
+        configuration = Configuration(tuple(self.slots), self.pfs_nmasters, self.focus, self.flags)
+        return "begins", {"configuration": configuration}
 
     def decide(self, configuration: Configuration) -> Verdict:
         """Return the specified verdict."""

@@ -9,6 +9,7 @@ the end, no reference or lock may remain.
 
 import random
 from collections.abc import Sequence
+from typing import ClassVar
 
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -17,6 +18,8 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import NullObserver, Observer
 from hammer2_proofs.original.operations.programs import WORLDS
+from hammer2_proofs.support.machines import Simplifications, StaleStepError
+from hammer2_proofs.support.shrinking import smaller_numbers
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
@@ -27,24 +30,41 @@ class RandomAnswers:
 
     def __init__(self, seed: int, bad: int) -> None:
         self._random, self._bad = random.Random(seed), bad  # noqa: S311 - not a secret
+        self.given: list[tuple[str, str]] = []
+        """The questions so far, with their answers."""
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
-        del question
-        return self._random.choice(answers) if self._random.randrange(10) < self._bad else answers[0]
+        answer = self._random.choice(answers) if self._random.randrange(10) < self._bad else answers[0]
+        self.given.append((question, answer))
+        return answer
 
 
 class OperationsMachine(RuleBasedStateMachine):
     """Several clusters over shared chains, used in any order that the contracts allow."""
 
     observer: Observer = NullObserver()
+    simplifications: ClassVar[Simplifications] = {
+        **dict.fromkeys(("seed", "bad", "beg", "byte"), smaller_numbers),
+        **dict.fromkeys(("shared", "nolock", "by_key", "grow", "climb", "noref", "snapshot"), lambda _: [False]),
+        **dict.fromkeys(("stale", "check"), lambda _: [None]),
+        "world": lambda world: [name for name in WORLDS if len(WORLDS[name].specs) < len(WORLDS[world].specs)],
+    }
+
+    @property
+    def drawn(self) -> list[object]:
+        """The world that the run has named, and the answers that its seed has given."""
+        return [self._world, *self._answers.given] if hasattr(self, "_answers") else []
 
     @initialize(seed=st.integers(0, 2**32), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5))
     def begin(self, seed: int, world: str, bad: int) -> None:
-        spec = WORLDS[world]
-        self.client = Client(spec.specs, spec.nmasters, REPAIRED_2, RandomAnswers(seed, bad))
+        if world not in WORLDS:
+            raise StaleStepError(f"there is no world {world!r}")
+        self._world = WORLDS[world]
+        self._answers = RandomAnswers(seed, bad)
+        self.client = Client(self._world.specs, self._world.nmasters, REPAIRED_2, self._answers)
         self.client.observer = self.observer
         self.top = self.client.top()
-        self.older = self.client.top(max(1, len(spec.specs) - 1))
+        self.older = self.client.top(max(1, len(self._world.specs) - 1))
         self.parent: Cluster | None = None
         self.shared = False
         self.child: Cluster | None = None

@@ -8,7 +8,7 @@ steps. ``teardown`` ends all faults, and requires the store to recover.
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from typing import Any, Final
 
 from hypothesis import strategies as st
@@ -17,6 +17,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition,
 from hammer2_proofs.store.stateful import scenarios
 from hammer2_proofs.store.stateful.programs import SCENARIOS_PER_PROGRAM, Program
 from hammer2_proofs.store.stateful.scenarios import Choose, Scenario, Setup, Step, choose_setup, opening_steps, steps_of
+from hammer2_proofs.store.stateful.simulator.world import World
 from hammer2_proofs.store.stateful.system import System
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, restart_cpu_limit
 
@@ -53,6 +54,18 @@ def _rule(scenario: Scenario) -> Callable[..., Any]:
     return precondition(is_possible)(rule(steps=_steps(scenario))(take_steps))
 
 
+def _settings_of(world: World) -> list[object]:
+    """Return what a new world has drawn. The later draws, such as the order of threads, depend on the store's code."""
+    site = world.site
+    return [
+        sorted(world.thresholds.items()),
+        [sorted(contents) for contents in world.model.possible()],
+        [disk.image.size for disk in world.disks()],
+        (site.auto_resync, site.client_count, site.scheduler.preemption),
+        (site.drives.sync_seconds, site.drives.access_seconds, site.drives.short_write_rate),
+    ]
+
+
 class ClusterMachine(RuleBasedStateMachine):
     """Interleaves lock, modify, failure and resync on the shipped stack. A failure carries a runnable program."""
 
@@ -68,6 +81,8 @@ class ClusterMachine(RuleBasedStateMachine):
         super().__init__()
         self.counts: Final = Counter[str]()
         """The steps of the run, its calls and its rare events."""
+        self.drawn: list[object] = ["unknown, because the store did not open"]
+        """The settings that the seed of the setup has given."""
 
     @initialize(opening=_openings())
     def open_store(self, opening: Program) -> None:
@@ -75,6 +90,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self.setup = Setup(*opening.setup)
         self.program = Program(self.setup, ())
         self._system = System(*self.setup)
+        self.drawn = _settings_of(self._system.world)
         for step in opening.steps:
             self.take(step)
 
@@ -111,7 +127,7 @@ class ClusterMachine(RuleBasedStateMachine):
         if self._system is not None:
             self.program = self.program._replace(steps=(*self.program.steps, step))
             self.counts["steps"] += 1
-            with self._reported(self._system):
+            with self._reported():
                 rule_name, arguments = step
                 getattr(self._system, rule_name)(*arguments)
                 check_cpu_limit()
@@ -119,20 +135,30 @@ class ClusterMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """Check that the store recovers completely, unless Hypothesis has abandoned the run."""
+        if sys.exception() is None:
+            self.finish()
+        self.close()
+
+    def finish(self) -> None:
+        """Check that the store recovers completely."""
         if self._system is not None:
-            with closing(self._system) as system, self._reported(system):
-                if sys.exception() is None:
-                    system.finish()
-                    self.counts.update(system.world.events.counts)
+            with self._reported():
+                self._system.finish()
+                self.counts.update(self._system.world.events.counts)
+
+    def close(self) -> None:
+        """Release the store. Later steps do nothing."""
+        system, self._system = self._system, None
+        if system is not None:
+            system.close()
 
     @contextmanager
-    def _reported(self, system: System) -> Iterator[None]:
+    def _reported(self) -> Iterator[None]:
         try:
             yield
         except BaseException as error:
             error.add_note(f"\n# This program repeats the failure.\n{self.program}\n")
-            self._system = None
-            system.close()
+            self.close()
             raise
 
     # ---- released names

@@ -9,6 +9,7 @@ import inspect
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
+from functools import cache
 from itertools import product
 from random import Random
 from typing import Final, NamedTuple
@@ -23,6 +24,7 @@ from hammer2_proofs.store.stateful.scenarios import (
     steps_of,
 )
 from hammer2_proofs.store.stateful.system import System
+from hammer2_proofs.support.shrinking import shrink, without_blocks
 
 SCENARIOS_PER_PROGRAM: Final = 2
 
@@ -87,22 +89,15 @@ class Program(NamedTuple):
         return self.outcome().error
 
     def shrunk(self) -> "Program":
-        """Drop steps from a failing program while it keeps failing in the same way.
-
-        Each pass tries to drop blocks of consecutive steps, and the blocks get shorter down to a single step. A pass
-        goes backwards, so dropping a block does not move the blocks that remain to be tried.
-        """
+        """Drop steps from a failing program while it keeps failing in the same way."""
         error, steps_done = self.outcome()
-        best = self._replace(steps=self.steps[: steps_done + 1])
-        length = max(1, len(best.steps) // 2)
-        while length:
-            for start in reversed(range(0, len(best.steps), length)):
-                shorter = best._replace(steps=best.steps[:start] + best.steps[start + length :])
-                most_steps = None if steps_done == len(self.steps) else len(shorter.steps)  # finish costs most
-                if _kind_of(shorter.outcome(most_steps).error) == _kind_of(error):
-                    best = shorter
-            length = length // 3 if length > 2 else length - 1
-        return best
+
+        @cache
+        def fails(steps: tuple[Step, ...]) -> bool:
+            most_steps = None if steps_done == len(self.steps) else len(steps)  # finish costs most
+            return _kind_of(self._replace(steps=steps).outcome(most_steps).error) == _kind_of(error)
+
+        return self._replace(steps=shrink(self.steps[: steps_done + 1], without_blocks, fails, is_large=lambda _: True))
 
 
 def _named(function: Callable[..., object], arguments: Iterable[object]) -> str:

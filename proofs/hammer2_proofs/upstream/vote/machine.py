@@ -5,12 +5,16 @@ build up a ``Run`` of such events. After each one, the invariant replays that ru
 recommended group of repairs (a *step*). No step may break a property, and none may fail after the last.
 """
 
+from collections.abc import Iterator
 from random import Random
+from typing import ClassVar
 
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from hammer2_cluster.upstream import vote
+from hammer2_proofs.support.machines import Simplifications
+from hammer2_proofs.support.shrinking import smaller_numbers
 from hammer2_proofs.upstream.vote.cases import EDGES, TYPES, random_call
 from hammer2_proofs.upstream.vote.evaluation import Case, assumed, problems_with
 from hammer2_spec.upstream.vote.calls import COLLECT, Chain, Entry, Event, Run
@@ -42,8 +46,36 @@ def _check(case: Case) -> None:
         raise WrongAnswerError(case)
 
 
+def _simpler_lists(values: list[int], simplest: int) -> Iterator[list[int]]:
+    for position in range(len(values)):
+        if len(values) > 1:
+            yield [*values[:position], *values[position + 1 :]]
+        yield [*values[:position], simplest, *values[position + 1 :]]
+
+
+def _simpler_directories(directory: dict[int, int]) -> Iterator[dict[int, int]]:
+    for key, tid in directory.items():
+        others = {other: directory[other] for other in directory if other != key}
+        yield others
+        yield from (others | {smaller: tid} for smaller in smaller_numbers(key) if smaller not in others)
+        yield from (directory | {key: smaller} for smaller in smaller_numbers(tid))
+
+
 class VoteMachine(RuleBasedStateMachine):
     """Nodes scan a common directory at their own pace, with faults, while the caller collects."""
+
+    simplifications: ClassVar[Simplifications] = {
+        **dict.fromkeys(("missing", "node", "tid", "fault", "seed"), smaller_numbers),
+        "types": lambda types: _simpler_lists(types, TYPES[0]),
+        "nodes": lambda nodes: _simpler_lists(nodes, 0),
+        "directory": _simpler_directories,
+        "mode": lambda _: [NOWAIT],
+    }
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.drawn: list[Case] = []
+        """The calls that the seeds have given."""
 
     @initialize(
         types=st.lists(st.sampled_from(TYPES), min_size=1, max_size=MAXCLUSTER),
@@ -94,7 +126,8 @@ class VoteMachine(RuleBasedStateMachine):
     @rule(seed=st.integers(0, 2**32))
     def vote_once(self, seed: int) -> None:
         """Check the steps of repairs on one call of check, with faults, among the same nodes."""
-        _check(random_call(Random(seed), self.run.types, self.run.nmasters))  # noqa: S311 - not a secret
+        self.drawn.append(random_call(Random(seed), self.run.types, self.run.nmasters))  # noqa: S311 - not a secret
+        _check(self.drawn[-1])
 
     @invariant()
     def the_property_table_holds(self) -> None:
