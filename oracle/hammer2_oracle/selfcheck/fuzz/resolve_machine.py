@@ -1,5 +1,6 @@
 """A state machine that compares resolve with its specification while members join, change and leave."""
 
+from collections.abc import Iterator
 from typing import ClassVar
 
 from hammer2_oracle.conform.resolve.shrinking import smaller
@@ -8,16 +9,25 @@ from hammer2_proofs.support.machines import Simplifications
 from hammer2_spec.original.decision.configuration import Configuration, Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
 from hammer2_spec.original.semantics import REPAIRED_2
-from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 __all__ = ["Configuration", "PfsType", "ResolveMachine", "Slot"]  # the names in a printed failure
+
+
+def _simpler(configuration: Configuration) -> Iterator[Configuration]:
+    """A member can often go only together with a smaller quorum."""
+    candidates = smaller(configuration)
+    yield from candidates
+    for other in candidates:
+        if len(other.slots) < len(configuration.slots):
+            yield from (other._replace(pfs_nmasters=number) for number in range(MAXCLUSTER))
 
 
 class ResolveMachine(DecisionMachine):
     """DecisionMachine with the specification in the place of a port."""
 
     semantics = REPAIRED_2
-    simplifications: ClassVar[Simplifications] = {"configuration": smaller}
+    simplifications: ClassVar[Simplifications] = {"configuration": _simpler}
 
     def shortcut(self) -> tuple[str, dict[str, object]]:
         """Return the step that begins with the present cluster. A verdict does not depend on the way there."""

@@ -3,21 +3,30 @@
 import itertools
 import json
 import os
+import re
 import shlex
 import signal
 import subprocess
 import sys
 from contextlib import suppress
+from datetime import UTC, datetime
 from pathlib import Path
+from types import SimpleNamespace
+from typing import ClassVar
 
+import msgspec
 import pytest
 from click.testing import CliRunner
+from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, rule
+from hypothesis.stateful import RuleBasedStateMachine, rule, run_state_machine_as_test
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.selfcheck.fuzz import machines, record
+from hammer2_oracle.selfcheck.fuzz import failed_runs, job, machines, record, remote, shrinking
+from hammer2_oracle.selfcheck.fuzz.examples import example_in
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
+from hammer2_oracle.selfcheck.fuzz.schedule import Round
+from hammer2_oracle.terminal.status import ExitStatus
 
 KEPT = Path(".hypothesis/campaigns.jsonl")
 
@@ -25,6 +34,7 @@ KEPT = Path(".hypothesis/campaigns.jsonl")
 class Counter(RuleBasedStateMachine):
     fault = "step"
     total = 0
+    simplifications: ClassVar = {"number": lambda _: [9]}
 
     @rule(number=st.integers(0, 9))
     def add(self, number):
@@ -65,10 +75,9 @@ def fuzz(minutes=0.001):
 @pytest.mark.parametrize("fault", ["step", pytest.param("teardown", marks=pytest.mark.slow)])
 def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fault):
     monkeypatch.setattr(Counter, "fault", fault)
-    monkeypatch.setattr("time.perf_counter", itertools.count(step=60.0).__next__)  # a very busy machine
     found = fuzz(60)
     assert (found.exit_code, found.stdout.count("state.add(")) == (1, 3)
-    program = found.stdout[found.stdout.index(f"from {__name__} import") : found.stdout.index("fuzz: failed")]
+    program = found.stdout[found.stdout.index(f"from {__name__} import") : found.stdout.index("fuzz: programs")]
     with pytest.raises(AssertionError):
         exec(program, {})  # noqa: S102 - the printed program is under test
     command = found.stdout.splitlines()[-1].removeprefix("Reproduce with: ")
@@ -101,6 +110,7 @@ def test_a_machine_that_fails_drops_out_and_the_others_use_the_time(monkeypatch)
     def generate(turn, _seconds):
         turns.append((turn.name, turn.seed))
         turn.generate_runs(RUNS[turn.name])
+        turn.seconds = 15
 
     monkeypatch.setattr(machines.Turn, "generate", generate)
     monkeypatch.setattr("time.monotonic", lambda: 15 * len(turns) + next(ticks))
@@ -153,8 +163,7 @@ def test_ctrl_c_inside_a_step_is_recorded_and_is_no_failure(monkeypatch, fault):
 @pytest.mark.parametrize("fault", ["loop", "swallowed loop"])
 def test_an_endless_loop_is_a_failure(monkeypatch, fault):
     monkeypatch.setattr(Counter, "fault", fault)
-    monkeypatch.setattr(machines, "RUN_CPU_SECONDS", 0.5)
-    monkeypatch.setattr(machines, "SHRINK_SECONDS", 0)
+    monkeypatch.setattr(failed_runs, "RUN_CPU_SECONDS", 0.5)
     result = fuzz(1)
     assert (result.exit_code, "a loop without an end" in result.stdout) == (1, True)
 
@@ -169,6 +178,100 @@ def test_an_example_that_no_longer_fits_is_not_called_fixed():
     assert machines.replay("resolve", "AAAA") == (record.CHANGED, None)
 
 
+def keep(option):
+    command = f"hammer2-cluster fuzz --machine=resolve {option}"
+    KEPT.parent.mkdir()
+    record.append(KEPT, record.Campaign(1, [], datetime.now(UTC), "failed", failing=[command]))
+    return command
+
+
+@pytest.fixture(params=["seed", "blob"])
+def option(request):
+    """The two ways in which earlier releases kept a failure."""
+    if request.param == "seed":
+        return "--seed=1"
+    with pytest.raises(AssertionError) as caught:
+        run_state_machine_as_test(Counter, settings=settings(machines.SETTINGS, print_blob=True, derandomize=True))
+    return "--replay=" + re.search(r"b'(.*)'", caught.value.__notes__[-1])[1]
+
+
+@pytest.mark.slow
+def test_an_old_record_that_fails_is_kept_as_its_steps(option):
+    old = keep(option)
+    campaign = campaign_of("--machine=resolve", "--rounds=1")
+    [command] = record.failing_before(KEPT)
+    assert (campaign["status"], campaign["repeated"]) == (1, {old: record.REPLACED})
+    assert len(example_in(command.partition("--replay=")[2]).steps) >= 3
+
+
+@pytest.mark.slow
+def test_an_old_record_that_passes_leaves_one_campaign_undecided(monkeypatch, option):
+    monkeypatch.setattr(Counter, "fault", "")
+    monkeypatch.setattr("hammer2_oracle.selfcheck.fuzz.campaign.TURN_SECONDS", 0)
+    old = keep(option)
+    first = fuzz()
+    assert (first.exit_code, f"{record.UNCONFIRMED}: {old}" in first.stdout) == (3, True)
+    assert (record.failing_before(KEPT), fuzz().exit_code) == ([], 0)
+
+
+def test_a_failure_that_its_steps_do_not_repeat_is_kept_as_its_seed(monkeypatch):
+    turn = machines.Turn("resolve", 5)
+    turn.generate_runs(10)
+    monkeypatch.setattr(Counter, "fault", "")
+    turn.shrink()
+    assert turn.failure.command.endswith("--seed=5")
+
+
+def test_ctrl_c_during_shrinking_keeps_the_failure(monkeypatch):
+    monkeypatch.setattr(shrinking, "play", lambda *_, **__: signal.raise_signal(signal.SIGINT))
+    assert fuzz().exit_code == 1
+    [command] = record.failing_before(KEPT)
+    assert CliRunner().invoke(main, shlex.split(command)[1:]).exit_code == 1
+
+
+def test_shrinking_ends_with_its_cpu_time(monkeypatch):
+    monkeypatch.setattr(shrinking, "SHRINK_SECONDS", 0)
+    turn = machines.Turn("resolve", 1)
+    turn.generate_runs(10)
+    found = turn.failure
+    turn.shrink()
+    assert turn.failure == found
+
+
+def test_a_failure_that_all_jobs_meet_is_shrunk_and_kept_once(monkeypatch):
+    def output_of(seed):
+        turn = machines.Turn("resolve", seed)
+        turn.generate(None)
+        return msgspec.json.encode(turn).decode()
+
+    def run(step, *_):
+        output = outputs[msgspec.json.decode(step.command[-1], type=Round).seed]
+        return SimpleNamespace(status=ExitStatus.AGREE, output=output)
+
+    outputs = {seed: output_of(seed) for seed in range(1, 5)}
+    assert all(job.turns_in(output)[0].failed for output in outputs.values())
+    monkeypatch.setattr(remote.process, "run", run)
+    result = CliRunner().invoke(main, ["fuzz", "--machine=resolve", "--jobs=3", "--seed=1", "--rounds=4"])
+    counts = [result.stdout.count(text) for text in ("shrinking it", "Traceback", "Reproduce with", "in the same way")]
+    assert (result.exit_code, counts) == (1, [1, 1, 1, 3])
+
+
+def test_a_lost_round_is_undecided(monkeypatch):
+    monkeypatch.setattr(Counter, "fault", "")
+    lost = SimpleNamespace(status=ExitStatus.UNDECIDED, output="", summary="killed by SIGKILL")
+    monkeypatch.setattr(remote.process, "run", lambda *_: lost)
+    result = CliRunner().invoke(main, ["fuzz", "--machine=resolve", "--jobs=2", "--minutes=1e-9"])
+    assert (result.exit_code, "round lost: killed by SIGKILL" in result.stdout) == (3, True)
+
+
+def test_the_shortest_turn_has_one_full_program_and_the_summary_counts_it(monkeypatch):
+    monkeypatch.setattr(Counter, "fault", "")
+    totals = []
+    monkeypatch.setattr(Counter, "teardown", lambda machine: totals.append(machine.total))
+    assert "fuzz: programs that passed: resolve 1\n" in fuzz(1e-9).stdout
+    assert (len(totals), all(totals)) == (1, True)
+
+
 @pytest.mark.slow
 def test_the_shortest_campaign_runs_every_machine_with_contracts_on():
     code = (
@@ -178,6 +281,6 @@ def test_the_shortest_campaign_runs_every_machine_with_contracts_on():
         [sys.executable, "-c", code, "fuzz", "--minutes=1e-6", "--seed=1", "--jobs=2", "--json"]
     )
     report, contracts = printed.splitlines()
-    assert (json.loads(report)["runs"], contracts) == (dict.fromkeys(MACHINES, 4), b"True")
+    assert (json.loads(report)["runs"], contracts) == (dict.fromkeys(MACHINES, 2), b"True")
     assert json.loads(report)["steps"].keys() == MACHINES.keys()
     assert 0 < json.loads(report)["counts"]["strict reads"] <= json.loads(report)["counts"]["reads"]

@@ -153,13 +153,14 @@ def test_a_failure_is_reproduced_by_the_printed_command_and_the_next_campaign(su
 
 
 @pytest.mark.slow
-def test_a_failure_is_fixed_only_if_its_saved_example_passes(suite: Path) -> None:
+def test_saved_choices_that_pass_are_never_called_fixed(suite: Path) -> None:
     suite.write_text(MACHINE)
     command = f"{sys.executable} -m pytest {suite} --hypothesis-profile=fuzz --hypothesis-seed=5"
     assert rounds.again(shlex.split(command)[3:], campaign(), 60) == records.FAILS
     saved = Path(".hypothesis/examples").rename("saved")
     for before, after, expected in (
-        ("", "", records.FIXED),
+        ("", "", records.UNCONFIRMED),
+        ("(0, 9)", "(0, 9).map(str)", records.UNCONFIRMED),  # the same choices are another example
         ("(0, 9)", "(4, 9)", records.CHANGED),  # the strategy changed
         (
             "def step",

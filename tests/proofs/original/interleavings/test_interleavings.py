@@ -216,8 +216,7 @@ def test_a_bug_is_found_from_a_prepared_state(bug):
 
 
 @pytest.mark.slow
-def test_fuzz_shortens_a_failure_and_keeps_its_replay(monkeypatch):
-    monkeypatch.setattr("hammer2_oracle.selfcheck.fuzz.machines.SHRINK_SECONDS", 0)
+def test_fuzz_shortens_a_failure_and_keeps_its_replay():
     turn = Turn("interleavings", seed=1)
     with injected(HALF_IS_A_QUORUM, with_contracts=True):
         turn.run(seconds=600)
