@@ -7,6 +7,7 @@ from hammer2_oracle.selfcheck.fuzz.examples import Step
 from hammer2_oracle.selfcheck.fuzz.player import Player, not_enabled, require_parameters
 from hammer2_proofs.original.interleavings import Bounds
 from hammer2_proofs.support.machines import Simplifications, StaleStepError
+from hammer2_proofs.support.shrinking import without_blocks
 
 _START: Final = "start"
 _SIMPLIFICATIONS: Final[Simplifications] = {
@@ -15,7 +16,7 @@ _SIMPLIFICATIONS: Final[Simplifications] = {
     **dict.fromkeys(("crash_seed", "size", "during"), lambda _: [None]),
     **dict.fromkeys(("shared", "halfway", "from_memory"), lambda _: [False]),
     "phases": lambda _: [Bounds().phases],
-    "extras": lambda _: [()],
+    "extras": lambda extras: [(), *without_blocks(extras)],
 }
 
 
