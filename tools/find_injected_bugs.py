@@ -21,10 +21,10 @@ from typing import Any
 
 import click
 
-from hammer2_oracle.selfcheck.fuzz.campaign import TURN_SECONDS
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
+from hammer2_oracle.selfcheck.fuzz.schedule import TURN_SECONDS
 from hammer2_proofs.store.stateful.injected_bugs import (
-    BUGS,
+    SIMULATED,
     Exposure,
     exposes,
     injected,
@@ -69,7 +69,7 @@ def search(bug: str, seed: int, cpu_seconds: int) -> Exposure | None:
 
 
 @click.command(help=__doc__)
-@click.argument("bugs", metavar="[BUG]...", nargs=-1, type=click.Choice([*BUGS]))
+@click.argument("bugs", metavar="[BUG]...", nargs=-1, type=click.Choice(SIMULATED))
 @click.option("--seconds", type=click.IntRange(1), default=300, show_default=True, help="CPU time for each bug.")
 @click.option("--all", "searches_all", is_flag=True, help="Also search for those that a stored program exposes.")
 @seed_option(1)
@@ -77,7 +77,7 @@ def main(bugs: Sequence[str], seconds: int, searches_all: bool, seed: int) -> No
     """Search for the named bugs, or for all."""
     logging.disable()
     missed = 0
-    for bug in bugs or BUGS:
+    for bug in bugs or SIMULATED:
         known = stored().get(bug)
         if known and not searches_all and is_still_exposed(bug, known.program):
             continue
@@ -92,7 +92,7 @@ def main(bugs: Sequence[str], seconds: int, searches_all: bool, seed: int) -> No
             store(stored() | {bug: found})
             continue
         missed += 1
-    total = len(bugs or BUGS)
+    total = len(bugs or SIMULATED)
     print(f"injected bugs: fuzz finds {total - missed} of {total} in the simulated store (seed {seed})")
     sys.exit(ExitStatus.DIFFER if missed else ExitStatus.AGREE)
 

@@ -15,7 +15,7 @@ from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
-from hammer2_proofs.store.stateful.injected_bugs import BUGS, injected, stored
+from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, injected, stored
 from hammer2_proofs.store.stateful.machine import ClusterMachine
 from hammer2_proofs.store.stateful.model import READ, Change, Model, Violation
 from hammer2_proofs.store.stateful.programs import Program, drawn
@@ -70,9 +70,9 @@ def test_exhaustive_search_reports_a_failure():
     assert (result.exit_code, result.output.startswith("Reproduce with:")) == (1, True)
 
 
-@pytest.mark.parametrize(("lost", "status"), [(1, 0), (len(BUGS) // 2, 1)])
+@pytest.mark.parametrize(("lost", "status"), [(1, 0), (len(SIMULATED) // 2, 1)])
 def test_a_few_stored_programs_may_lose_their_bug_without_a_search(monkeypatch, lost, status):
-    monkeypatch.setattr(command, "is_still_exposed", lambda bug, _: bug not in [*BUGS][:lost])
+    monkeypatch.setattr(command, "is_still_exposed", lambda bug, _: bug not in [*SIMULATED][:lost])
     result = CliRunner().invoke(command.main, ["--depth=0", "--runs=0", "--bugs"])
     assert (result.exit_code, result.output.count("no longer exposes it")) == (status, lost)
 
@@ -170,7 +170,7 @@ def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_ho
 
 
 def test_every_injected_bug_has_a_stored_program():
-    assert sorted(stored()) == sorted(BUGS)
+    assert sorted(stored()) == sorted(SIMULATED)
 
 
 def test_a_new_mount_does_not_wait_for_a_hung_image():

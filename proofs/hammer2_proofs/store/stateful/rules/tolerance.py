@@ -32,14 +32,15 @@ class Tolerance:
         self._world: Final = world
         self._history: Final = history
         self.damage: Final = damage
+        self.admissions: Final[list[bool]] = []
+        """Whether each rule that has asked could take effect. A replay with other answers is another program."""
 
     def admits(self, *, is_tolerated: bool) -> bool:
         """Return whether a rule may take effect, and record it if that exceeds the tolerance."""
-        if is_tolerated:
-            return True
-        if self.damage is Damage.ANY:
+        if not is_tolerated and self.damage is Damage.ANY:
             self._history.exceed_tolerance()
-        return self.damage is Damage.ANY
+        self.admissions.append(is_tolerated or self.damage is Damage.ANY)
+        return self.admissions[-1]
 
     def admits_fault(self, nodes: Iterable[int]) -> bool:
         """Return whether a fault may keep clients from these nodes."""
