@@ -592,7 +592,8 @@ def filling_disks(scene: Scene) -> None:
         scene.add("resync", "resync", "idle", wait=_FOREVER, seconds=5)
     scene.add("status")
     scene.add("change", kind="delete_snapshot", name="aa")
-    scene.add("change", kind="remove", name="bb")
+    for name in ("bb", "aa"):  # on disks that stay full, hardly a change of the later scenarios would have to succeed
+        scene.add("change", kind="remove", name=name)
     scene.end_faults()
 
 
