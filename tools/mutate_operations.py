@@ -14,7 +14,7 @@ def status_of(target: str, options: list[str]) -> ExitStatus:
     try:
         main([target, "--sample=0", "--least=0", *options])
     except SystemExit as end:
-        return ExitStatus(end.code)
+        return ExitStatus(int(end.code or 0))
     return ExitStatus.AGREE
 
 
