@@ -28,6 +28,7 @@ from hammer2_proofs.store.stateful.simulator.world import Call
 
 Arguments = ParamSpec("Arguments")
 Rules = TypeVar("Rules", bound=Run)
+Rule = Callable[Concatenate[Rules, Arguments], None]
 
 _FAULTS: Final = {"write": Kind.WRITE_ERROR, "full": Kind.FULL, "read": Kind.READ_ERROR, "flip": Kind.CORRUPTION}
 STRIKES: Final = ("error", "errors", "power", "kill", "stall", "hang", "slow", "crash", "cut")
@@ -38,36 +39,31 @@ _SLOW_SPELL_SECONDS: Final = 200
 """A disk stays slow for this long. Clients that waited for it much longer would exceed the bounds on a step."""
 
 
-def interruption(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Concatenate[Rules, Arguments], None]:
-    """Mark a rule that stops calls or machines, and keeps no client from a node.
-
-    It does nothing after a restore, because no store can detect one while the nodes with newer data are hidden.
-    """
+def unless_restored(rule: Rule[Rules, Arguments]) -> Rule[Rules, Arguments]:
+    """Make a rule do nothing after a restore. No store can detect one while the nodes with newer data are hidden."""
 
     @wraps(rule)
-    def unless_restored(self: Rules, /, *given: Arguments.args, **named: Arguments.kwargs) -> None:
+    def guarded(self: Rules, /, *given: Arguments.args, **named: Arguments.kwargs) -> None:
         if not self.history.restored:
             rule(self, *given, **named)
 
-    return unless_restored
+    return guarded
 
 
-def fault(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Concatenate[Rules, Arguments], None]:
-    """Mark an interruption that may keep clients from its ``node``, or from any node if it has no such argument."""
+def fault(rule: Rule[Rules, Arguments]) -> Rule[Rules, Arguments]:
+    """Also ask the tolerance whether a rule may strike its ``node``, or all nodes if it has no such argument."""
     parameters = signature(rule)
 
     @wraps(rule)
-    def if_tolerated(self: Rules, /, *given: Arguments.args, **named: Arguments.kwargs) -> None:
+    def guarded(self: Rules, /, *given: Arguments.args, **named: Arguments.kwargs) -> None:
         arguments = parameters.bind(self, *given, **named).arguments
-        nodes = self.world.nodes
+        struck = [*self.world.nodes]
         if "node" in arguments:
-            struck = [nodes[arguments["node"] % len(nodes)]] if arguments["node"] is not None else []
-        else:
-            struck = [*nodes]
+            struck = [] if arguments["node"] is None else [arguments["node"] % len(struck)]
         if self.tolerance.admits_fault(struck):
             rule(self, *given, **named)
 
-    return interruption(if_tolerated)
+    return unless_restored(guarded)
 
 
 class Faults(Operations):
@@ -153,7 +149,7 @@ class Faults(Operations):
             trouble = FaultKind.SLOW_DISK if seconds < limit else FaultKind.DISK_DELAY
             self.history.begin(trouble, node=n, seconds=seconds if hangs else _SLOW_SPELL_SECONDS)
 
-    @interruption
+    @unless_restored
     def cut_power(self, after: int, kills: bool = False, at_header: bool = False) -> None:
         """Cut all power after so many more writes and syncs, or only those of headers. Or just kill the writer."""
         self.world.set_fuse(after, kills=kills, counts_only_headers=at_header)
@@ -196,7 +192,7 @@ class Faults(Operations):
         if n not in self.site.served:
             self.history.end(FaultKind.ABSENCE, node=n)
 
-    @interruption
+    @unless_restored
     def reopen(self, client: int, kill: bool) -> None:
         """Let a client close the store, or kill it, and start it again."""
         if kill:
@@ -265,14 +261,14 @@ class Faults(Operations):
         if self.world.wait(1, lambda: owner.opened is not None):
             owner.process.lacks_until[Resource(resource)] = self.world.now + seconds
 
-    @interruption
+    @unless_restored
     def interrupt(self, client: int, after: int) -> None:
         """Send Ctrl-C to a client's next call, once it has waited so many times."""
         self._interrupts[self._client(client)] = after
 
     # ---- the network
 
-    @interruption
+    @unless_restored
     def link(self, client: int, nodes: int, how: str) -> None:
         """Make a client's links drop "requests" or "replies", or be "lossy", "slow" or "fine". ``nodes`` is a mask."""
         c = self._client(client)
@@ -300,7 +296,7 @@ class Faults(Operations):
         for n in self.site.served:
             self.site.network.routes[self._client(client), n].echoes = True
 
-    @interruption
+    @unless_restored
     def swap(self, node: int, other: int) -> None:
         """Restart two served nodes at each other's addresses."""
         site = self.site

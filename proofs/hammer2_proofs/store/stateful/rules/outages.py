@@ -12,7 +12,7 @@ from typing import Final
 import hammer2_cluster
 from hammer2_cluster.store.api.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
 from hammer2_proofs.store.stateful.model import Promise
-from hammer2_proofs.store.stateful.rules.faults import Faults, interruption
+from hammer2_proofs.store.stateful.rules.faults import Faults, unless_restored
 from hammer2_proofs.store.stateful.rules.reads import Read
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import AFTERMATH_SECONDS
@@ -30,7 +30,7 @@ _PAUSE_OF_A_DOWNLOAD: Final = 0.5
 class Outages(Faults):
     """The quorum is lost and returns, during a call that waits for it."""
 
-    @interruption
+    @unless_restored
     def outage(
         self,
         client: int,

@@ -127,8 +127,8 @@ class Tampering(Faults):
         backup = self._backups.get(n)
         is_same_medium = backup and backup.version.header.volume_id == disks[n].version.header.volume_id
         if backup and is_same_medium and witnesses and all(disk.tid for disk in (backup, *disks)):
-            has_damage = self.history.damaged or backup.version.damaged or (backup.prepared or backup.version).damaged
-            if self.tolerance.admits(is_tolerated=not has_damage):
+            is_tolerated = not (self.history.damaged or backup.has_damaged_blocks)
+            if self.tolerance.admits(is_tolerated=is_tolerated):
                 self._check_fork(n, backup, witnesses)
                 self.site.drive(n).load(backup.image)
                 self.history.restored.add(n)

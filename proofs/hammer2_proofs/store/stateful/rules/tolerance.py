@@ -4,8 +4,8 @@ The store tolerates damage on one node, if it has three or more masters with equ
 Every block then has a good copy within reach, so the damage excuses no failure. Faults are unlimited while no disk is
 damaged.
 
-With ``damage="tolerated"``, as in random programs, a rule that would go beyond this does nothing. With
-``damage="any"``, the rule takes effect, and from then on the checkers permit every error and all loss of data.
+With ``damage="tolerated"``, as in random programs, a fault or damage that would go beyond this is left out. With
+``damage="any"``, it takes effect, and from then on the checkers permit every error and all loss of data.
 """
 
 from collections.abc import Iterable

@@ -346,6 +346,11 @@ class Disk:
         return self.version.tid
 
     @property
+    def has_damaged_blocks(self) -> bool:
+        """Whether the tree of its confirmed or its prepared version has a damaged block."""
+        return any(version.damaged for version in (self.version, self.prepared) if version)
+
+    @property
     def has_four_headers(self) -> bool:
         """Whether every place for a volume header holds a valid one."""
         return self.headers is not None and not self.headers.bad

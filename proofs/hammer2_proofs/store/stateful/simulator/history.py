@@ -208,18 +208,13 @@ class FaultHistory:
             self.restored.clear()
 
     def expire(self) -> None:
-        """Stop permitting failures for damage that the disks no longer have."""
+        """Forget the damage and the restores that the disks no longer show."""
         disks = self._world.disks()
         self.worn.intersection_update(n for n, disk in enumerate(disks) if disk.problem or not disk.has_four_headers)
         if all(disk.tid == disks[0].tid for disk in disks):
             self.restored.clear()
         if not self.is_beyond_tolerance:
-            whole = {
-                n
-                for n, disk in enumerate(disks)
-                if not (disk.version.damaged or (disk.prepared or disk.version).damaged)
-            }
-            self.damaged.difference_update(whole - self.worn)
+            self.damaged.intersection_update(self.worn | {n for n, disk in enumerate(disks) if disk.has_damaged_blocks})
         if not (self.damaged or self.has_had(self._world.now, FaultKind.READS)):
             self.leaky.intersection_update(n for n, disk in enumerate(disks) if disk.version.leak)
 
