@@ -107,8 +107,10 @@ def _conclude(campaign: Campaign, restrictions: Sequence[Restriction]) -> ExitSt
     """Apply the restrictions to the outcome, and print it."""
     for command, result in campaign.repeated.items():
         click.echo(escaped(f"fuzz: {'fixed' if result == FIXED else result}: {command}"))
-    if campaign.outcome == "undecided":
-        click.echo("fuzz: a round did not finish, a kept failure could not be checked, or nothing ran")
+    if {CHANGED, UNCONFIRMED} & {*campaign.repeated.values()}:
+        click.echo("fuzz: a kept failure may not be fixed, and is not replayed again; keep its program as a test")
+    elif campaign.outcome == "undecided":
+        click.echo("fuzz: a round or the replay of a kept failure did not finish, or nothing ran")
     status = restricted(STATUS.get(campaign.outcome, ExitStatus.UNDECIDED), restrictions)
     if campaign.outcome == "passed" and status is ExitStatus.UNDECIDED:
         campaign.outcome = "undecided"
@@ -214,7 +216,8 @@ def _summary(campaign: Campaign) -> Iterator[str]:
     if campaign.runs:
         programs = (f"{name} {campaign.runs[name]:,}" for name in MACHINES if name in campaign.runs)
         yield f"fuzz: programs that passed: {', '.join(programs)}"
-    counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
+    rounds = "whole rounds without a failure" if campaign.failing else "whole rounds"
+    counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, {rounds}: {campaign.rounds}"
     subject = "" if campaign.arguments else f"; {ONLY_THE_REFERENCE}"
     yield (
         f"fuzz: {counts}, seeds from {campaign.seed}{subject}"

@@ -251,7 +251,7 @@ def _replay_choices(name: str, blob: str) -> Replay:
         return Replay(FAILS, turn.failed._replace(token=turn.failed.token or blob))
     if turn.passed:
         return Replay(UNCONFIRMED)
-    return Replay(CHANGED, cause="its choices no longer fit the machine")
+    return Replay(CHANGED, cause="an earlier release kept it as choices, which no longer fit the machine")
 
 
 def _choices_in(blob: str) -> list[Any]:
