@@ -61,6 +61,20 @@ def test_refusal_blames_the_full_master_and_not_the_damaged_one(part):
         cluster.get("file")
 
 
+@pytest.mark.parametrize("masters", [1, 3])
+def test_disks_without_a_queue_take_part_once_their_headers_can_be_read_again(masters):
+    disks = [*map(FaultyDevice, images(masters))]
+    for disk in disks:
+        disk.faults.append(Fault(Kind.READ_ERROR))
+    with opened(disks) as cluster:
+        with pytest.raises(h2.NoQuorumError, match="cannot be read"):
+            cluster.put("file", OLD)
+        for disk in disks:
+            disk.faults.clear()
+        cluster.put("file", NEW)
+        assert cluster.get("file") == NEW
+
+
 @pytest.fixture
 def frequent_checkpoints(monkeypatch):
     monkeypatch.setattr(CheckpointSchedule, "is_due", property(lambda schedule: schedule.unsaved > 0))

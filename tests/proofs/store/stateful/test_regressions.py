@@ -129,6 +129,9 @@ REGRESSIONS = {
         Setup(2, 0, 63874, "local", "zoned"),
         (("rot", ("bb", -3, 2)), ("fail", (1, "read", 8)), ("replace", (1,)), ("replace", (0,)), ("recover", ())),
     ),
+    "the headers of the only node, which has no queue, are unreadable for a while": Program(
+        Setup(1, 0, 12539, "local", "equal"), (("fail", (0, "read")), ("status", ()), ("recover", ()), ("idle", (2.5,)))
+    ),
     "a lock is granted after the timeout, on a node that another client has written": Program(
         Setup(4, 0, 59705, "network"),
         (

@@ -330,7 +330,8 @@ class NodeSet:
         self._members = None
         self.unmount()
         for node in nodes:
-            self.queues[node].resume()
+            if node in self.queues:  # the only image of a store has none
+                self.queues[node].resume()
 
     def readmit_all(self, but: Collection[int] = ()) -> bool:
         """Let the next mount try every node that may answer now. Return False if that would change nothing."""
@@ -343,7 +344,10 @@ class NodeSet:
 
     def _unrecognized(self) -> set[int]:
         """Return the open nodes that were not found to be members, for example because no header could be read."""
-        return {node for node in self.queues if self._members is not None and self._members.trouble[node]}
+        if self._members is None:
+            return set()
+        devices, _, trouble = self._members
+        return {node for node, device in enumerate(devices) if device is not None and trouble[node]}
 
     def retry(self, nodes: Collection[int] | None = None) -> None:
         """For a repair: mount anew, and try these nodes again if they are out; by default all."""
