@@ -542,6 +542,27 @@ REGRESSIONS = {
             ("put_many", (0, 2, 65537, 30, None)),
         ),
     ),
+    "a needed master is copied to a larger image, and is no new disk": Program(
+        Setup(4, 1, 47826, "local", "unequal", 0, "tolerated"),
+        (
+            ("change", ("put", "cc", 589824, 0, "bytes")),
+            ("resync", (0, 1000000000.0, None)),
+            ("change", ("snapshot", "aa", 131072, 0, "bytes")),
+            ("change", ("remove", "cc", 700, 0, "bytes")),
+            ("change", ("put", "aa", 262144, 0, "bytes")),
+            ("resync", (0, 1000000000.0, None)),
+            ("change", ("put", "bb", 131072, 0, "bytes")),
+            ("resync", (0, 1000000000.0, 0.02)),
+            ("change", ("put", "cc", 262144, 0, "bytes")),
+            ("resync", (0, 1000000000.0, 0.003)),
+            ("status", (0, False)),
+            ("change", ("delete_snapshot", "aa", 65536, 0, "bytes")),
+            ("start", (1, "put", "bgdollijchebbgen", 512, 30, None, "bytes")),
+            ("put_many", (2, 70, 131072, 30, 1)),
+            ("replace", (2, 1, 0.0005, True, None)),
+            ("start", (1, "put", "bgdollijchebbgen", 140000, 30, 1, "failing")),
+        ),
+    ),
     "a checkpoint is due at a last block that has no good copy": Program(
         Setup(3, 0, 24931, "local", "equal"),
         (

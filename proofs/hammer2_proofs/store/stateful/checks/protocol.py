@@ -242,7 +242,7 @@ class Page:
         """Follow a world."""
         self._world: Final = world
         self._history: Final = history
-        self._drives: Final = [world.site.drive(n) for n in world.masters]
+        self._volume_ids: Final = [world.disk(n).version.header.volume_id for n in world.masters]
         first = world.disk(0)
         self._run: PageRun | None = PageRun(len(world.masters), _flushed(0, first), Epoch(first.promise or 0))
         world.events.acted.listeners.append(self._acted)
@@ -276,10 +276,11 @@ class Page:
             self._observe(promise)
 
     def _notice_new_disks(self) -> None:
+        """The protocol knows a disk by its volume id, which a copy to a larger image keeps."""
         for n in self._world.masters:
-            if (drive := self._world.site.drive(n)) is not self._drives[n]:
-                self._drives[n] = drive
-                self._observe(Replaced(n, drive.disk.version.header.volume_id))
+            if (volume_id := self._world.disk(n).version.header.volume_id) != self._volume_ids[n]:
+                self._volume_ids[n] = volume_id
+                self._observe(Replaced(n, volume_id))
 
     def _acted(self, control: Control, action: str, indices: tuple[int, ...]) -> None:
         """Observe the actions with which the simulated clients acknowledge and read."""
