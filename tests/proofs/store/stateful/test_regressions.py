@@ -563,6 +563,9 @@ REGRESSIONS = {
             ("start", (1, "put", "bgdollijchebbgen", 140000, 30, 1, "failing")),
         ),
     ),
+    "a download calls its callback just before its timeout": Program(
+        Setup(5, 0, 22399, "network", "slow"), (("outage", (0, "get", "aa", 513, 0, "away", 9, 0.3, 2)),)
+    ),
     "a checkpoint is due at a last block that has no good copy": Program(
         Setup(3, 0, 24931, "local", "equal"),
         (

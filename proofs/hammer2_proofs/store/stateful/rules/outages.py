@@ -25,6 +25,8 @@ PATIENT_SECONDS: Final = 200
 """A call with this timeout outlasts an outage and the recovery from it."""
 _SECONDS_PER_STEP: Final = 0.0005
 _PAUSE_OF_A_DOWNLOAD: Final = 0.5
+_SHORT_PAUSE: Final = 0.1
+"""For a download whose timeout may expire. The store cannot end the caller's own callback, so that must be quick."""
 
 
 class Outages(Faults):
@@ -56,7 +58,8 @@ class Outages(Faults):
         self._reopen_to_wait(client)
         outcomes: list[object] | list[hammer2_cluster.ClusterError | None]
         if kind == "get":
-            outcomes = self._look(client, Read("download", "", name, _PAUSE_OF_A_DOWNLOAD), 0, timeout)
+            pause = _PAUSE_OF_A_DOWNLOAD if timeout >= PATIENT_SECONDS else _SHORT_PAUSE
+            outcomes = self._look(client, Read("download", "", name, pause), 0, timeout)
         else:
             outcomes = self._request(client, self._new_change(kind, name, size, offset=1), wait=0, timeout=timeout)
         calls = [*world.calls]  # none, if the model has too many open changes
