@@ -116,9 +116,9 @@ def parameters_of(function: Callable[..., object]) -> dict[str, object]:
 def _recording(machine_class: Any) -> Any:  # noqa: ANN401 - Hypothesis has no public type for a machine's rules
     """Return a subclass whose rules note their calls in ``rule_calls``."""
 
-    def noting(rule: Any) -> Any:  # noqa: ANN401 - as above
+    def noting(rule: Any) -> Any:  # noqa: ANN401 - the class of a rule is private to Hypothesis
         @wraps(rule.function)
-        def function(machine: Any, **arguments: object) -> object:  # noqa: ANN401 - as above
+        def function(machine: Any, **arguments: object) -> object:  # noqa: ANN401 - a class made at run time
             in_order = {name: arguments[name] for name in order if name in arguments}
             machine.rule_calls.append(Step(rule.function.__name__, in_order))
             return rule.function(machine, **arguments)
