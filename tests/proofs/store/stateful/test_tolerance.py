@@ -93,6 +93,15 @@ def test_rot_ends_the_other_faults_and_they_can_return_after_the_repair():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", ["tolerated", "any"])
+def test_a_hang_that_rot_has_ended_excuses_nothing(damage):
+    with after(Setup(damage=damage), [("slow_disk", (1, 1000, True))]) as system:
+        assert system.history.faulty_nodes(0, system.world.now) == {1}
+        system.rot("aa", 0b001)
+        assert system.history.faulty_nodes(0, system.world.now) == set()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", ["tolerated", "any"])
 def test_damage_on_a_node_ahead_excuses_no_loss_of_the_acknowledged_file(damage):
     hangs = [("aim", (node, "commit", "block", "hang")) for node in (1, 2)]
     steps = PUT, SETTLE, *hangs, ("start", (0, "put", "aa", 700, 0.3)), ROT, ("idle", (20,)), ("read", ())

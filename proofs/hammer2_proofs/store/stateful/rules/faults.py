@@ -322,6 +322,12 @@ class Faults(Operations):
 
     # ---- the end of faults
 
+    def _end_disk_delays(self) -> None:
+        """Let all disks answer at once, so that their delays excuse nothing from now on."""
+        for drive in self.site.drives.all():
+            drive.sync_seconds = drive.hangs_until = 0
+        self.history.end_all(FaultKind.DISK_DELAY, FaultKind.SLOW_DISK)
+
     def _end_faults(self) -> None:
         """End all faults of disks, links, clocks and processes, while the clients keep running."""
         site = self.site
@@ -332,13 +338,12 @@ class Faults(Operations):
         self.aims.waiting.clear()
         for drive in site.drives.all():
             drive.faults.clear()
-            drive.sync_seconds = drive.hangs_until = 0
+        self._end_disk_delays()
         for process in (*site.nodes.values(), *(client.process for client in site.clients.values())):
             process.pause(0)
             process.set_rate(1)
             process.lacks_until.clear()
-        self.history.end_all(FaultKind.WRITES, FaultKind.READS, FaultKind.DISK_DELAY, FaultKind.PAUSE, FaultKind.LINK)
-        self.history.end_all(FaultKind.SLOW_DISK, FaultKind.SLOW_LINK)
+        self.history.end_all(FaultKind.WRITES, FaultKind.READS, FaultKind.PAUSE, FaultKind.LINK, FaultKind.SLOW_LINK)
         for n in sorted(site.gone):
             self._bring_back(n)
         site.await_nodes()  # a node may be about to give up its start

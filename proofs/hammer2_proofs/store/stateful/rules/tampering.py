@@ -55,14 +55,13 @@ class Tampering(Faults):
         return dict(enumerate(self.world.first_disks))
 
     def _stop_for_damage(self, nodes: list[int]) -> list[int]:
-        """Cut the power, which ends all hangs. Return the nodes if they may be damaged, or else none."""
+        """Cut the power, which ends all delays of disks. Return the nodes if they may be damaged, or else none."""
         site = self.site
         site.cut_power()
         if self.tolerance.damage is Damage.TOLERATED:
             self._end_faults()
             site.cut_power()
-        for drive in site.drives.all():
-            drive.hangs_until = 0
+        self._end_disk_delays()
         has_bad_links = self.history.is_lasting(FaultKind.LINK) or self.history.is_lasting(FaultKind.ADDRESS)
         has_bad_disks = any(drive.faults for drive in site.drives.all())
         has_faults = bool(site.gone or self.aims.waiting or has_bad_links or has_bad_disks)
