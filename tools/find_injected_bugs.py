@@ -9,7 +9,6 @@ import os
 if __name__ == "__main__":
     os.environ["ICONTRACT_SLOW"] = "1"  # as in fuzz; the decorators read it when they are first imported
 
-import ast
 import logging
 import math
 import sys
@@ -17,10 +16,11 @@ import time
 from collections.abc import Sequence
 from functools import partial
 from itertools import count
-from typing import Any
 
 import click
 
+from hammer2_oracle.selfcheck.fuzz.cluster_player import program_of
+from hammer2_oracle.selfcheck.fuzz.examples import example_in
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_oracle.selfcheck.fuzz.schedule import TURN_SECONDS
 from hammer2_proofs.store.stateful.injected_bugs import (
@@ -32,26 +32,9 @@ from hammer2_proofs.store.stateful.injected_bugs import (
     store,
     stored,
 )
-from hammer2_proofs.store.stateful.programs import Program
-from hammer2_proofs.store.stateful.scenarios import Setup
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.status import ExitStatus
-
-
-def program_in(report: str) -> Program:
-    """Return the program that a failure of the machine prints."""
-    lines = report.splitlines()
-    start = next(at for at, line in enumerate(lines) if line.startswith("system = System("))
-    opening, *calls = lines[start : lines.index("system.finish()")]
-    steps = ((call.removeprefix("system.").partition("(")[0], _arguments_in(call)) for call in calls)
-    return Program(Setup(*_arguments_in(opening)), tuple(steps))
-
-
-def _arguments_in(line: str) -> tuple[Any, ...]:
-    """Return the values of the named arguments of a printed call."""
-    named = (node for node in ast.walk(ast.parse(line)) if isinstance(node, ast.keyword))
-    return tuple(ast.literal_eval(argument.value) for argument in named)
 
 
 def search(bug: str, seed: int, cpu_seconds: int) -> Exposure | None:
@@ -63,8 +46,10 @@ def search(bug: str, seed: int, cpu_seconds: int) -> Exposure | None:
                 return None
             turn = Turn("cluster", number)
             turn.generate(min(left, TURN_SECONDS))
-            if turn.failure:
-                return Exposure(seed, math.ceil(time.process_time() - began), program_in(turn.failure.report).shrunk())
+            spent = math.ceil(time.process_time() - began)
+            turn.shrink()
+            if turn.failed and turn.failed.token:
+                return Exposure(seed, spent, program_of(example_in(turn.failed.token).steps))
     return None
 
 

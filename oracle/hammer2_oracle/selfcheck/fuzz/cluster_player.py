@@ -50,9 +50,13 @@ class ClusterPlayer(Player):
 
     def program(self, steps: Sequence[Step]) -> str:
         """See ``Player``."""
-        opening, *others = steps
-        calls = tuple((rule, tuple(arguments.values())) for rule, arguments in others)
-        return str(Program(Setup(**opening.arguments), calls))
+        return str(program_of(steps))
+
+
+def program_of(steps: Sequence[Step]) -> Program:
+    """Return the program of the simulation that takes the steps of a run."""
+    opening, *others = steps
+    return Program(Setup(**opening.arguments), tuple((rule, tuple(arguments.values())) for rule, arguments in others))
 
 
 def _named(rule: Callable[..., object], values: Sequence[object]) -> dict[str, object]:

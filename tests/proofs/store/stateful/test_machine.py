@@ -15,7 +15,7 @@ from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
-from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, injected, stored
+from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, exposes, injected, stored
 from hammer2_proofs.store.stateful.machine import ClusterMachine
 from hammer2_proofs.store.stateful.model import READ, Change, Model, Violation
 from hammer2_proofs.store.stateful.programs import Program, drawn
@@ -55,13 +55,26 @@ def test_failure_carries_a_program_that_reproduces_it():
         with pytest.raises(Violation) as caught:
             run_state_machine_as_test(ClusterMachine, settings=limits)
         text = caught.value.__notes__[0]
-        program = find_injected_bugs.program_in(text)
-        assert text.strip() == f"# This program repeats the failure.\n{program}"
         assert "system = System(masters=" in text
-        assert isinstance(program.failure(), Violation)
+        with pytest.raises(Violation):
+            run_printed(text)
+    run_printed(text)
+
+
+def run_printed(program):
     names = {}
-    exec(text, names)  # noqa: S102 - the program passes without the bug
-    names["system"].close()
+    try:
+        exec(program, names)  # noqa: S102 - the machine has printed it
+    finally:
+        names["system"].close()
+
+
+@pytest.mark.slow
+def test_the_search_for_an_injected_bug_returns_a_short_program_that_exposes_it():
+    bug = "no sync before the acknowledgement"
+    found = find_injected_bugs.search(bug, seed=1, cpu_seconds=300)
+    assert exposes(found.program, bug)
+    assert len(found.program.steps) <= 2
 
 
 def test_exhaustive_search_reports_a_failure():
