@@ -21,6 +21,7 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.judging import CaseResult, asserts
 from hammer2_oracle.conform.operation.checker import in_json, judge_performance, performances
 from hammer2_oracle.conform.operation.counts import OperationCounts
+from hammer2_oracle.conform.output.results import semantics_in_words
 from hammer2_oracle.conform.port.examination import Examination, Failed, GivenUp, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer
@@ -96,7 +97,8 @@ def _run_all(command: Sequence[str], directory: Path, timeout: float) -> tuple[R
         port = examination.introduction
         counts = OperationCounts(port)
         if not _claims(port.semantics, semantics):
-            complain(f"{port.name} claims to be {port.semantics}, but the vectors are for {made.semantics}")
+            claimed, wanted = semantics_in_words(port.semantics), semantics_in_words(made.semantics)
+            complain(f"{port.name} claims to be {claimed}, but the vectors are for {wanted}")
         executed = {
             file.name: _executed(file, directory, examination, semantics, breaches, counts) for file in made.files
         }

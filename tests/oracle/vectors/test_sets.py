@@ -388,7 +388,7 @@ def test_a_faulty_port_fails_accept_and_reject_vectors(directory: Path, tmp_path
     assert "executed.traces-accept.jsonl.wrong" in [difference["field"] for difference in found]
     finished = run_port(directory, tmp_path, str(PORTS / "port.py"), "repaired")
     assert finished.exit_code == Status.DIFFER
-    assert finished.stderr.endswith("claims to be repaired, but the vectors are for seed\n")
+    assert finished.stderr.endswith("claims to be repaired, but the vectors are for the original\n")
     assert not re.search("resolve-reject.jsonl: [0-9,]+ right, 0 wrong", finished.stdout)
     why = "undefined in the original, and done otherwise"
     assert re.search(f"^resolve-accept.jsonl: .* wrong, [0-9,]+ skipped: {why}$", finished.stdout, re.MULTILINE)
