@@ -6,9 +6,11 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
-from pathlib import Path
 
-from bench import ROOT, Figure, cost_of
+from bench import ROOT, Figure
+from bench._process import side_by_side
+from bench._release import beside_release
+from bench.command_line import COMMAND
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.decision.kind import KIND
 from hammer2_proofs.original.decision.enumeration import compare
@@ -16,7 +18,6 @@ from hammer2_proofs.original.decision.kernel import decide_all
 from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 
-COMMAND = Path(sys.executable).with_name("hammer2-cluster")
 GOLDEN = "data/golden/resolve-public.jsonl.xz"
 ROWS = 90_992
 PARSE_ONLY = f"import json, lzma\nfor line in lzma.open({GOLDEN!r}): json.loads(line)"
@@ -42,17 +43,25 @@ def count_of_search(semantics: Semantics) -> int:
 
 def figures() -> Iterator[Figure]:
     """Measure with warm caches."""
-    check = cost_of([COMMAND, "check", GOLDEN], runs=3).cpu_seconds
-    parse = cost_of([sys.executable, "-c", PARSE_ONLY], runs=3).cpu_seconds
-    yield Figure("check, whole process", ROWS / check, "rows/CPU-s")
-    yield Figure("check, beside a process that only parses the JSON", check / parse, "x")
+    yield from _checking()
+    yield from _deciding()
 
-    for name, call in (("check", b"\n"), ("collect", b'"collect"')):
-        recording = f"data/golden/{name}-public.jsonl.xz"
-        calls = lzma.decompress((ROOT / recording).read_bytes()).count(call)
-        seconds = cost_of([COMMAND, "check", recording], runs=3).cpu_seconds
+
+def _checking() -> Iterator[Figure]:
+    markers = {"check": b"\n", "collect": b'"collect"'}
+    recordings = {name: f"data/golden/{name}-public.jsonl.xz" for name in markers}
+    checks = ((COMMAND, "check", recording) for recording in (GOLDEN, *recordings.values()))
+    runs = side_by_side((sys.executable, "-c", PARSE_ONLY), *checks, rounds=3)
+    parse, check, *others = (run.cpu_seconds for run in runs)
+    yield Figure(f"check of {ROWS:,} recorded calls of resolve", check, "CPU-s")
+    yield Figure("the same, beside a process that only parses the JSON", check / parse, "x")
+    yield from beside_release("the same", "check", GOLDEN)
+    for (name, marker), seconds in zip(markers.items(), others, strict=True):
+        calls = lzma.decompress((ROOT / recordings[name]).read_bytes()).count(marker)
         yield Figure(f"time per recorded {name}, beside resolve", seconds / calls / (check / ROWS), "x", at_most=2)
 
+
+def _deciding() -> Iterator[Figure]:
     with lzma.open(ROOT / GOLDEN) as file:
         configurations: list[Configuration] = [KIND.decode(line).configuration for line in islice(file, SAMPLE)]
     interpreted = SAMPLE / cpu_seconds(lambda: [resolve(*configuration, SEED) for configuration in configurations])

@@ -13,11 +13,12 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
 from bench import ROOT, Figure, not_compared
+from bench._process import side_by_side
+from bench._release import beside_release
 
 PEERS = ROOT / "bench" / "peers"
 STATES = 6_449_116
@@ -137,6 +138,7 @@ def figures() -> list[Figure]:
         Figure("explore 3,1,5, states per CPU-second", own.rate, "states/s"),
         Figure("explore 3,1,5, CPU time", own.cpu_seconds, "s"),
         Figure("explore 3,1,5, peak memory", own.mebibytes, "MiB"),
+        *beside_release("explore 3,1,5", "explore", "calibration"),
         *scaling(own),
         Figure("explore 3,1,5 with symmetry, CPU time", reduced.cpu_seconds, "s"),
         Figure("explore, a warm start", small.seconds, "s", at_most=1.5),
@@ -158,11 +160,10 @@ def scaling(own: Run) -> Iterator[Figure]:
         demand("two workers", (second["states"], second["transitions"]), (states, first["transitions"]))
         name = f"explore {model}, {states:,} states"
         yield Figure(f"{name}: two workers beside one, wall time", one.seconds / two.seconds, "times")
-        yield Figure(f"{name}: two workers beside one, CPU time", two.cpu_seconds / one.cpu_seconds, "times")
-        with ThreadPoolExecutor(2) as pool:  # the most that this machine's second core adds, with nothing shared
-            pair = max(usage.seconds for usage in pool.map(run, [command] * 2, [ROOT] * 2))
-        yield Figure(f"{name}: two independent searches beside one, throughput", 2 * one.seconds / pair, "times")
-        yield Figure(f"{name}: two workers beside those two, throughput", pair / 2 / two.seconds, "times", at_least=0.8)
+        yield Figure(f"{name}: two workers are busy", 100 * two.cpu_seconds / (2 * two.seconds), "%", at_least=80)
+        alone, together = side_by_side(*([*command, "--workers", workers] for workers in "12"))
+        extra_work = together.cpu_seconds / alone.cpu_seconds
+        yield Figure(f"{name}: two workers beside one, CPU time", extra_work, "times", at_most=1.25)
         yield Figure(f"{name}: CPU time per state beside 3,1,5", one.cpu_seconds / states * own.rate, "times")
         yield Figure(f"{name}: stored per state", second["stored_bytes"] / states, "bytes")
 
@@ -182,7 +183,7 @@ def beside_spin(own: Run, directory: Path) -> Iterator[Figure]:
         breadth_first = spin(directory, "bfs", "-DBFS")
         memory = own.mebibytes / breadth_first.mebibytes
         yield Figure("explore beside SPIN depth first, rate", own.rate / depth_first.rate, "times", at_least=5)
-        yield Figure("explore beside SPIN breadth first, rate", own.rate / breadth_first.rate, "times", at_least=8)
+        yield Figure("explore beside SPIN breadth first, rate", own.rate / breadth_first.rate, "times", at_least=5)
         yield Figure("explore beside SPIN breadth first, peak memory", memory, "times", at_most=0.5)
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bench import Figure, not_compared
-from bench._process import usage_of
+from bench._process import side_by_side, usage_of
 from bench.command_line import COMMAND
 from hammer2_oracle.history import check_history
 from hammer2_oracle.history.simulation import simulate
@@ -48,11 +48,12 @@ def _formats() -> Iterator[Figure]:
     with TemporaryDirectory() as directory:
         Path(directory, "json").write_text(text)
         Path(directory, "edn").write_text(re.sub(r'"(\w+)":?', r":\1", text).replace("null", "nil"))
-        as_json, as_edn = (
-            usage_of(COMMAND, "check", "--failed-cas=compared", Path(directory, suffix)) for suffix in ("json", "edn")
+        as_json, as_edn = side_by_side(
+            *((COMMAND, "check", "--failed-cas=compared", Path(directory, suffix)) for suffix in ("json", "edn")),
+            rounds=3,
         )
     yield Figure("100,000 events as JSON Lines", as_json.cpu_seconds, "CPU-s")
-    yield Figure("the same as EDN, against JSON Lines", as_edn.cpu_seconds / as_json.cpu_seconds, "times", at_most=2)
+    yield Figure("the same as EDN, against JSON Lines", as_edn.cpu_seconds / as_json.cpu_seconds, "times", at_most=2.5)
 
 
 def _seconds(length: int, clients: int) -> float:

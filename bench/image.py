@@ -1,19 +1,15 @@
 """Time and memory of the image commands, including start-up."""
 
-import compileall
-import sys
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bench import ROOT, Figure
-from bench._process import usage_of
-from bench._release import unpack_release
+from bench._process import side_by_side, usage_of
+from bench._release import beside_release
 from bench._volume import write_volume
 from bench.command_line import COMMAND
-
-RELEASE = "cda4b16"
 
 
 def figures() -> Iterator[Figure]:
@@ -26,20 +22,16 @@ def figures() -> Iterator[Figure]:
 def _many_files(directory: Path) -> Iterator[Figure]:
     for name, files, snapshots in (("small", 30_000, 0), ("large", 300_000, 0), ("snapshots", 30_000, 40)):
         write_volume(directory / name, files, snapshots)
-    small, large, shared = (
-        usage_of(COMMAND, "image", "fsck", directory / size) for size in ("small", "large", "snapshots")
+    small, large, shared = side_by_side(
+        *((COMMAND, "image", "fsck", directory / size) for size in ("small", "large", "snapshots"))
     )
     yield Figure("image fsck of 30,000 files: time", small.cpu_seconds, "CPU-s")
     yield Figure("image fsck of 30,000 files: memory", small.megabytes, "MB", at_most=100)
     yield Figure("300,000 files against 30,000", large.cpu_seconds / small.cpu_seconds, "times", at_most=10)
     yield Figure("image fsck of 300,000 files: memory", large.megabytes, "MB", at_most=100)
     yield Figure("40 unchanged snapshots against none", shared.cpu_seconds / small.cpu_seconds, "times", at_most=2)
-    if not unpack_release(RELEASE, directory, "oracle"):
-        return
-    compileall.compile_dir(directory / "oracle", quiet=1)
-    released = ("env", f"PYTHONPATH={directory / 'oracle'}", sys.executable, "-m", "hammer2_oracle")
-    before = usage_of(*released, "image", "fsck", directory / "small")
-    yield Figure(f"30,000 files against {RELEASE}", small.cpu_seconds / before.cpu_seconds, "times", at_most=0.35)
+    fsck = "image", "fsck", directory / "small"
+    yield from beside_release("image fsck of 30,000 files", *fsck, version="0.2.0", at_most=0.35)
 
 
 def _samples() -> Iterator[Figure]:

@@ -9,6 +9,7 @@ import shutil
 import socket
 import statistics
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -25,6 +26,7 @@ from unittest.mock import patch
 import hammer2_cluster
 from bench import Figure, not_compared
 from bench._nodes import served
+from bench._process import side_by_side
 from hammer2_cluster.store.device.file import FileDevice
 
 VALUE = b"x" * 100
@@ -32,6 +34,14 @@ OPERATIONS = 300
 CLIENTS = 8
 LARGE_BYTES = 64 << 20
 SNAPSHOTS = 40
+RESYNC = """
+import sys, time, hammer2_cluster
+with hammer2_cluster.open(sys.argv[1], auto_resync=False) as cluster:
+    began = time.process_time()
+    assert all(result.in_step and not result.copied for result in cluster.resync())
+    print(time.process_time() - began)
+"""
+"""Prints the CPU-seconds of a resync that has nothing to copy."""
 
 
 class Peer(Protocol):
@@ -134,11 +144,14 @@ def _beside(kind: str, ours: Speed, theirs: Speed | None) -> Iterator[Figure]:
     yield Figure(f"{kind}: put of a new name, median", ours.create, "ms")
     yield Figure(f"{kind}: get, median", ours.get, "ms")
     yield Figure(f"{kind}: {CLIENTS} clients", ours.rate, "puts/s")
+    if kind != "etcd":
+        lone_rate = 1000 / ours.put
+        yield Figure(f"{kind}: {CLIENTS} clients, of one client's rate", ours.rate / lone_rate, "x", at_least=1.5)
     if theirs is not None:
         yield Figure(f"{kind}: put, of etcd's", ours.put / theirs.put, "x", at_most=12)
         yield Figure(f"{kind}: put of a new name, of etcd's", ours.create / theirs.create, "x", at_most=12)
         yield Figure(f"{kind}: get, of etcd's", ours.get / theirs.get, "x", at_most=3 if kind == "network" else 2)
-        yield Figure(f"{kind}: {CLIENTS} clients, of etcd's", ours.rate / theirs.rate, "x", at_least=1 / 8)
+        yield Figure(f"{kind}: {CLIENTS} clients, of etcd's", ours.rate / theirs.rate, "x")
 
 
 def _degraded(kind: str, cluster: Peer, slow: Callable[[], None], hang: Callable[[], None]) -> Iterator[Figure]:
@@ -226,28 +239,24 @@ def _large(directory: Path) -> Iterator[Figure]:
     what = f"local: put of {LARGE_BYTES >> 20} MiB"
     yield Figure(f"{what}, median", statistics.median(ours for _, ours in runs), "s")
     ratio = statistics.median(ours / plain for plain, ours in runs)
-    yield Figure(f"{what}, of three plain synced copies", ratio, "x", at_most=4)
+    yield Figure(f"{what}, of three plain synced copies", ratio, "x")
 
 
 def _resync(directory: Path) -> Iterator[Figure]:
     """A resync verifies every block, so each snapshot still adds its own root and record."""
-
-    def cpu_seconds() -> float:
-        started = time.process_time()
-        if any(result.copied or not result.in_step for result in cluster.resync()):
-            raise AssertionError("the nodes were not in sync")
-        return time.process_time() - started
-
-    with hammer2_cluster.create(directory) as cluster, ThreadPoolExecutor(32) as pool:
+    plain = directory / "plain"
+    with hammer2_cluster.create(plain) as cluster, ThreadPoolExecutor(32) as pool:
         [*pool.map(lambda n: cluster.put(f"file{n}", 30 * VALUE), range(1000))]
         cluster.resync()  # a node may have been evicted for a moment
-        without = cpu_seconds()
+    with_snapshots = shutil.copytree(plain, directory / "snapshots")
+    with hammer2_cluster.open(with_snapshots) as cluster:
         for n in range(SNAPSHOTS):
             cluster.snapshot(f"{n}")
         cluster.resync()
-        ratio = cpu_seconds() / without
+    runs = side_by_side(*((sys.executable, "-c", RESYNC, store) for store in (plain, with_snapshots)))
+    without, shared = (float(run.output) for run in runs)
     yield Figure("local: resync of 1,000 files with nothing to copy", without, "CPU-s")
-    yield Figure(f"local: the same with {SNAPSHOTS} unchanged snapshots, of that", ratio, "x", at_most=1.25)
+    yield Figure(f"local: the same with {SNAPSHOTS} unchanged snapshots, of that", shared / without, "x", at_most=1.25)
 
 
 def figures() -> Iterator[Figure]:

@@ -1,61 +1,73 @@
-"""The simulation with all contracts on, beside that of a release, and the CPU time of an idle cluster."""
+"""The simulation with all contracts on, and an idle cluster, each beside that of a release."""
 
-import os
-import subprocess
-import sys
 import tempfile
-import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import hammer2_cluster
-from bench import ROOT, Figure
+from bench import Figure
 from bench._nodes import served
-from bench._release import unpack_release
+from bench._process import side_by_side
+from bench._release import compared, pythons
 
-PACKAGES = ("spec", "impl", "proofs")
-PROGRAM = """
+SIMULATION = """
 import logging, time
 from random import Random
-from hammer2_proofs.stateful.programs import SMALL, Program  # the path that the release has too
+from hammer2_proofs.store.stateful.programs import Program
 logging.disable()
+# Not the simulation's own list, which differs between versions.
+STEPS = [
+    *(("change", (kind, "aa")) for kind in ("put", "snapshot", "remove", "delete_snapshot")),
+    ("begin", ("put", "aa", 70)), ("read", ()), ("fail", (2, "gone")), ("fail", (0, "write", 12)),
+    ("glitch", (1, "read", 3)), ("drop", (1, False, 20)), ("cut_power", (45,)), ("restart", ()), ("rot", ("aa", 1)),
+    ("back_up", (1,)), ("restore", (1,)), ("heal", ()), ("resync", ()), ("replace", (2,)),
+]
 layouts = "local", "network", "mixed"
-runs = [Program((3, 0, seed, layouts[seed % 3]), tuple(Random(seed).choices(SMALL, k=14))) for seed in range(30)]
+runs = [Program((3, 0, seed, layouts[seed % 3]), tuple(Random(seed).choices(STEPS, k=14))) for seed in range(30)]
 began = time.process_time()
 assert not any(run.failure() for run in runs)
-print(sum(len(run.steps) for run in runs) / (time.process_time() - began))
+print((time.process_time() - began) / sum(len(run.steps) for run in runs))
 """
-IDLE_SECONDS = 20
+"""Prints the CPU-seconds per step."""
 
-RELEASE = "4852325"
+IDLE_CLUSTER = """
+import sys, time, hammer2_cluster
+SECONDS = 20
+with hammer2_cluster.open(sys.argv[1]) as cluster:
+    cluster.put("file", b"content")
+    time.sleep(5)  # the search for damage that follows a change
+    began = time.process_time()
+    time.sleep(SECONDS)
+    print(100 * (time.process_time() - began) / SECONDS)
+"""
+"""Prints the percentage of a core that it takes."""
 
 
-def _steps_per_second(root: Path) -> float:
-    paths = os.pathsep.join(str(root / package) for package in PACKAGES)
-    environment = os.environ | {"ICONTRACT_SLOW": "1", "PYTHONPATH": paths}
-    return float(subprocess.check_output([sys.executable, "-c", PROGRAM], env=environment))
+def _simulation() -> Iterator[Figure]:
+    runs = side_by_side(*(("env", "ICONTRACT_SLOW=1", *python, "-c", SIMULATION) for python in pythons()))
+    seconds = [float(run.output) for run in runs]
+    yield Figure("random programs of all layouts", 1 / seconds[0], "steps/CPU-s")
+    yield from compared("a step of those programs", seconds)
 
 
-def _idle_percent(store: Path) -> float:
-    with hammer2_cluster.open(store) as cluster:
-        cluster.put("file", b"content")
-        time.sleep(5)  # the search for damage that follows a change
-        began = time.process_time()
-        time.sleep(IDLE_SECONDS)
-        return 100 * (time.process_time() - began) / IDLE_SECONDS
+def _idle(name: str, *, is_served: bool) -> Iterator[Figure]:
+    with ExitStack() as stack:
+        commands = []
+        for python in pythons():
+            store = Path(stack.enter_context(tempfile.TemporaryDirectory()), "store")
+            if is_served:
+                stack.enter_context(served(store))
+            else:
+                hammer2_cluster.create(store).close()
+            commands.append((*python, "-c", IDLE_CLUSTER, store))
+        percents = [float(run.output) for run in side_by_side(*commands)]
+    yield Figure(name, percents[0], "% of a core")
+    yield from compared(name, percents, at_most=1.5)
 
 
 def figures() -> Iterator[Figure]:
-    """Run the same random programs on both."""
-    speed = _steps_per_second(ROOT)
-    yield Figure("random programs of all layouts", speed, "steps/CPU-s")
-    with tempfile.TemporaryDirectory() as name:
-        directory = Path(name)
-        if unpack_release(RELEASE, directory, *PACKAGES):
-            yield Figure(f"the same beside {RELEASE}", speed / _steps_per_second(directory), "times", at_least=0.65)
-        hammer2_cluster.create(directory / "store").close()
-        yield Figure("an idle cluster on images", _idle_percent(directory / "store"), "% of a core", at_most=1)
-        with served(directory / "served"):
-            yield Figure(
-                "an idle cluster on the network", _idle_percent(directory / "served"), "% of a core", at_most=1
-            )
+    """Run the same programs on both versions."""
+    yield from _simulation()
+    yield from _idle("an idle cluster on images", is_served=False)
+    yield from _idle("an idle cluster on the network", is_served=True)

@@ -3,6 +3,7 @@
 import importlib
 import json
 import os
+import subprocess
 import sys
 from pathlib import Path
 
@@ -11,6 +12,8 @@ from click.testing import CliRunner, Result
 
 from bench import Figure, cost_of, exploration
 from bench.__main__ import main, modules
+from bench._process import side_by_side
+from bench._release import compared
 
 
 @pytest.fixture
@@ -67,6 +70,26 @@ def test_the_cost_of_a_command_is_its_time_and_its_cpu_time() -> None:
     spins = "import time\nwhile time.process_time() < 0.2: pass\ntime.sleep(0.2)"
     cost = cost_of([sys.executable, "-c", spins], runs=1)
     assert 0.2 <= cost.cpu_seconds < cost.seconds - 0.1
+
+
+SPIN_FOR = "import sys, time\nwhile time.process_time() < float(sys.argv[1]): pass\nprint(sys.argv[1])"
+
+
+@pytest.mark.slow
+def test_commands_side_by_side_are_each_charged_their_own_time():
+    short, long = side_by_side(*([sys.executable, "-c", SPIN_FOR, seconds] for seconds in ("0.1", "0.6")))
+    assert (short.output, long.output) == ("0.1\n", "0.6\n")
+    assert 0.1 <= short.cpu_seconds < 0.6 <= long.cpu_seconds
+
+
+def test_a_failing_command_ends_those_beside_it():
+    with pytest.raises(subprocess.CalledProcessError) as caught:
+        side_by_side(["sleep", "100000"], [sys.executable, "-c", "raise SystemExit('no such file')"])
+    assert "no such file" in caught.value.stderr
+
+
+def test_a_cost_is_compared_with_the_release_only_if_that_has_run():
+    assert [figure.kept for costs in ([1.1, 1], [1.3, 1], [1.3]) for figure in compared("put", costs)] == [True, False]
 
 
 def test_every_module_of_bench_has_figures() -> None:
