@@ -7,6 +7,7 @@ shows, and the optional packages that it needs. ``joined`` chains several comman
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from difflib import get_close_matches
 from itertools import chain
 from typing import Final
 
@@ -523,10 +524,9 @@ def selected(steps: Sequence[Step], names: Sequence[str]) -> list[Step]:
     found: dict[str, Step] = {}
     for name in names:
         if (step := named(name, steps)) is None:
-            subjects = ", ".join(subject.name.lower() for subject in Subject)
-            raise click.UsageError(
-                f"no step is called {name!r}; there are: {', '.join(order)}; or the subjects {subjects}"
-            )
+            similar = get_close_matches(name, [*order, *(subject.name.lower() for subject in Subject)])
+            hint = f" ({' or '.join(similar)}?)" if similar else ""
+            raise click.UsageError(f"no step is called {name!r}{hint}; `verify --deep --list` names them all")
         if step.name not in found or step in DEEP_STEPS:
             found[step.name] = step
     return [found[name] for name in order if name in found]

@@ -92,7 +92,7 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
     if run.left_out:
         yield from _wrapped(f"Left out by --quick: {', '.join(step.name for step in run.left_out)}", "yellow")
     if verbose and (slow := [result.step.name for result in run.results if result.over_budget]):
-        yield from _wrapped(f"More CPU time than expected: {', '.join(slow)}", "dim")
+        yield from _wrapped(f"More CPU time than expected, which does not affect the result: {', '.join(slow)}", "dim")
     if not verbose and not failed:
         yield (
             "`hammer2-cluster findings` explains the defects. --verbose adds each property and the exact bounds.",

@@ -230,7 +230,7 @@ def test_cpu_time_includes_children_and_is_compared_with_the_budget() -> None:
 def test_a_budget_overrun_is_reported_without_failing() -> None:
     status, screen = run(SPINS, verbose=True)
     assert status == PASSED
-    assert "More CPU time than expected: spins" in screen
+    assert "More CPU time than expected, which does not affect the result: spins" in screen
 
 
 @pytest.mark.slow
@@ -341,10 +341,11 @@ def test_a_report_that_cannot_be_written_is_refused_before_anything_runs(tmp_pat
     assert "absent/verify.json: No such file or directory" in refused.stderr
 
 
-def test_an_unknown_step_is_named_together_with_the_known_ones() -> None:
+@pytest.mark.parametrize(("typed", "meant"), [("refutde", "refuted"), ("qourum", "quorum"), ("orignal", "original")])
+def test_an_unknown_step_is_named_together_with_similar_ones(typed: str, meant: str) -> None:
     assert known.selected([HOLDS, REFUTED], ["refuted"]) == [REFUTED]
-    with pytest.raises(click.UsageError, match="no step is called 'absent'; there are: holds, refuted"):
-        known.selected([HOLDS, REFUTED], ["absent"])
+    with pytest.raises(click.UsageError, match=rf"'{typed}' \({meant}\b"):
+        known.selected([HOLDS, REFUTED], [typed])
 
 
 def test_every_step_has_a_unique_name_and_a_budget() -> None:
