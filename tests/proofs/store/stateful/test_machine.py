@@ -1,9 +1,11 @@
 """The packaged state machine passes on the store, and fails usefully on broken code."""
 
+import gc
 import inspect
 import re
 from collections import Counter
 from contextlib import closing, nullcontext
+from random import Random
 
 import pytest
 from click.testing import CliRunner
@@ -11,6 +13,7 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 import find_injected_bugs
+from hammer2_cluster.core import host
 from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.store.stateful import __main__ as command
@@ -95,6 +98,23 @@ def test_a_livelock_is_a_failure_that_the_store_cannot_catch(monkeypatch):
         monkeypatch.setattr(scheduler, "MAX_TURNS", 5)
         with pytest.raises(Violation, match="livelock"):
             system.change("put", "aa")
+
+
+def test_a_killed_thread_does_not_warn_of_a_coroutine_that_it_has_not_started(recwarn):
+    threads = scheduler.Scheduler(Random(0))
+    owner = host.Host()
+
+    async def operation():
+        pass
+
+    def wait_for_a_turn(_operation):
+        threads.block(10)
+
+    threads.spawn(owner, lambda: wait_for_a_turn(operation()))
+    threads.run(1)
+    threads.kill(owner)
+    gc.collect()
+    assert (threads.threads, [str(warning.message) for warning in recwarn]) == ([], [])
 
 
 def test_the_failure_of_a_checker_is_not_taken_for_that_of_a_disk():

@@ -3,8 +3,9 @@
 import gc
 import heapq
 import math
+import warnings
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from itertools import count
 from random import Random
 from typing import Final, ParamSpec
@@ -188,7 +189,7 @@ class Scheduler:
         self.resume(owner)
         for thread in [thread for thread in self.threads if thread.owner is owner]:
             self.wake(thread)
-            try:
+            # A dead process has no cleanup that could fail, and cannot start the coroutines that it has created.
+            with warnings.catch_warnings(), suppress(Killed, Exception):
+                warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
                 self._give_turn(thread, Killed)
-            except (Killed, Exception):  # noqa: BLE001, S112 - a dead process has no cleanup that could fail
-                continue
