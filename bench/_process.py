@@ -37,9 +37,7 @@ def usage_of(*command: str | os.PathLike[str], status: int = 0) -> Usage:
     return side_by_side(command, rounds=3, status=status)[0]
 
 
-def side_by_side(
-    *commands: Command, rounds: int = 1, status: int = 0, directory: os.PathLike[str] = ROOT
-) -> list[Usage]:
+def side_by_side(*commands: Command, rounds: int = 1, status: int = 0) -> list[Usage]:
     """Run commands at the same time on one core, and return the median run of each.
 
     A shared machine changes its speed within seconds, so the times of consecutive runs cannot be compared. These
@@ -51,7 +49,7 @@ def side_by_side(
 
     def repeat(command: Command, own_runs: list[Usage]) -> None:
         try:
-            while min(map(len, runs)) < rounds and (usage := _run(command, status, directory, is_over)):
+            while min(map(len, runs)) < rounds and (usage := _run(command, status, is_over)):
                 own_runs.append(usage)
         finally:
             is_over.set()
@@ -64,12 +62,12 @@ def side_by_side(
     return [sorted(own_runs)[(len(own_runs) - 1) // 2] for own_runs in runs]  # a first run may have filled caches
 
 
-def _run(command: Command, status: int, directory: os.PathLike[str], is_over: threading.Event) -> Usage | None:
+def _run(command: Command, status: int, is_over: threading.Event) -> Usage | None:
     """Run a command, or kill it and return None once the measurement is over."""
     launcher = [sys.executable, "-Sc", LAUNCHER, *command]
     pipe = subprocess.PIPE
     with subprocess.Popen(
-        launcher, cwd=directory, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, text=True, start_new_session=True
+        launcher, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, text=True, start_new_session=True
     ) as process:
         while not is_over.is_set():
             with suppress(subprocess.TimeoutExpired):

@@ -10,26 +10,21 @@ from bench import Figure
 from bench._nodes import served
 from bench._process import side_by_side
 from bench._release import compared, pythons
+from hammer2_proofs.store.stateful.programs import SMALL
 
-SIMULATION = """
+SIMULATION = f"""
 import logging, time
 from random import Random
 from hammer2_proofs.store.stateful.programs import Program
 logging.disable()
-# Not the simulation's own list, which differs between versions.
-STEPS = [
-    *(("change", (kind, "aa")) for kind in ("put", "snapshot", "remove", "delete_snapshot")),
-    ("begin", ("put", "aa", 70)), ("read", ()), ("fail", (2, "gone")), ("fail", (0, "write", 12)),
-    ("glitch", (1, "read", 3)), ("drop", (1, False, 20)), ("cut_power", (45,)), ("restart", ()), ("rot", ("aa", 1)),
-    ("back_up", (1,)), ("restore", (1,)), ("heal", ()), ("resync", ()), ("replace", (2,)),
-]
+steps = {SMALL!r}
 layouts = "local", "network", "mixed"
-runs = [Program((3, 0, seed, layouts[seed % 3]), tuple(Random(seed).choices(STEPS, k=14))) for seed in range(30)]
+runs = [Program((3, 0, seed, layouts[seed % 3]), tuple(Random(seed).choices(steps, k=14))) for seed in range(30)]
 began = time.process_time()
 assert not any(run.failure() for run in runs)
 print((time.process_time() - began) / sum(len(run.steps) for run in runs))
 """
-"""Prints the CPU-seconds per step."""
+"""Prints the CPU-seconds per step. Both versions get the steps of the checkout."""
 
 IDLE_CLUSTER = """
 import sys, time, hammer2_cluster
