@@ -9,12 +9,13 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from threading import Lock
+from typing import Final
 
 import click
 
@@ -27,6 +28,8 @@ from hammer2_oracle.terminal.restrictions import Restriction, is_most, restricte
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
+
+NOT_KEPT: Final = "its pass was not stored, because its inputs were edited while it ran; run it again"
 
 
 @dataclass(frozen=True)
@@ -111,7 +114,9 @@ def run_steps(
             update(1)
         if not stopper.interrupted:
             with storing:
-                _store(result, before, keep=keep)
+                is_stored = _store(result, before, keep=keep)
+            if keep and not is_stored and result.status is ExitStatus.AGREE:
+                done[step] = replace(result, status=ExitStatus.UNDECIDED, summary=NOT_KEPT)
 
     click.echo(f"verify: running {len(runnable)} of {len(steps)} steps, {jobs} at a time", err=True)
     with stopper.listening(), progress_display("steps", len(runnable)) as update, ThreadPoolExecutor(jobs) as pool:
@@ -138,16 +143,19 @@ def _reused(step: Step, *, keep: bool) -> Result | None:
     return Result(step, ExitStatus.AGREE, record.said, "", 0, 0, 0, killed, record.date)
 
 
-def _store(result: Result, before: Mapping[Path, object], *, keep: bool) -> None:
-    """Store a result, given the versions of the files at its start. Finding its inputs is too slow to come first."""
+def _store(result: Result, before: Mapping[Path, object], *, keep: bool) -> bool:
+    """Store a result, given the versions of the files at its start. Return False if its inputs have changed since.
+
+    Finding its inputs is too slow to come first.
+    """
     step = result.step
     try:
         sources = evidence.sources_of(step.command)
         text = evidence.text_of(step.command)
         if evidence.was_edited(step.command, before):  # then the result is evidence for neither version
-            return
+            return False
     except SyntaxError:  # its inputs are unknown; the step has reported the error if it loads that module
-        return
+        return False
     date = datetime.now(UTC).isoformat(timespec="seconds")
     record = evidence.Record(
         step.record_name,
@@ -168,3 +176,4 @@ def _store(result: Result, before: Mapping[Path, object], *, keep: bool) -> None
     else:
         with suppress(OSError):  # without a writable cache, `claims` shows the step as not run
             evidence.write(record, evidence.LAST)
+    return True

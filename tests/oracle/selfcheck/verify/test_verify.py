@@ -121,6 +121,15 @@ def test_step_results_are_stored_with_the_hash_of_their_sources(
     assert not (evidence_directory / "kept").exists()
 
 
+def test_a_pass_that_cannot_be_kept_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(evidence, "was_edited", lambda *_: True)
+    kept = runner.run_steps([HOLDS, REFUTED], keep=True)
+    assert [result.status for result in kept.results] == [UNDECIDED, FAILED]
+    assert "edited" in kept.results[0].summary
+    assert not list(evidence.read(evidence.KEPT))
+    assert runner.run_steps([HOLDS]).status == PASSED
+
+
 def test_keep_stores_the_result_and_killed_mutants_in_the_repository() -> None:
     notices = "print('  noticed by a_rule, another: file.py:3: `a` became `b`'); print('1 noticed')"
     step = Step("notices", ("python", "-c", notices), 60)
