@@ -2,6 +2,7 @@
 
 import os
 import signal
+import statistics
 import subprocess
 import sys
 import threading
@@ -59,7 +60,7 @@ def side_by_side(*commands: Command, rounds: int = 1, status: int = 0) -> list[U
             [*pool.map(repeat, commands, runs)]
         finally:
             is_over.set()  # Ctrl-C does not reach the commands, which have sessions of their own
-    return [sorted(own_runs)[(len(own_runs) - 1) // 2] for own_runs in runs]  # a first run may have filled caches
+    return [statistics.median_low(own_runs) for own_runs in runs]  # a first run may have filled caches
 
 
 def _run(command: Command, status: int, is_over: threading.Event) -> Usage | None:

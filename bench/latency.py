@@ -139,14 +139,17 @@ class Speed(NamedTuple):
         return cls(put, get, create, rate)
 
 
+def _alone(kind: str, speed: Speed) -> Iterator[Figure]:
+    yield Figure(f"{kind}: put, median", speed.put, "ms")
+    yield Figure(f"{kind}: put of a new name, median", speed.create, "ms")
+    yield Figure(f"{kind}: get, median", speed.get, "ms")
+    yield Figure(f"{kind}: {CLIENTS} clients", speed.rate, "puts/s")
+
+
 def _beside(kind: str, ours: Speed, theirs: Speed | None) -> Iterator[Figure]:
-    yield Figure(f"{kind}: put, median", ours.put, "ms")
-    yield Figure(f"{kind}: put of a new name, median", ours.create, "ms")
-    yield Figure(f"{kind}: get, median", ours.get, "ms")
-    yield Figure(f"{kind}: {CLIENTS} clients", ours.rate, "puts/s")
-    if kind != "etcd":
-        lone_rate = 1000 / ours.put
-        yield Figure(f"{kind}: {CLIENTS} clients, of one client's rate", ours.rate / lone_rate, "x", at_least=1.5)
+    yield from _alone(kind, ours)
+    lone_rate = 1000 / ours.put
+    yield Figure(f"{kind}: {CLIENTS} clients, of one client's rate", ours.rate / lone_rate, "x", at_least=1.5)
     if theirs is not None:
         yield Figure(f"{kind}: put, of etcd's", ours.put / theirs.put, "x", at_most=12)
         yield Figure(f"{kind}: put of a new name, of etcd's", ours.create / theirs.create, "x", at_most=12)
@@ -269,7 +272,7 @@ def figures() -> Iterator[Figure]:
         else:
             with etcd(directory) as peer:
                 theirs = Speed.of(peer)
-            yield from _beside("etcd", theirs, None)
+            yield from _alone("etcd", theirs)
         yield from _local(directory / "local", theirs)
         yield from _network(directory / "network", theirs)
         yield from _large(directory)
