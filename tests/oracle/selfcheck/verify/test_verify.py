@@ -357,6 +357,11 @@ def test_an_unknown_step_is_named_together_with_similar_ones(typed: str, meant: 
         known.selected([HOLDS, REFUTED], [typed])
 
 
+def test_an_unknown_step_without_a_similar_one_points_to_the_list() -> None:
+    with pytest.raises(click.UsageError, match="no step is called 'xyz'; `verify --deep --list`"):
+        known.selected([HOLDS, REFUTED], ["xyz"])
+
+
 def test_every_step_has_a_unique_name_and_a_budget() -> None:
     steps = (*known.STEPS, *known.DEEP_STEPS, known.LEDGER)
     for tier in (*known.STEPS, known.LEDGER), (*known.DEEP_STEPS, known.LEDGER):

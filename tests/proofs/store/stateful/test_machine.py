@@ -58,6 +58,8 @@ def test_failure_carries_a_program_that_reproduces_it():
         with pytest.raises(Violation) as caught:
             run_state_machine_as_test(ClusterMachine, settings=limits)
         text = caught.value.__notes__[0]
+        assert text.strip().startswith("# This program repeats the failure.\nfrom ")
+        assert text.strip().endswith("\nsystem.finish()")
         assert "system = System(masters=" in text
         with pytest.raises(Violation):
             run_printed(text)
@@ -67,7 +69,7 @@ def test_failure_carries_a_program_that_reproduces_it():
 def run_printed(program):
     names = {}
     try:
-        exec(program, names)  # noqa: S102 - the machine has printed it
+        exec(program, names)  # noqa: S102 - the test is that the printed source runs
     finally:
         names["system"].close()
 
