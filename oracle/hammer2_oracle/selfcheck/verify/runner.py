@@ -29,7 +29,7 @@ from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 
-NOT_KEPT: Final = "its pass was not stored, because its inputs were edited while it ran; run it again"
+NOT_KEPT: Final = "its pass was not stored, because its inputs were edited or the run was interrupted; run it again"
 
 
 @dataclass(frozen=True)
@@ -100,6 +100,18 @@ def run_steps(
     announcing = Lock()
     storing = Lock()  # or two threads would parse the same sources
 
+    def report(step: Step, result: Result) -> None:
+        with announcing:
+            done[step] = result
+            announce(result, f"{len(done) - reused}/{len(runnable)}")
+            update(1)
+
+    def store(result: Result, before: Mapping[Path, object]) -> bool:
+        if stopper.interrupted:
+            return False
+        with storing:
+            return _store(result, before, keep=keep)
+
     def perform(step: Step) -> None:
         if stopper.interrupted:
             return
@@ -108,15 +120,11 @@ def run_steps(
             result = run_on(cluster, step, stopper, partial(say, step))
         else:
             result = process.run(step, stopper, partial(say, step), cores_of_a_step)
-        with announcing:
-            done[step] = result
-            announce(result, f"{len(done) - reused}/{len(runnable)}")
-            update(1)
-        if not stopper.interrupted:
-            with storing:
-                is_stored = _store(result, before, keep=keep)
-            if keep and not is_stored and result.status is ExitStatus.AGREE:
-                done[step] = replace(result, status=ExitStatus.UNDECIDED, summary=NOT_KEPT)
+        if keep:
+            report(step, _as_kept(result, is_stored=store(result, before)))
+        else:
+            report(step, result)  # first, because storing takes seconds
+            store(result, before)
 
     click.echo(f"verify: running {len(runnable)} of {len(steps)} steps, {jobs} at a time", err=True)
     with stopper.listening(), progress_display("steps", len(runnable)) as update, ThreadPoolExecutor(jobs) as pool:
@@ -141,6 +149,13 @@ def _reused(step: Step, *, keep: bool) -> Result | None:
         evidence.write(record, evidence.KEPT)
     killed = {check: [*mutants] for check, mutants in record.noticed.items()}
     return Result(step, ExitStatus.AGREE, record.said, "", 0, 0, 0, killed, record.date)
+
+
+def _as_kept(result: Result, *, is_stored: bool) -> Result:
+    """Return the result for a release, where a pass counts only if it is on record."""
+    if is_stored or result.status is not ExitStatus.AGREE:
+        return result
+    return replace(result, status=ExitStatus.UNDECIDED, summary=NOT_KEPT)
 
 
 def _store(result: Result, before: Mapping[Path, object], *, keep: bool) -> bool:

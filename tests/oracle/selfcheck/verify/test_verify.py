@@ -123,11 +123,26 @@ def test_step_results_are_stored_with_the_hash_of_their_sources(
 
 def test_a_pass_that_cannot_be_kept_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(evidence, "was_edited", lambda *_: True)
-    kept = runner.run_steps([HOLDS, REFUTED], keep=True)
+    announced = []
+    kept = runner.run_steps([HOLDS, REFUTED], keep=True, announce=lambda result, _: announced.append(result))
+    assert announced == kept.results
     assert [result.status for result in kept.results] == [UNDECIDED, FAILED]
     assert "edited" in kept.results[0].summary
     assert not list(evidence.read(evidence.KEPT))
     assert runner.run_steps([HOLDS]).status == PASSED
+
+
+def test_a_pass_that_an_interrupt_keeps_from_the_record_is_undecided(monkeypatch):
+    run_step = runner.process.run
+
+    def run_and_interrupt(step, stopper, *arguments):
+        result = run_step(step, stopper, *arguments)
+        stopper.interrupted = True
+        return result
+
+    monkeypatch.setattr(runner.process, "run", run_and_interrupt)
+    assert runner.run_steps([HOLDS], keep=True).status == UNDECIDED
+    assert not list(evidence.read(evidence.KEPT))
 
 
 def test_keep_stores_the_result_and_killed_mutants_in_the_repository() -> None:
