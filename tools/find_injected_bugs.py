@@ -48,8 +48,11 @@ def search(bug: str, seed: int, cpu_seconds: int) -> Exposure | None:
             turn.generate(min(left, TURN_SECONDS))
             spent = math.ceil(time.process_time() - began)
             turn.shrink()
-            if turn.failed and turn.failed.token:
+            if turn.failed is None:
+                continue
+            if turn.failed.token:
                 return Exposure(seed, spent, program_of(example_in(turn.failed.token).steps))
+            click.echo(f"seed {number} fails, but no program repeats that: {bug}\n{turn.failed.report}", err=True)
     return None
 
 

@@ -15,6 +15,7 @@ from hypothesis.stateful import run_state_machine_as_test
 import find_injected_bugs
 from hammer2_cluster.core import host
 from hammer2_oracle.conform.searching import BACKEND
+from hammer2_oracle.selfcheck.fuzz.failed_runs import failed_run
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
@@ -80,6 +81,19 @@ def test_the_search_for_an_injected_bug_returns_a_short_program_that_exposes_it(
     found = find_injected_bugs.search(bug, seed=1, cpu_seconds=300)
     assert exposes(found.program, bug)
     assert len(found.program.steps) <= 2
+
+
+def test_the_search_for_an_injected_bug_shows_a_failure_that_no_program_repeats(monkeypatch, capsys):
+    cpu_seconds = []
+
+    def fail_without_steps(turn, seconds):
+        cpu_seconds.append(seconds)
+        turn.failed = failed_run(RuntimeError("only this once"))
+
+    monkeypatch.setattr(find_injected_bugs.Turn, "generate", fail_without_steps)
+    monkeypatch.setattr(find_injected_bugs.time, "process_time", lambda: sum(cpu_seconds))
+    assert find_injected_bugs.search("no sync before the acknowledgement", seed=7, cpu_seconds=1) is None
+    assert re.search(r"seed 7 .*only this once", capsys.readouterr().err, re.DOTALL)
 
 
 def test_exhaustive_search_reports_a_failure():
