@@ -444,6 +444,25 @@ def test_a_missing_command_gets_a_one_line_error() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("program", "script", "mode", "remedy"),
+    [
+        ("my-port", b"#!/bin/sh\n", 0o755, "./my-port"),
+        ("my-port", b"#!/bin/sh\n", 0o644, "chmod +x"),
+        ("./my-port", b"#!/bin/sh\n", 0o644, "chmod +x"),
+        ("./my-port", b"#!/no/such/shell\n", 0o755, "#!"),
+        ("./my-port", b"#!/bin/sh\r\n", 0o755, "line ending"),
+    ],
+)
+def test_a_file_that_cannot_be_started_gets_its_remedy(tmp_path, monkeypatch, program, script, mode, remedy):
+    monkeypatch.chdir(tmp_path)
+    Path(program).write_bytes(script)
+    Path(program).chmod(mode)
+    with pytest.raises(ProtocolError) as caught:
+        Implementation([program], timeout=10)
+    assert remedy in str(caught.value)
+
+
 @pytest.mark.slow
 def test_a_port_that_ignores_stop_fails() -> None:
     found = json_report("seed", "seed", "never-stops", options=SHORT_TIMEOUT)

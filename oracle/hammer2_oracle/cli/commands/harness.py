@@ -49,7 +49,7 @@ def harness(language: str, directory: Path) -> ExitStatus:
     files = {directory / name: (DIRECTORY / name).read_bytes() for name in names}
     for file, content in files.items():
         if file.exists() and file.read_bytes().splitlines() != content.splitlines():
-            raise click.ClickException(f"{file} exists with different content; remove it first")
+            raise click.ClickException(f"{file} exists with different content; rename it, or use another directory")
     for file, content in files.items():
         file.write_bytes(content)
     first, *others = files

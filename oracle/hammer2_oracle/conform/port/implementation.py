@@ -8,6 +8,7 @@ blocked on its own output. The port has its own process group, so that killing i
 import contextlib
 import os
 import select
+import shutil
 import signal
 import subprocess
 import time
@@ -64,6 +65,19 @@ class ProtocolError(Exception):
         self.by_many = by_many
 
 
+def _why_not_started(program: str, error: OSError | ValueError) -> str:
+    """Return the cause, with a remedy if the file exists, because the system's message then misleads."""
+    if os.path.isfile(program):  # noqa: PTH113 - Path.is_file raises if the name is too long or its directory is closed
+        if not os.access(program, os.X_OK):
+            return f"{program} is not executable; compile it, name its interpreter, or use chmod +x"
+        if shutil.which(program) is None:
+            return f"{program} is not on PATH; write ./{program}"
+        if isinstance(error, FileNotFoundError):
+            return f"the interpreter of {program} is missing; in a script, check the #! line and its line ending"
+    reason = getattr(error, "strerror", None) or str(error)
+    return f"{program}: {reason}"
+
+
 class Implementation:
     """A running implementation, whose standard error goes to a log.
 
@@ -90,8 +104,7 @@ class Implementation:
                 start_new_session=True,
             )
         except (OSError, ValueError) as error:
-            reason = getattr(error, "strerror", None) or str(error)
-            raise ProtocolError(ProtocolErrorKind.NOT_STARTED, f"{command[0]}: {reason}") from None
+            raise ProtocolError(ProtocolErrorKind.NOT_STARTED, _why_not_started(command[0], error)) from None
         self._log.follow(cast("IO[bytes]", self.process.stderr))
         self._watchdog = subprocess.Popen(  # noqa: S603 - a fixed script
             [*WATCHDOG, str(self.process.pid)],
