@@ -33,6 +33,7 @@ MOVED = {
     "obligations": "engines.smt.obligations",
     "operations": "original.operations",
     "original.contracts.mutation": "hammer2_oracle.mutation._released_contracts",
+    "original.operations.late": "original.operations._released",
     "original.operations.teeth": "original.operations.mutation",
     "property_proofs": "original.decision.property_proofs",
     "protocol": "store.protocol",
@@ -262,6 +263,8 @@ RENAMED = {
 
 SPLIT = {
     "engines.explorer.partition": ["engines.explorer.pool"],
+    "original.operations.programs": ["original.operations._released"],
+    "original.operations.search": ["original.operations._released"],
     "store.protocol.mutation": ["store.protocol._released"],
     "store.schedules.injected_bugs": ["store.schedules._released"],
     "store.stateful.programs": ["store.stateful._released"],

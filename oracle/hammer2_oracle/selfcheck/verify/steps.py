@@ -193,9 +193,15 @@ STEPS: tuple[Step, ...] = (
     Step(
         "operations",
         _module("original.operations", "1", "8", "--quick"),
-        30,
-        Kind.EXPLORED,
-        "The repaired 2015 operations keep their contracts under faults",
+        25,
+        about="The operations keep their contracts; 1 in 8 cases gets a fault",
+        subject=Subject.ORIGINAL,
+    ),
+    Step(
+        "late-nodes",
+        _module("original.operations.lateness"),
+        70,
+        about="Slow and lost nodes change no result, in a heuristic search",
         subject=Subject.ORIGINAL,
     ),
     Step(
@@ -336,7 +342,10 @@ DEEP_STEPS: tuple[Step, ...] = (
     _larger("every-small-configuration", 180, _module("original.decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
-    _larger("operations", 140, _module("original.operations")),
+    _larger("operations", 140, _module("original.operations"))._replace(
+        kind=Kind.EXPLORED, about="The operations keep their contracts under any one fault"
+    ),
+    _larger("late-nodes", 900, _module("original.operations.lateness", "--deep")),
     Step(
         "original-advice",
         _module("original.operations.advice", "--slots", "6"),

@@ -92,6 +92,8 @@ class NodeSpec:
     """Whether its elements have embedded data."""
     root_error: int = 0
     """The error that reading the root gives."""
+    table_tid: int | None = None
+    """The tid of that indirect block, if it is not one less than the node's."""
 
 
 @dataclass(eq=False)
@@ -112,6 +114,10 @@ class Node:
         above = self.root if inode is None else inode
         held = [c for c in self.chains if c.parent is not None and c.bref.type != BrefType.INDIRECT]
         return sorted((c for c in held if inode_above(c) is above), key=lambda chain: chain.bref.key)
+
+    def entries(self, inode: Chain) -> list[Chain]:
+        """Return the entries of a directory's own block table in key order, as a search with MATCHIND sees them."""
+        return sorted((chain for chain in self.chains if chain.parent is inode), key=lambda chain: chain.bref.key)
 
 
 def inode_above(chain: Chain) -> Chain | None:
@@ -165,6 +171,12 @@ class Model:
         """Directories whose node missed another client's write."""
         self.flushed: dict[Chain, bytes] = {}
         """The on-disk data of flushed chains."""
+        self.unwritten: set[Chain] = set()
+        """The chains whose write has failed. Their old data is no longer theirs, so no lock reads it again."""
+        self.last_node = 0
+        """The node of the chain that was used last, on which a question therefore arises."""
+        self.running_node: int | None = None
+        """The node that is taking a step, if the runner gives each node a queue of its own."""
         self.types = tuple(PfsType.SUPROOT if nmasters is None else spec.type for spec in specs)
         self.nmasters = nmasters or 0
         """The number of masters that a quorum is a majority of."""
@@ -192,6 +204,8 @@ class Model:
         elsewhere = self._chain(n, bref, INODE_BYTES, None)
         node = Node(n, spec, root, super_root, elsewhere, [root])
         above = self._indirect(node, root) if spec.indirect else root
+        if spec.table_tid is not None:
+            above.bref.mirror_tid = spec.table_tid
         for key in spec.keys:
             tid = spec.tid if spec.element_tid is None else spec.element_tid
             bref = Blockref(spec.element, key=key, keybits=spec.keybits, mirror_tid=tid)
@@ -245,6 +259,11 @@ class Model:
         data[0x200:0x400] = bytes((0xE0 if spec.embedded else 0xB0 + self.node_of(chain).number,)) * 512
         return bytes(data)
 
+    def snapshots_on(self, node: int) -> list[Chain]:
+        """Return the directories that were created under a node's super-root, and not deleted."""
+        super_root = self.nodes[node].super_root
+        return [chain for chain in self.nodes[node].elements(super_root) if chain.pmp is self.spmp]
+
     def may_be_written(self, chain: Chain) -> bool:
         """Return whether a chain may be written: a master at the majority's tid, a soft master or a super-root."""
         node = self.node_of(chain)
@@ -280,7 +299,9 @@ class Model:
         iocb.callback(iocb)
 
     def _touch(self, chain: Chain) -> None:
+        self.last_node = self.node_of(chain).number
         self.require(chain.refs > 0, "a chain is used only while it is referenced", chain)
+        self.require(self.running_node in (None, chain.hmp), "a chain is used only on its own node", chain)
 
     def _held(self, chain: Chain) -> None:
         self._touch(chain)
@@ -296,7 +317,7 @@ class Model:
         self.require(self.may_be_written(chain), "only members that may be written are written", chain)
 
     def _load(self, chain: Chain) -> None:
-        if chain.data is not None:
+        if chain.data is not None or chain in self.unwritten:
             return
         if chain is self.node_of(chain).root and self.node_of(chain).spec.root_error:
             return
@@ -459,7 +480,8 @@ class Model:
             block.error = Error.IO
             block.data = None
             return None, key_next
-        behind = [c for c in node.elements(inode) if c.bref.key + 2**c.bref.keybits > beg]
+        entries = node.entries(inode) if flags & Lookup.MATCHIND else node.elements(inode)
+        behind = [c for c in entries if c.bref.key + 2**c.bref.keybits > beg]
         if not behind or behind[0].bref.key > end:
             if above.bref.type == BrefType.INDIRECT and not covers(above, beg, end):
                 self._move(parent, inode, flags)
@@ -595,6 +617,7 @@ class Model:
         chain.flags |= ChainFlag.MODIFIED
         if self.choose("modify") == "write error":
             chain.error, chain.data = Error.IO, None
+            self.unwritten.add(chain)
             return
         chain.error = Error.NONE
         chain.flags &= ~ChainFlag.INITIAL
@@ -638,6 +661,7 @@ class Model:
 
     async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
         self.notes.append(("inode_create", hmp, name, flags))
+        self.last_node = hmp
         if self.choose("inode_create") == "no space":
             return None, None, NO_SPACE
         node = self.nodes[hmp]

@@ -7,7 +7,7 @@ them could take the write, allowing for one loss for each bad answer of the chai
 
 from dataclasses import replace
 
-from hammer2_cluster.original import accessors, data, locking, lookups, modifying, topology
+from hammer2_cluster.original import accessors, data, modifying, topology
 from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.snapshot import CLID, FSID, snapshot
@@ -324,51 +324,6 @@ class Client(Reader):
         self.check_resolved(parent, parent_focus_slot)
         self.check_resolved(cluster, focus_slot)
         return True
-
-    def overtake(self, top: Cluster, write: str, cluster: Cluster) -> None:
-        """Check a write under a parent that a late node has not locked yet, without waiting for that node."""
-        error: int = Error.INCOMPLETE
-        deciding_type = self.deciding_type(cluster)
-        needed = self.needed(self.deciding_type(cluster))
-        with self.behind():
-            parent = self.do(lookups.lookup_init, top, 0)
-            if parent is not None:
-                key = 2 if write in ("resize", "delete") else 9
-                same, _ = self.do(lookups.lookup, parent, key, key, key, 0)
-                if same is not None:
-                    self.do(locking.unlock, same)
-                if parent.error == 0:
-                    error = self._write_under(parent, write, cluster)
-                self.do(lookups.lookup_done, parent)
-        if write == "resize":
-            done = sum(chain.bytes == 2**11 for _, chain in self.deciding(cluster, deciding_type))
-        elif write == "delete":
-            done = sum(bool(chain.flags & ChainFlag.DELETED) for _, chain in self.deciding(cluster, deciding_type))
-        else:
-            done = self.holders(9, deciding_type)
-            stuck = self.model.given["delete", "not done"] > 0
-            gone = not error or write == "rename" or done == 0 or stuck
-            self.demand(gone, "A creation that fails leaves nothing behind")
-        self.demand(
-            error or done >= needed, "A successful write reaches a quorum, even with a late node", f"{done} nodes"
-        )
-
-    def _write_under(self, parent: Cluster, write: str, cluster: Cluster) -> int:
-        error: int
-        match write:
-            case "create":
-                error, made = self.do(topology.create, None, parent, None, 9, 0, BrefType.INODE, INODE_BYTES, 0)
-                if made is not None:
-                    self.do(locking.unlock, made)
-            case "move":
-                error, _ = self.do(topology.create, None, parent, cluster, 9, 0, BrefType.INODE, INODE_BYTES, 0)
-            case "rename":
-                error = self.do(topology.rename, parent, cluster, 0, (9, 0))
-            case "resize":
-                error = self.do(modifying.resize, None, parent, cluster, 11, 0)
-            case _:
-                error = self.do(topology.delete, parent, cluster, 0)
-        return error
 
     def snapshot(self, cluster: Cluster) -> bool:
         """Check snapshot, and return whether it succeeded."""

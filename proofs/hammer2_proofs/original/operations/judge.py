@@ -11,7 +11,6 @@ The *deciding* members are those whose answer settles an operation: a quorum of 
 
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
 from functools import cache, lru_cache
 from inspect import signature
 from typing import Any, Final, NamedTuple, Protocol, TypeGuard
@@ -26,6 +25,7 @@ from hammer2_cluster.original.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_proofs.original.operations._released_methods import ReleasedMethods
 from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
 from hammer2_proofs.original.operations.frame_rules import Frame
 from hammer2_spec.original import cluster_rules as rules
@@ -126,13 +126,8 @@ class LoggingRunner(Sequential):
         self._notes.append(("left", chain))
 
 
-class Judge:
+class Judge(ReleasedMethods):
     """Performs operations and checks the rules after each."""
-
-    slot_by_slot = True
-    """Whether each node starts its step only after the previous slot's has ended."""
-    unread_leave = False
-    """Whether unreadable members leave their cluster at the next decision."""
 
     def __init__(self, specs: Sequence[NodeSpec], nmasters: int | None, semantics: Semantics, chooser: Chooser) -> None:
         self.model = Model(specs, nmasters, chooser)
@@ -145,8 +140,27 @@ class Judge:
         self.observer: Observer = NullObserver()
         self.doing = "nothing"
         self._broken = False
+        self.finds_tables = False
+        """Whether the last search had MATCHIND, with which a block table counts as an element."""
         self.bad = 0
         """The number of bad answers from the chain layer during the last operation."""
+
+    def top(self, nchains: int | None = None) -> Cluster:
+        """Return the root directory's cluster, referenced and unlocked, with only ``nchains`` slots if given."""
+        nodes = self.model.nodes[:nchains]
+        cluster = self.model.kmalloc()
+        cluster.pmp = self.model.pfs
+        cluster.refs = 1
+        cluster.nchains = len(nodes)
+        cluster.flags = ClusterFlag.NOSYNC
+        for i, node in enumerate(nodes):
+            cluster.array[i].chain = node.root
+            node.root.refs += 1
+        return cluster
+
+    def miss_a_write(self) -> None:
+        """Let the last node miss another client's write to the root directory."""
+        self.model.miss_a_write()
 
     # ---- performing
 
@@ -229,22 +243,10 @@ class Judge:
         self.observer.fails(end)
         return Violation(rule, self.doing, str(end).splitlines()[0])
 
-    def behind(self) -> AbstractContextManager[None]:
-        """Keep late members late across the operations in the block, and check the rules afterwards."""
-        return nullcontext()
-
     def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
         """Run an operation's coroutine and return its result."""
         assert isinstance(self.on, Sequential)  # noqa: S101 - subclasses with other runners override this
         return self.on.run(operation)
-
-    def had_answered(self, cluster: Cluster, i: int) -> bool:  # noqa: ARG002 - all members answer here
-        """Return whether member i had answered when the last operation resolved the cluster."""
-        return True
-
-    def was_late(self, i: int) -> bool:  # noqa: ARG002 - no member is late here
-        """Return whether member i of any cluster was late for some decision of the last operation."""
-        return False
 
     def bad_answers(self) -> int:
         """Count the chain layer's bad answers so far."""
@@ -299,7 +301,7 @@ class Judge:
         return PfsType.SUPROOT if cluster.pmp is None else self.model.types[i]
 
     def verdict_on(self, cluster: Cluster) -> Verdict:
-        """Return the specified verdict on the members that have answered, using their inodes' tids."""
+        """Return the specified verdict on the members, using their inodes' tids."""
         slots = [ABSENT] * cluster.nchains
         for i, chain in cluster.members():
             slots[i] = Slot(True, self.type_in(cluster, i), self.tid(chain), chain.error)
@@ -393,7 +395,7 @@ class Judge:
         inode = self.inode_of(parent)
         if inode.data is not None and inode.data[0x051] & 1:
             return inode
-        held = node.elements(inode)
+        held = node.entries(inode) if self.finds_tables else node.elements(inode)
         return next(
             (
                 element
@@ -434,10 +436,7 @@ class Judge:
             "A cluster's flags say what its members allow",
             f"{cluster.flags:#x}, expected {verdict.flags:#x}",
         )
-        if cluster.error:
-            could_be_served = Judge.verdict_on(self, cluster).error == 0
-            self.demand(not could_be_served, "A cluster does not fail because a member is merely late")
-        else:
+        if not cluster.error:
             self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
             slot = cluster.slot_of(cluster.focus)
             chosen = verdict.focus
@@ -445,7 +444,7 @@ class Judge:
             if follows is not None and self.type_in(cluster, follows) == self.type_in(cluster, chosen):
                 candidate = cluster.array[follows].chain
                 fit = candidate is not None and candidate.error == 0 and self.is_trusted(cluster, candidate)
-                if fit and self.had_answered(cluster, follows):
+                if fit:
                     chosen = follows
             self.demand(
                 slot == chosen,

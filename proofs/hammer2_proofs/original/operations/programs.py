@@ -1,16 +1,22 @@
 """Small initial clusters ("worlds"), and short programs that use every operation as its callers do.
 
-A program states no expected result itself: the ``Client`` checks each call. It must cope with any operation failing,
-because the search reruns it with different faults in the chain layer.
+A program states no expected result itself. A ``Client`` checks each call, and a ``Caller`` lets ``lateness`` compare
+runs. A program must cope with any operation failing, because the searches rerun it with different faults.
 """
 
-from hammer2_cluster.core.outcomes import deref
+from collections.abc import Callable
+
+from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.objects import Cluster
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
-from hammer2_proofs.original.operations.search import Program, World
+from hammer2_proofs.original.operations.lateness.caller import Caller
+from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Delete, Lookup, Modify, PfsType, Resolve
+
+AnyClient = Client | Caller
+Program = Callable[[AnyClient], None]
 
 M = NodeSpec()
 SLAVE = NodeSpec(type=PfsType.SLAVE)
@@ -58,7 +64,7 @@ WORLDS: dict[str, World] = {
 }
 
 
-def lock(client: Client) -> None:
+def lock(client: AnyClient) -> None:
     """Lock, inspect and unlock a cluster, then lock it again through the remaining reference."""
     top = client.top()
     if client.lock(top):
@@ -76,7 +82,7 @@ def lock(client: Client) -> None:
     client.drop(top)
 
 
-def copy(client: Client) -> None:
+def copy(client: AnyClient) -> None:
     """Copy a locked cluster, lock the copy."""
     top = client.top()
     if client.lock(top):
@@ -88,7 +94,7 @@ def copy(client: Client) -> None:
     client.drop(top)
 
 
-def load(client: Client) -> None:
+def load(client: AnyClient) -> None:
     """Load what was locked without its data."""
     top = client.top()
     client.load(top)
@@ -99,7 +105,7 @@ def load(client: Client) -> None:
     client.drop(top)
 
 
-def never_written(client: Client) -> None:
+def never_written(client: AnyClient) -> None:
     """Load an element that was created and never written."""
     top = client.top()
     if parent := client.open(top):
@@ -116,7 +122,7 @@ def never_written(client: Client) -> None:
     client.drop(top)
 
 
-def look_into(client: Client) -> None:
+def look_into(client: AnyClient) -> None:
     """Scan an element as a directory. One with embedded data contains itself."""
     top = client.top()
     if parent := client.open(top):
@@ -130,7 +136,7 @@ def look_into(client: Client) -> None:
     client.drop(top)
 
 
-def scan(client: Client) -> None:
+def scan(client: AnyClient) -> None:
     """Scan a directory by next."""
     top = client.top()
     if parent := client.open(top, Lookup.SHARED):
@@ -139,7 +145,7 @@ def scan(client: Client) -> None:
     client.drop(top)
 
 
-def scan_by_key(client: Client) -> None:
+def scan_by_key(client: AnyClient) -> None:
     """Scan by lookups that continue at key_next, without locks."""
     top = client.top()
     if parent := client.open(top, Lookup.ALWAYS):
@@ -148,7 +154,7 @@ def scan_by_key(client: Client) -> None:
     client.drop(top)
 
 
-def scan_unlocked(client: Client) -> None:
+def scan_unlocked(client: AnyClient) -> None:
     """Scan by next without locks."""
     top = client.top()
     if parent := client.open(top):
@@ -157,7 +163,7 @@ def scan_unlocked(client: Client) -> None:
     client.drop(top)
 
 
-def find_what_some_lack(client: Client) -> None:
+def find_what_some_lack(client: AnyClient) -> None:
     """Look up keys that not all nodes have, or none."""
     top = client.top()
     if parent := client.open(top):
@@ -169,7 +175,7 @@ def find_what_some_lack(client: Client) -> None:
     client.drop(top)
 
 
-def find_and_lock(client: Client) -> None:
+def find_and_lock(client: AnyClient) -> None:
     """Look up without locks, then lock what was found."""
     top = client.top()
     if parent := client.open(top):
@@ -184,7 +190,7 @@ def find_and_lock(client: Client) -> None:
     client.drop(top)
 
 
-def find_and_load(client: Client) -> None:
+def find_and_load(client: AnyClient) -> None:
     """Look up without locks, then load what was found."""
     top = client.top()
     if parent := client.open(top):
@@ -198,7 +204,7 @@ def find_and_load(client: Client) -> None:
     client.drop(top)
 
 
-def edit_root(client: Client) -> None:
+def edit_root(client: AnyClient) -> None:
     """Change the root inode and its check algorithm."""
     top = client.top()
     if client.lock(top):
@@ -209,7 +215,7 @@ def edit_root(client: Client) -> None:
     client.drop(top)
 
 
-def _write(client: Client, parent: Cluster, key: int, write: str) -> None:
+def _write(client: AnyClient, parent: Cluster, key: int, write: str) -> None:
     found, _ = client.lookup(parent, key, key, Lookup.ALWAYS if write == "edit" else 0)
     if not found:
         return
@@ -243,7 +249,7 @@ def _write(client: Client, parent: Cluster, key: int, write: str) -> None:
 def writes(write: str) -> Program:
     """Return a program that writes to an element under a locked parent."""
 
-    def program(client: Client) -> None:
+    def program(client: AnyClient) -> None:
         top = client.top()
         if parent := client.open(top):
             _write(client, parent, 2, write)
@@ -254,7 +260,7 @@ def writes(write: str) -> Program:
     return program
 
 
-def create(client: Client) -> None:
+def create(client: AnyClient) -> None:
     """Create an element, write it, find it again."""
     top = client.top()
     if parent := client.open(top):
@@ -276,7 +282,9 @@ UNDER_A_PARENT = (*ATTACHING, "delete")
 """Writes to an element that change its parent, too."""
 
 
-def _write_after_lookup(client: Client, parent: Cluster, found: Cluster, found_key: int, write: str) -> Cluster | None:
+def _write_after_lookup(
+    client: AnyClient, parent: Cluster, found: Cluster, found_key: int, write: str
+) -> Cluster | None:
     """Position the parent by a lookup, and write under it. For a resize, return a copy of the element from before."""
     key = 9 if write in ATTACHING else found_key
     same, _ = client.lookup(parent, key, key)
@@ -301,7 +309,7 @@ def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
     behind: instead, the last node has missed another client's write to the parent.
     """
 
-    def program(client: Client) -> None:
+    def program(client: AnyClient) -> None:
         top, older = client.top(), client.top(None if behind else max(1, len(client.model.nodes) - 1))
         flags = Lookup.NOLOCK if write == "next without locks" else 0
         found = None
@@ -316,7 +324,7 @@ def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
                 found = None
             client.close(parent)
         if behind:
-            client.model.miss_a_write()
+            client.miss_a_write()
         if found and not found.error and (parent := client.open(older)):
             if write == "next":
                 found, _ = client.next(parent, found, KEY_MAX, key_next)
@@ -344,28 +352,7 @@ def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
     return program
 
 
-def overtaken(write: str) -> Program:
-    """Return a program that writes while a node is late."""
-
-    def program(client: Client) -> None:
-        top = client.top()
-        found = None
-        if parent := client.open(top):
-            found, _ = client.lookup(parent, 2, 2)
-            if found and (found.error or (write in ATTACHING and not client.delete(parent, found))):
-                client.unlock(found)
-                found = None
-            client.close(parent)
-        if found:
-            client.overtake(top, write, found)
-            client.unlock(found)
-        client.drop(top)
-
-    program.__doc__ = f"{write.capitalize()} while a node is late."
-    return program
-
-
-def with_more_references(client: Client) -> None:
+def with_more_references(client: AnyClient) -> None:
     """Scan and create where each cluster has three references."""
     top = client.top()
     if parent := client.open(top):
@@ -390,20 +377,7 @@ def with_more_references(client: Client) -> None:
     client.drop(top)
 
 
-def scan_on_while_a_node_is_late(client: Client) -> None:
-    """Continue a scan under a relocked parent while a node is late."""
-    top = client.top()
-    found = None
-    after = 0
-    if parent := client.open(top):
-        found, after = client.lookup(parent, 1, KEY_MAX)
-        client.close(parent)
-    if found and (found := client.overtake_scan(top, found, after)):
-        client.unlock(found)
-    client.drop(top)
-
-
-def delete_without_a_parent(client: Client) -> None:
+def delete_without_a_parent(client: AnyClient) -> None:
     """Delete under NULL."""
     top = client.top()
     if parent := client.open(top):
@@ -416,7 +390,7 @@ def delete_without_a_parent(client: Client) -> None:
     client.drop(top)
 
 
-def delete_two(client: Client) -> None:
+def delete_two(client: AnyClient) -> None:
     """Delete two elements under one parent, which may fail on the first."""
     top = client.top()
     if parent := client.open(top):
@@ -429,7 +403,7 @@ def delete_two(client: Client) -> None:
     client.drop(top)
 
 
-def climb(client: Client) -> None:
+def climb(client: AnyClient) -> None:
     """Find a child's parent, then use the child again."""
     top = client.top()
     parent = client.open(top)
@@ -447,7 +421,7 @@ def climb(client: Client) -> None:
     client.drop(top)
 
 
-def climb_out(client: Client) -> None:
+def climb_out(client: AnyClient) -> None:
     """Find the parent of a PFS root."""
     top = client.top()
     if client.lock(top):
@@ -459,7 +433,7 @@ def climb_out(client: Client) -> None:
     client.drop(top)
 
 
-def use_the_parent(client: Client) -> None:
+def use_the_parent(client: AnyClient) -> None:
     """Find a child's parent, then use the parent."""
     top = client.top()
     found = None
@@ -489,7 +463,7 @@ def use_the_parent(client: Client) -> None:
 def freeze(how: int) -> Program:
     """Return a program that snapshots the root."""
 
-    def program(client: Client) -> None:
+    def program(client: AnyClient) -> None:
         top = client.top()
         if client.lock(top, how):
             client.snapshot(top)
@@ -500,7 +474,7 @@ def freeze(how: int) -> Program:
     return program
 
 
-def create_and_go_on(client: Client) -> None:
+def create_and_go_on(client: AnyClient) -> None:
     """Create an element during a scan."""
     top = client.top()
     if parent := client.open(top):
@@ -516,13 +490,13 @@ def create_and_go_on(client: Client) -> None:
     client.drop(top)
 
 
-def overwrite(client: Client) -> None:
+def overwrite(client: AnyClient) -> None:
     """Modify a cluster that was locked without its data, in order to overwrite it."""
     top = client.top()
     if client.lock(top, Resolve.NEVER):
         if client.modify(top, Modify.OPTDATA):
             client.look(top)
-            if deref(top.focus).data is not None:
+            if rdata(top).data is not None:
                 client.edit(top, 0x40, 0x99)
         client.unlock(top)
     if client.lock(top):
@@ -531,7 +505,7 @@ def overwrite(client: Client) -> None:
     client.drop(top)
 
 
-def edit_while_another_locks(client: Client) -> None:
+def edit_while_another_locks(client: AnyClient) -> None:
     """Edit while another client's lock loads a member that was unreadable for the editor."""
     top = client.top()
     if client.lock(top):
@@ -548,7 +522,7 @@ def edit_while_another_locks(client: Client) -> None:
     client.drop(top)
 
 
-def attach_while_another_looks(client: Client) -> None:
+def attach_while_another_looks(client: AnyClient) -> None:
     """Attach while another client's lock loads a directory that was unreadable for the writer."""
     top = client.top()
     if parent := client.open(top):
@@ -568,7 +542,7 @@ def attach_while_another_looks(client: Client) -> None:
     client.drop(top)
 
 
-def look_across(client: Client) -> None:
+def look_across(client: AnyClient) -> None:
     """Look up a key below an indirect block and then the first key after it, as a sequential write does."""
     top = client.top()
     if parent := client.open(top):
@@ -580,13 +554,113 @@ def look_across(client: Client) -> None:
     client.drop(top)
 
 
-def one_chain(client: Client) -> None:
+def find_a_table(client: AnyClient) -> None:
+    """Look up with MATCHIND, which returns a block table instead of the elements below it."""
+    top = client.top()
+    if parent := client.open(top):
+        found, _ = client.lookup(parent, 0, KEY_MAX, Lookup.MATCHIND)
+        if found:
+            client.unlock(found)
+        client.close(parent)
+    client.drop(top)
+
+
+def with_an_element(use: Callable[[AnyClient, Cluster, Cluster], object]) -> Program:
+    """Return a program that calls ``use`` with the locked directory and its readable element at key 2."""
+
+    def program(client: AnyClient) -> None:
+        top = client.top()
+        if parent := client.open(top):
+            found, _ = client.lookup(parent, 2, 2, Lookup.ALWAYS, key_next=KEY_MAX)
+            if found:
+                if not found.error:
+                    use(client, parent, found)
+                client.unlock(found)
+            client.close(parent)
+        client.drop(top)
+
+    program.__doc__ = use.__doc__
+    return program
+
+
+def edit_twice(client: AnyClient, _parent: Cluster, found: Cluster) -> None:
+    """Edit one byte twice, with a check method below and at the present one, and read it."""
+    if client.modify(found):
+        client.set_check(found, 1)
+        if client.edit(found, 0x40, 0x98) and client.edit(found, 0x40, 0x99, clear_embedded=True):
+            client.set_check(found, 1)
+            client.load(found)
+
+
+def resize_down(client: AnyClient, parent: Cluster, found: Cluster) -> None:
+    """Resize an element to its present size, and then to a smaller one."""
+    if client.resize(parent, found, 10):
+        client.resize(parent, found, 9)
+
+
+def attach_below(write: str) -> Program:
+    """Return a program that attaches an element at a higher key, and then at a lower one."""
+
+    def use(client: AnyClient, parent: Cluster, found: Cluster) -> None:
+        for key in (12, 8):
+            if not client.delete(parent, found):
+                return
+            client.lookup(parent, key, key)
+            if parent.error:
+                return
+            if not (client.rename(parent, found, key) if write == "rename" else client.create(parent, key, found)):
+                return
+
+    use.__doc__ = f"{write.capitalize()} an element to a higher key, and then to a lower one."
+    return with_an_element(use)
+
+
+def after_a_modify(write: str) -> Program:
+    """Return a program that uses an element and its parent after a call on the element alone."""
+
+    def use(client: AnyClient, parent: Cluster, found: Cluster) -> None:
+        if (write in ATTACHING and not client.delete(parent, found)) or not client.modify(found):
+            return
+        match write:
+            case "move":
+                client.create(parent, 9, found)
+            case "rename":
+                client.rename(parent, found, 9)
+            case _:
+                client.delete(parent, found)
+
+    use.__doc__ = f"{write.capitalize()} an element that was just modified."
+    return with_an_element(use)
+
+
+def resize_after_a_lookup(client: AnyClient, parent: Cluster, found: Cluster) -> None:
+    """Resize an element after a call on its parent alone."""
+    copy = _write_after_lookup(client, parent, found, 2, "resize")
+    if copy:
+        client.drop(copy)
+
+
+def with_an_older_element(client: AnyClient) -> None:
+    """Write to an element that has a slot less than its parent."""
+    top, older = client.top(), client.top(max(1, len(client.model.nodes) - 1))
+    found = None
+    if parent := client.open(older):
+        found, _ = client.lookup(parent, 2, 2)
+        client.close(parent)
+    if found:
+        if not found.error and (parent := client.open(top)):
+            _write_after_lookup(client, parent, found, 2, "delete")
+            client.close(parent)
+        client.unlock(found)
+    client.drop(older)
+    client.drop(top)
+
+
+def one_chain(client: AnyClient) -> None:
     """Make and release a cluster of one chain."""
-    cluster = client.from_chain(client.model.nodes[0].super_root)
+    cluster = client.from_chain(client.model.nodes[-1].super_root)
     client.unlock(cluster)
 
-
-WRITES_THAT_NEED_A_PARENT = ("create", "move", "rename", "resize", "delete")
 
 PROGRAMS: dict[str, Program] = {
     "lock": lock,
@@ -623,9 +697,7 @@ PROGRAMS: dict[str, Program] = {
     "next under an older parent": with_an_older_parent("next"),
     "next under an older parent, without locks": with_an_older_parent("next without locks"),
     "rename under an older parent": with_an_older_parent("rename"),
-    **{f"{write} while a node is late": overtaken(write) for write in WRITES_THAT_NEED_A_PARENT},
     "with more references": with_more_references,
-    "scan on while a node is late": scan_on_while_a_node_is_late,
     "delete under an older parent": with_an_older_parent("delete"),
     "move under an older parent": with_an_older_parent("move"),
     "resize under an older parent": with_an_older_parent("resize"),
@@ -634,4 +706,11 @@ PROGRAMS: dict[str, Program] = {
     "delete two": delete_two,
     **{f"{write} under a parent that is behind": with_an_older_parent(write, behind=True) for write in UNDER_A_PARENT},
     "look across the end of a block": look_across,
+    "find a block table": find_a_table,
+    "edit twice": with_an_element(edit_twice),
+    "resize down": with_an_element(resize_down),
+    **{f"{write} up and down": attach_below(write) for write in ATTACHING},
+    **{f"{write} after a modify": after_a_modify(write) for write in UNDER_A_PARENT},
+    "resize after a lookup": with_an_element(resize_after_a_lookup),
+    "delete an older element": with_an_older_element,
 }

@@ -12,10 +12,14 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from hammer2_proofs.original.operations.judge import Violation
+from hammer2_proofs.original.operations.lateness.comparison import SequentialRuns
+from hammer2_proofs.original.operations.lateness.schedules import Plan, PlannedSchedule, Size, run_once, search
+from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
 from hammer2_proofs.original.operations.misuses import MISUSES, Misused
 from hammer2_proofs.original.operations.probes import Way, note_ways
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.original.operations.search import Case, Coverage, cases, late_cases, runs
+from hammer2_proofs.original.operations.search import Case, Coverage, cases, runs
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_spec.original.semantics import REPAIRED_2
 
@@ -23,19 +27,6 @@ MAX_BAD: Final = 1
 """The most bad answers in one run."""
 WORLDS_WITH_MORE_BAD: Final = ("two masters", "three masters")
 """The worlds that get one more."""
-LATE_WORLDS: Final = (
-    "three masters",
-    "three masters, the first lacks a key",
-    "three masters, the first has a key too many",
-    "three masters, the last is behind",
-    "three masters, the last with older elements",
-    "three masters, indirect blocks on two",
-    "two masters and a cache",
-    "a master and a slave",
-    "a soft master and a master",
-    "two soft masters",
-)
-"""The worlds that are also run with late members."""
 ALIKE: Final = 2
 """The number of runs kept for each world and coverage."""
 
@@ -72,6 +63,43 @@ def covering_runs(every: Sequence[Case], most_bad: int) -> list[CoveringRun | Mi
     return [CoveringRun(every[n], picks) for n, picks in in_subprocess(work)]
 
 
+class LateCase(NamedTuple):
+    """A run of the search for late nodes."""
+
+    size: Size
+    program: str
+    plan: Plan
+
+    def wrong_in(self) -> str | None:
+        """Return the operation after which a rule is violated, if any."""
+        try:
+            sequential = SequentialRuns(PROGRAMS[self.program], self.size.world, REPAIRED_2)
+        except Violation as violation:
+            return violation.operation
+        found, _ = run_once(sequential, PlannedSchedule(self.size, self.plan, set()))
+        return None if found is None else found.operation
+
+
+def covering_late_runs(sizes: Sequence[Size]) -> list[LateCase]:
+    """Select the runs with late nodes to keep, in a subprocess."""
+
+    def work() -> list[LateCase]:
+        seen: set[Way] = set()
+        note_ways(seen)
+        alike: Counter[tuple[Size, frozenset[Way]]] = Counter()
+        kept = []
+        for size in sizes:
+            for result in search(size, PROGRAMS):
+                key = size, frozenset(seen)
+                seen.clear()
+                alike[key] += 1
+                if alike[key] <= ALIKE and result.plan is not None:
+                    kept.append(LateCase(size, result.program, result.plan))
+        return kept
+
+    return in_subprocess(work)
+
+
 class Properties:
     """The selected runs, simplest first, then the misuses, then the runs with a late member."""
 
@@ -82,13 +110,12 @@ class Properties:
     def __init__(self, most_bad: int = MAX_BAD) -> None:
         some = {name: WORLDS[name] for name in WORLDS_WITH_MORE_BAD}
         others = {name: world for name, world in WORLDS.items() if name not in some}
-        late = late_cases(PROGRAMS, {name: WORLDS[name] for name in LATE_WORLDS})
-        self._cases: list[CoveringRun | Misused] = covering_runs(cases(PROGRAMS, others), most_bad)
+        self._cases: list[CoveringRun | Misused | LateCase] = [*covering_runs(cases(PROGRAMS, others), most_bad)]
         self._cases += covering_runs(cases(PROGRAMS, some), most_bad + 1)
         self._parts = {"runs": len(self._cases)}
         self._cases += MISUSES
         self._parts["misuses"] = len(self._cases)
-        self._cases += covering_runs(late, most_bad)
+        self._cases += covering_late_runs([size for size in DEFAULT if most_bad or not size.faults])
         self._parts["runs with a member that is late"] = len(self._cases)
 
     def parts(self) -> Mapping[str, int]:

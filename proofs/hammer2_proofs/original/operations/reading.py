@@ -61,19 +61,6 @@ class Before(NamedTuple):
 class Reader(Judge):
     """Checked versions of the operations that modify nothing."""
 
-    def top(self, nchains: int | None = None) -> Cluster:
-        """Return the root directory's cluster, referenced and unlocked, with only ``nchains`` slots if given."""
-        nodes = self.model.nodes[:nchains]
-        cluster = self.model.kmalloc()
-        cluster.pmp = self.model.pfs
-        cluster.refs = 1
-        cluster.nchains = len(nodes)
-        cluster.flags = ClusterFlag.NOSYNC
-        for i, node in enumerate(nodes):
-            cluster.array[i].chain = node.root
-            node.root.refs += 1
-        return cluster
-
     # ---- references and locks
 
     def lock(self, cluster: Cluster, how: int = Resolve.ALWAYS) -> bool:
@@ -197,10 +184,7 @@ class Reader(Judge):
             inodes = all(chain.bref.type == BrefType.INODE for chain in chains)
             self.demand(bool(found.ddflag) == inodes, "The flag ddflag says whether the elements are inodes")
             self.check_derived(found, parent, refs)
-            focus_slot = before.follows
-            if focus_slot is not None and self.was_late(focus_slot) and self.had_answered(found, focus_slot):
-                focus_slot = parent.slot_of(parent.focus)  # it was late while ascending, so the focus moved
-            self.check_resolved(found, focus_slot)
+            self.check_resolved(found, before.follows)
         if parent.error and self.verdict_on(parent).error == 0:
             self.demand(parent.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
             self.demand(self.bad or not is_agreed, "A lookup returns the quorum's answer, even if that is empty")
@@ -251,21 +235,18 @@ class Reader(Judge):
         focus_slot = before.follows
         first_elements = before.there
         self.demand(
-            focus_slot is None
-            or parent.array[focus_slot].chain is None
-            or self.was_late(focus_slot)
-            or parent.slot_of(parent.focus) == focus_slot,
+            focus_slot is None or parent.array[focus_slot].chain is None or parent.slot_of(parent.focus) == focus_slot,
             "The parent's focus stays where it is while that member stays",
         )
         found_elements = [None] if found is None else [matching.element(chain) for _, chain in found.members()]
         for i, old_chain in enumerate(before.members):
             new_chain = parent.array[i].chain
-            if old_chain is not None and i not in first_elements and not self.was_late(i):
+            if old_chain is not None and i not in first_elements:
                 # An ascending search reloads unreadable members, and may then have asked them.
                 is_tried_again = i in before.unread and self.noted("lock")
-                stays = new_chain is not None or is_tried_again or (self.unread_leave and old_chain.error)
+                stays = new_chain is not None or is_tried_again
                 self.demand(stays, "An unreadable member is not asked, and stays", f"member {i}")
-            if new_chain is not None and i in first_elements and not self.was_late(i):
+            if new_chain is not None and i in first_elements:
                 is_in_result = found is not None and found.array[i].chain is not None
                 self.demand(
                     is_in_result or first_elements[i] in found_elements,
@@ -282,6 +263,7 @@ class Reader(Judge):
         self, parent: Cluster, beg: int, end: int, flags: int = 0, key_next: int | None = None
     ) -> tuple[Cluster | None, int]:
         """Check lookup."""
+        self.finds_tables = bool(flags & Lookup.MATCHIND)
         agreed = self.first_of_quorum(parent, beg, end)
         before = self._before(parent, beg, end)
         old_key_next = beg if key_next is None else key_next
@@ -304,24 +286,6 @@ class Reader(Judge):
         self._check_ascent(parent, found, before, flags)
         return found, new_key_next
 
-    def overtake_scan(self, top: Cluster, cluster: Cluster, key_next: int) -> Cluster | None:
-        """Check next under a parent that a late node has not locked yet, without waiting for that node."""
-        beg = rules.chains_of(cluster)[0].bref.key + 1
-        bad = self.bad_answers()
-        agreed, expected = self.first_of_quorum(top, beg, KEY_MAX)
-        found: Cluster | None = cluster
-        with self.behind():
-            parent = self.do(lookups.lookup_init, top, 0)
-            if parent is not None:
-                found, _ = self.do(lookups.next, parent, cluster, key_next, beg & KEY_MAX, KEY_MAX, 0)
-                self.do(lookups.lookup_done, parent)
-        if found is not None:
-            self.obeys(rules.members_agree_on_what_they_found, found)
-        if parent is not None and agreed and self.bad_answers() == bad:
-            keys = {chain.bref.key for chain in rules.chains_of(found)} if found else set()
-            self.demand(keys == ({expected.bref.key} if expected else set()), "A lookup returns the quorum's element")
-        return found
-
     def _unless_unread(
         self, agreed: tuple[bool, Chain | None], parent: Cluster, before: Before, beg: int, end: int
     ) -> tuple[bool, Chain | None]:
@@ -341,8 +305,7 @@ class Reader(Judge):
         self.demand(not (locks and before.is_above), "A search that need not ascend locks no ancestor")
         as_asked = all(bool(how & Resolve.SHARED) == bool(flags & Lookup.SHARED) for how in locks)
         self.demand(as_asked, "The caller's arguments are passed on", f"lock: {locks}")
-        if self.slot_by_slot:
-            self._check_lock_order(parent, found, before)
+        self._check_lock_order(parent, found, before)
 
     def _check_lock_order(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
         """Check the locks that a search held whenever it waited for a directory, or ascended."""
@@ -386,6 +349,7 @@ class Reader(Judge):
         self, parent: Cluster, cluster: Cluster, end: int, key_next: int, flags: int = 0
     ) -> tuple[Cluster | None, int]:
         """Check next."""
+        self.finds_tables = bool(flags & Lookup.MATCHIND)
         focus = cluster.focus or next((chain for _, chain in cluster.members()), None)
         assert focus is not None  # noqa: S101 - a cluster found has members
         beg = focus.bref.key + 2**focus.bref.keybits
@@ -469,7 +433,7 @@ class Reader(Judge):
         focus_slot = cluster.slot_of(cluster.focus)
         before = dict(cluster.members())
         above: Cluster = self.perform(lookups.parent, cluster)
-        open_to_others = {child for _, *held in self.noted("waits") for child in held if self.slot_by_slot}
+        open_to_others = {child for _, *held in self.noted("waits") for child in held}
         rule = "parent() holds no child while it waits for a parent"
         self.demand(open_to_others.isdisjoint(before.values()), rule)
         self.demand(rules.is_locked(above) and rules.is_locked(cluster), "Parent and child are locked")
@@ -477,7 +441,7 @@ class Reader(Judge):
         for i, chain in cluster.members():
             held = above.array[i].chain
             left = held is None and chain.parent is not None
-            may_leave = bool(chain.parent and chain.parent.error) or not self.had_answered(above, i)
+            may_leave = bool(chain.parent and chain.parent.error)
             same = held is chain.parent or (left and may_leave)
             self.demand(same, "The parent holds the parent of each member")
         self.passes_on("lock", Resolve.ALWAYS)
@@ -495,7 +459,7 @@ class Reader(Judge):
         answers = {
             i: None if inode is self.model.nodes[i].root else matching.element(inode)  # a PFS root's key is per node
             for i, inode in inodes.items()
-            if inode is not None and not deref(before[i].parent).error and self.had_answered(above, i)
+            if inode is not None and not deref(before[i].parent).error
         }
         votes = Counter(directory for i, directory in answers.items() if self.model.types[i] == PfsType.MASTER)
         agreed = [directory for directory, count in votes.items() if count >= self.needed()]
@@ -509,8 +473,7 @@ class Reader(Judge):
             self.obeys(rules.an_error_grants_no_access, above)
             return False
         for i, directory in answers.items():
-            may_leave = self.unread_leave and before[i].error  # reloading it may fail
-            stays = above.array[i].chain is not None and (cluster.array[i].chain is not None or may_leave)
+            stays = above.array[i].chain is not None and cluster.array[i].chain is not None
             gone = above.array[i].chain is None and cluster.array[i].chain is None
             self.demand(directory not in agreed or stays, "A member in the quorum's directory stays", f"member {i}")
             self.demand(
@@ -574,7 +537,7 @@ class Reader(Judge):
         demand(perform(accessors.modified, cluster) == modified, "modified is the focus's")
         bref = replace(focus.bref, data_off=focus.bref.data_off % 64)
         demand(perform(accessors.bref, cluster) == bref, "bref is the focus's, with the size radix of its offset alone")
-        for size in (1024, 2048):
+        for size in (512, 1024, 2048):
             differs = int(any(chain.bytes != size for chain in chains))
             demand(perform(accessors.need_resize, cluster, size) == differs, "need_resize: some chain's size differs")
         before = [chain.flags for chain in chains]

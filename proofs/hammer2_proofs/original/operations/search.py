@@ -8,11 +8,11 @@ pick. So it makes each run once, and the first counterexample has the fewest fau
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from importlib import import_module
+from typing import NamedTuple, cast
 
 from hammer2_proofs.original.operations.chain_model import QUESTIONS, NodeSpec
 from hammer2_proofs.original.operations.client import Client, Violation
-from hammer2_proofs.original.operations.late import LateClient
 from hammer2_spec.original.semantics import Semantics
 
 Program = Callable[[Client], None]
@@ -90,18 +90,15 @@ class Case:
     world_name: str
     world: World
     late: int | None = None
-    """The late node, or None to run the operations sequentially."""
+    """A released field: the node that is late in every call. ``lateness`` has the search for late nodes."""
 
     def run(self, semantics: Semantics, picks: Sequence[int] = ()) -> tuple[Client, Script, Violation | None]:
         """Run one script. Return the client, the script with its questions, and the violation, if any."""
         script = Script(picks)
-        specs = self.world.specs
-        nmasters = self.world.nmasters
-        client = (
-            Client(specs, nmasters, semantics, script)
-            if self.late is None
-            else LateClient(specs, nmasters, semantics, script, self.late)
-        )
+        if self.late is not None:
+            released = import_module(f"{__package__}._released")
+            return cast("tuple[Client, Script, Violation | None]", released.run_late(self, semantics, script))
+        client = Client(self.world.specs, self.world.nmasters, semantics, script)
         try:
             self.program(client)
         except Violation as violation:
@@ -126,20 +123,6 @@ def cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> list[
         for world_name, world in worlds.items()
         for program_name, program in programs.items()
     ]
-
-
-def late_cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> list[Case]:
-    """Return every program in every multi-node world, with each node late and with a rotating late node."""
-    found: list[Case] = []
-    for world_name, world in worlds.items():
-        nodes = len(world.specs)
-        if nodes < 2:
-            continue
-        for late in range(nodes + 1):
-            late_name = f"node {late}" if late < nodes else "one after the other"
-            label = f"{world_name}, {late_name} late"
-            found += [Case(name, program, label, world, late) for name, program in programs.items()]
-    return found
 
 
 class Run(NamedTuple):

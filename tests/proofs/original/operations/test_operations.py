@@ -2,7 +2,6 @@
 
 import json
 from collections import Counter
-from collections.abc import Sequence
 from functools import cache
 from typing import Any
 
@@ -12,12 +11,10 @@ from hypothesis import settings
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.decisions import DECISIONS
-from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original import life_cycle, locking, lookups, modifying
 from hammer2_cluster.original import snapshot as snapshots
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_cluster.original.snapshot import Ids
-from hammer2_cluster.original.topology import detach
 from hammer2_oracle.operations.counterexamples import STORED
 from hammer2_oracle.operations.kind import KIND, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
@@ -29,7 +26,7 @@ from hammer2_proofs.original.operations.chain_model import QUESTIONS
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.original.operations.search import Coverage, Script, cases, late_cases, search
+from hammer2_proofs.original.operations.search import Coverage, Script, cases, search
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics, all_but
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
@@ -57,37 +54,9 @@ def test_all_runs_on_one_or_two_masters_obey_the_rules(program: str) -> None:
     assert coverage.complete
 
 
-@pytest.mark.slow
-def test_operations_obey_all_rules_with_any_late_node() -> None:
-    coverage = Coverage()
-    assert not [str(broken) for broken in search(late_cases(PROGRAMS, WORLDS)[::3], REPAIRED_2, 0, coverage)]
-    assert coverage.runs > 1000
-
-
-@pytest.mark.slow
-def test_ascending_search_with_a_late_focus_obeys_all_rules_under_faults() -> None:
-    went_up = {
-        "scan": "three masters, indirect blocks on two",
-        "create during a scan": "three masters, the last with older elements",
-    }
-    for program, world in went_up.items():
-        late = late_cases({program: PROGRAMS[program]}, {world: WORLDS[world]})
-        assert not [str(broken) for broken in search(late, REPAIRED, 1, Coverage())]
-
-
-def test_missing_rollback_of_a_late_members_creation_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def skip_late_members(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
-        await detach(on, cluster, [i for i in slots if i not in cluster.late()], flags)
-
-    monkeypatch.setattr(topology, "detach", skip_late_members)
-    late = late_cases({"move": PROGRAMS["move under an older parent"]}, WORLDS)
-    rules_broken = {broken.rule for broken in search(late, REPAIRED_2, 0, Coverage())}
-    assert rules_broken == {"A creation that fails leaves nothing behind"}
-
-
 def test_snapshot_taken_twice_on_one_node_is_not_a_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def at_the_first_node(on: Runner, ocluster: Cluster, _: Chain, name: str, ids: Ids | None = None) -> Any:
-        return await at_a_node(on, ocluster, deref(ocluster.array[0].chain), name, ids)
+    async def at_the_first_node(on: Runner, ocluster: Cluster, _: Chain, *others: Any) -> Any:
+        return await at_a_node(on, ocluster, deref(ocluster.array[0].chain), *others)
 
     at_a_node = snapshots._snapshot_at  # noqa: SLF001 - injects a bug below the operation
     monkeypatch.setattr(snapshots, "_snapshot_at", at_the_first_node)

@@ -1,0 +1,253 @@
+"""A program's run on the asynchronous front end, in which a schedule makes nodes slow, lost or faulty.
+
+A run consists of *episodes*. In an episode some nodes are *slow*, and the client hears from them only if it cannot go
+on otherwise. At the end of an episode all nodes catch up.
+"""
+
+from collections import Counter, deque
+from collections.abc import Coroutine, Iterable, Sequence
+from enum import Enum
+from functools import partial
+from typing import Any, Final, NamedTuple, Protocol
+
+from hammer2_cluster.original.call_log import CallLog
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.store.runners.front_end import FrontEnd
+from hammer2_cluster.store.runners.simulated import Event, Simulation
+from hammer2_proofs.original.operations.lateness.caller import FAILED, Call, Caller
+from hammer2_proofs.original.operations.lateness.sequential import Answer
+from hammer2_proofs.original.operations.search import World
+from hammer2_spec.original.semantics import Semantics
+
+CLIENT: Final = "client"
+
+
+class Pace(Enum):
+    """The ways in which a node is slow."""
+
+    STALLED = "take no step"
+    UNHEARD = "take their steps, but the answers are delayed"
+    TRAILING = "stay one step behind"
+
+
+class Slow(NamedTuple):
+    """The slow nodes of an episode."""
+
+    nodes: tuple[int, ...]
+    pace: Pace = Pace.STALLED
+
+
+class Schedule(Protocol):
+    """Makes the choices of a run."""
+
+    def slow_nodes(self, run: "LateRun") -> Slow:
+        """Choose the slow nodes of the episode that begins."""
+
+    def answer(self, run: "LateRun", node: int, question: str, answers: Sequence[str]) -> str:
+        """Choose an answer of the chain layer."""
+
+    def lost_node(self, run: "LateRun", nodes: Iterable[int]) -> int | None:
+        """Choose one of these nodes to disconnect now, or none."""
+
+    def ends_episode(self, run: "LateRun") -> bool:
+        """Choose whether all nodes catch up after the last call."""
+
+
+class Rules(Protocol):
+    """Judges a run as it goes."""
+
+    def check_call(self, run: "LateRun") -> None:
+        """Check the last call."""
+
+    def check_nodes(self, run: "LateRun") -> None:
+        """Check the nodes once they have caught up."""
+
+
+async def late_steps(on: FrontEnd) -> None:
+    """Raise the error of any step that has run after its call had returned."""
+    await on.wait(lambda: True, "nothing")
+
+
+class LateRun(Caller):
+    """The client of one run. Raises Violation if a call hangs, panics or leaks, or if the rules find a fault."""
+
+    def __init__(self, world: World, semantics: Semantics, schedule: Schedule, rules: Rules | None = None) -> None:
+        super().__init__(world.specs, world.nmasters, semantics, self)
+        self._schedule: Final = schedule
+        self._rules: Final = rules
+        self._simulation: Final = Simulation(len(world.specs))
+        self.on = self._front_end = self._simulation.client(CLIENT, CallLog(self.model), semantics)
+        self._senders: Final = [deque[int]() for _ in world.specs]
+        """For each node, the number of the call that has sent each queued step."""
+        for node in self._simulation.nodes:
+            node.wake = partial(self._note_sender, node.number)
+        self._undelivered: Final = [0] * len(world.specs)
+        """The number of each node's answers that the client has not heard."""
+        self._asked: Final = Counter[tuple[int, int, str]]()
+        self._sender: int | None = None
+        """The number of the call whose step is running."""
+        self.calls: Final[list[Call]] = []
+        self.bad_answers_given: Final[list[Answer]] = []
+        self.lost: Final[set[int]] = set()
+        self.story: Final[list[str]] = []
+        self.has_waited = False
+        """Whether the present call has needed answers."""
+        self.awaited: set[int] = set()
+        """The slow nodes among them."""
+        self.slow = Slow(())
+        self._begin_episode()
+
+    @property
+    def faulty(self) -> set[int]:
+        """The nodes that were lost or have given a bad answer."""
+        return self.lost | {answer.node for answer in self.bad_answers_given}
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether any step or answer is outstanding."""
+        return any(self._senders) or any(self._undelivered)
+
+    # ---- the program's calls
+
+    def top(self, nchains: int | None = None) -> Cluster:
+        """Return the root's cluster, which the front end keeps up to date."""
+        cluster = super().top(nchains)
+        self._front_end.keep(cluster)
+        return cluster
+
+    def miss_a_write(self) -> None:
+        """Let the other client's write come after all steps that this one has sent."""
+        self._catch_up()
+        super().miss_a_write()
+
+    def before_call(self) -> None:
+        """Let a node disconnect between two calls."""
+        self._may_lose(range(len(self.model.nodes)))
+        self.has_waited = False
+        self.awaited = set()
+
+    def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
+        """Run an operation. Prompt nodes answer in slot order, and a slow one only if none of them can."""
+        simulation = self._simulation
+        simulation.start(CLIENT, operation)
+        while not simulation.has_ended(CLIENT):
+            self.has_waited = True
+            busy = [node for node, senders in enumerate(self._senders) if senders or self._undelivered[node]]
+            self.demand(busy, "Every call ends")
+            node = min(busy, key=lambda node: node in self.slow.nodes)
+            if node in self.slow.nodes:
+                self.awaited.add(node)
+            self._hear_from(node)
+        return simulation.result(CLIENT)
+
+    def after_call(self, call: Call) -> None:
+        """Check a call, and let the slow nodes go on at their pace. Prompt ones go on only while a call waits."""
+        self.calls.append(call)
+        self.story.append(call.name + (" (fails)" if call.result == FAILED else ""))
+        if self._rules:
+            self._rules.check_call(self)
+        for node in self.slow.nodes:
+            self._keep_pace(node)
+        if self._schedule.ends_episode(self):
+            self.end_episode()
+            self._begin_episode()
+
+    def end_episode(self) -> None:
+        """Let all nodes catch up, and check them."""
+        self._catch_up()
+        self.do(late_steps)
+        self.doing = self.calls[-1].name
+        if self.lost:
+            self._forget_lost_memory()
+        self.judge()
+        if self._rules:
+            self._rules.check_nodes(self)
+
+    def _forget_lost_memory(self) -> None:
+        """A lost node's references and locks vanish, and so do the clusters that its steps have made."""
+        for chain in self.model.chains:
+            if chain.hmp in self.lost:
+                chain.refs = chain.locks = 0
+        for cluster in [*self.model.clusters.values()]:
+            if cluster.backlog is None and cluster.focus is not None and cluster.focus.hmp in self.lost:
+                self.model.kfree(cluster)
+
+    def _begin_episode(self) -> None:
+        self.slow = self._schedule.slow_nodes(self)
+        self.story.append(f"| nodes {list(self.slow.nodes)} {self.slow.pace.value}:")
+
+    # ---- the nodes
+
+    def _note_sender(self, node: int) -> None:
+        self._senders[node].append(len(self.calls))
+
+    def _hear_from(self, node: int) -> None:
+        """Take a node's next step, and deliver its answer. It may disconnect before or after one that is awaited."""
+        errand = self._simulation.nodes[node].next_errand()
+        is_awaited = errand is not None and errand.question is not None
+        if is_awaited:
+            self._may_lose([node])
+        self._advance(node)
+        if is_awaited and not self._simulation.has_ended(CLIENT):
+            self._may_lose([node])
+
+    def _advance(self, node: int) -> None:
+        if self._senders[node] and not self._undelivered[node]:
+            self._take_step(node)
+        if self._undelivered[node]:
+            self._deliver(node)
+
+    def _take_step(self, node: int) -> None:
+        queue = self._simulation.nodes[node]
+        errand = queue.next_errand()
+        assert errand is not None  # noqa: S101 - each sender has a step
+        self._sender, self.model.running_node = self._senders[node].popleft(), node
+        queue.carry_on()
+        self._sender = self.model.running_node = None
+        self._undelivered[node] += not errand.is_silent
+
+    def _deliver(self, node: int) -> None:
+        self._undelivered[node] -= 1
+        self._simulation.take(Event("answer", node, CLIENT))
+
+    def _keep_pace(self, node: int) -> None:
+        senders = self._senders[node]
+        if self.slow.pace is Pace.UNHEARD:
+            while senders:
+                self._take_step(node)
+        elif self.slow.pace is Pace.TRAILING:
+            while len(senders) > 1:
+                self._advance(node)
+
+    def _catch_up(self) -> None:
+        for node in range(len(self.model.nodes)):
+            while self._senders[node] or self._undelivered[node]:
+                self._advance(node)
+
+    # ---- faults
+
+    def choose(self, question: str, answers: Sequence[str]) -> str:
+        """Let the schedule answer a question of the chain layer."""
+        node = self.model.last_node
+        place = len(self.calls) if self._sender is None else self._sender, node, question
+        answer = self._schedule.answer(self, node, question, answers)
+        if answer != answers[0]:
+            self.bad_answers_given.append(Answer(*place, self._asked[place], answer))
+            self.story.append(f"[node {node}, {question}: {answer}]")
+        self._asked[place] += 1
+        return answer
+
+    def _may_lose(self, nodes: Iterable[int]) -> None:
+        node = self._schedule.lost_node(self, nodes)
+        if node is not None:
+            self.lost.add(node)
+            self.story.append(f"[node {node} disconnects]")
+            self._senders[node].clear()
+            self._simulation.disconnect(node)
+            self._undelivered[node] += 1
+            while self._undelivered[node]:  # the news comes after the answers that are on their way
+                self._deliver(node)
+
+    def abandon(self) -> None:
+        """Close an operation that still waits."""
+        self._simulation.close()

@@ -1,0 +1,40 @@
+"""The sizes of the default and the deep search."""
+
+from typing import Final
+
+from hammer2_proofs.original.operations.lateness.late_run import Pace
+from hammer2_proofs.original.operations.lateness.schedules import Faults, Size
+from hammer2_proofs.original.operations.lateness.worlds import UNEVEN
+
+ONE_OF_EACH_KIND: Final = (
+    "three masters, the last lacks a key",
+    "three masters, the last has a key too many",
+    "three masters, the last is behind",
+    "three masters, the last with older elements",
+    "three masters with block tables of three tids",
+    "three masters with embedded data",
+    "three masters and a slave",
+    "three masters and a soft master",
+)
+"""The uneven worlds of the default search."""
+
+DEFAULT: Final = (
+    Size("three masters", calls=3, paces=tuple(Pace)),
+    *(Size(name, calls=2) for name in ONE_OF_EACH_KIND),
+    Size("three masters", calls=2, faults=1),
+    Size("four masters", calls=2, faults=1, kinds=Faults.DISCONNECTS, whole_clusters=True),
+    Size("two soft masters", calls=1, faults=1, whole_clusters=True),
+    Size("five masters with block tables", calls=1, faults=2, whole_clusters=True),
+)
+DEEP: Final = (
+    *DEFAULT,
+    Size("three masters", calls=20, paces=tuple(Pace), shared_episodes=False),
+    Size("three masters", calls=2, episodes=3),
+    *(Size(name, calls=3) for name in UNEVEN),
+    *(Size(name, calls=1, faults=1) for name in UNEVEN),
+    Size("three masters", calls=3, faults=1, paces=tuple(Pace)),
+    Size("three masters", calls=1, faults=2, alike_faults=False),
+    Size("four masters", calls=2, faults=1),
+    Size("five masters", calls=1, faults=2, alike_faults=False, whole_clusters=True),
+    Size("five masters", calls=2, faults=2, kinds=Faults.DISCONNECTS, alike_faults=False, whole_clusters=True),
+)

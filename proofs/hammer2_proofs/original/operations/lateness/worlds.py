@@ -1,0 +1,32 @@
+"""The clusters on which the programs run with late nodes."""
+
+from dataclasses import replace
+from typing import Final
+
+from hammer2_proofs.original.operations.chain_model import NodeSpec
+from hammer2_proofs.original.operations.programs import SOFT_MASTER, SOFT_SLAVE, WORLDS, M
+from hammer2_proofs.original.operations.search import World
+from hammer2_spec.vocabulary import BrefType
+
+EVEN: Final = {
+    "three masters": WORLDS["three masters"],
+    "four masters": World((M,) * 4, 4),
+    "five masters": World((M,) * 5, 5),
+    "five masters with block tables": World((NodeSpec(indirect=True),) * 5, 5),
+}
+UNEVEN: Final = {
+    **{name: world for name, world in WORLDS.items() if name.startswith("three masters") and name not in EVEN},
+    "three masters of five": World((M,) * 3, 5),
+    "three masters with block tables of three tids": World(
+        tuple(NodeSpec(indirect=True, table_tid=tid) for tid in (1, 2, 3)), 3
+    ),
+    "three masters with embedded data": World((replace(M, embedded=True),) * 3, 3),
+    "three masters with data blocks": World((replace(M, element=BrefType.DATA),) * 3, 3),
+    "two masters and a cache": WORLDS["two masters and a cache"],
+    "three masters and a soft master": World((M, M, M, SOFT_MASTER), 3),
+    "a soft slave and three masters": World((SOFT_SLAVE, M, M, M), 3),
+    "two soft masters": WORLDS["two soft masters"],
+    "a soft slave and a soft master": World((SOFT_SLAVE, SOFT_MASTER), 3),
+}
+"""Worlds whose nodes differ from each other, or from the plain masters."""
+LATE_WORLDS: Final = EVEN | UNEVEN

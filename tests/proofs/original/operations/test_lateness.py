@@ -1,0 +1,72 @@
+"""The search for late nodes: each of its rules can fail, and its output says what was searched."""
+
+import shlex
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_oracle.operations.record import OPERATIONS
+from hammer2_proofs.engines.mutation.injection import injected, read_bugs
+from hammer2_proofs.original.operations.lateness.__main__ import main
+from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Size, search
+from hammer2_proofs.original.operations.lateness.sequential import SequentialRun
+from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_spec.original.semantics import REPAIRED_2
+
+BUGS = read_bugs(Path(__file__).with_name("late_bugs.toml"))
+
+
+def run(program, world, *options):
+    return CliRunner().invoke(main, ["--world", world, "--program", program, *options])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", BUGS)
+def test_a_bug_violates_its_rule(name):
+    """`make verify` shows that these searches pass without the bug."""
+    with injected(*BUGS[name].edits):
+        result = run(*BUGS[name].check.split("; "), "--keep-going")
+    assert result.exit_code == 1, result.output
+    assert BUGS[name].shows in result.stdout
+
+
+def test_the_printed_command_finds_the_violation_again():
+    with injected(*BUGS["a change in memory skips a late member"].edits):
+        first = CliRunner().invoke(main, [])
+        [command] = [line for line in first.stdout.splitlines() if line.startswith("Reproduce with: ")]
+        words = shlex.split(command)
+        again = CliRunner().invoke(main, words[words.index("-m") + 2 :])
+    assert (first.exit_code, again.exit_code, again.stdout) == (1, 1, first.stdout)
+
+
+def test_a_pass_names_its_bounds_and_heuristics():
+    result = run("copy", "four masters")
+    assert result.exit_code == 0
+    assert all(text in result.stdout for text in (*REDUCTIONS, "2 waiting calls", "1 × disconnect", "one program only"))
+
+
+@pytest.mark.parametrize(("program", "world"), [("copy", "nine masters"), ("nothing", "four masters")])
+def test_an_unknown_name_is_bad_usage(program, world):
+    assert run(program, world).exit_code == 2
+
+
+def test_the_programs_call_every_operation():
+    called = set()
+    for program in PROGRAMS.values():
+        called |= {record.call.name for record in SequentialRun(program, WORLDS["a master"], REPAIRED_2).records}
+    assert set(OPERATIONS) - called == {"wdata"}  # the call ``edit`` makes it
+
+
+def test_a_deep_search_includes_the_default_one():
+    assert set(DEFAULT) < set(DEEP)
+
+
+@pytest.mark.parametrize("heuristic", ["alike_faults", "shared_episodes", "whole_clusters"])
+def test_each_heuristic_only_saves_runs(heuristic):
+    programs = {name: PROGRAMS[name] for name in ("copy", "from_chain")} | {"again": PROGRAMS["copy"]}
+    size = Size("three masters, the last is behind", calls=1, faults=2)
+    with_it, without = ([*search(size._replace(**{heuristic: is_on}), programs)] for is_on in (True, False))
+    assert len(with_it) < len(without)
+    assert not [result.story for result in without if result.violation]
