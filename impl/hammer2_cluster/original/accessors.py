@@ -4,14 +4,16 @@ All except setflush only touch memory, so they are plain functions. With the rep
 error counts as absent.
 """
 
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import SEQUENTIAL, operation
+from hammer2_cluster.original.locking import focus_of
 from hammer2_cluster.original.membership import writable
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
-from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects import accessors as effects
@@ -26,9 +28,19 @@ def _members(cluster: Cluster, semantics: Semantics) -> list[Chain]:
     return [chain for _, chain in cluster.members()]
 
 
-def _written(on: Runner, cluster: Cluster) -> list[Chain]:
-    slots = writable(on, cluster)
-    return [chain for i, chain in cluster.members() if i in slots]
+def _change_chains(cluster: Cluster, slots: Iterable[int], change: Callable[[Chain], None]) -> None:
+    """Change the chains in these slots, and the client's copy of a focus that has disconnected."""
+    reach(cluster, lambda i: change(deref(cluster.array[i].chain)), slots)
+    if cluster.lost_focus is not None:
+        change(cluster.lost_focus)
+
+
+def _change_flags(cluster: Cluster, added: int, removed: int, semantics: Semantics) -> None:
+    def change(chain: Chain) -> None:
+        if not (semantics.isolated_errors and chain.error):
+            chain.flags = chain.flags & ~removed | added
+
+    _change_chains(cluster, range(cluster.nchains), change)
 
 
 @ensure(effects.the_result_is_1_if_a_member_has_another_size)
@@ -61,7 +73,7 @@ def type(cluster: Cluster | None) -> int:
     Raises:
         NullDereference: the cluster is NULL, or has no focus.
     """
-    return deref(deref(cluster).focus).bref.type
+    return focus_of(cluster).bref.type
 
 
 @ensure(effects.the_result_is_1_if_the_focus_is_modified)
@@ -76,7 +88,7 @@ def modified(cluster: Cluster | None) -> int:
     Raises:
         NullDereference: the cluster is NULL, or has no focus.
     """
-    return int(bool(deref(deref(cluster).focus).flags & ChainFlag.MODIFIED))
+    return int(bool(focus_of(cluster).flags & ChainFlag.MODIFIED))
 
 
 @ensure(effects.the_result_is_a_copy_of_the_focused_blockref_without_its_offset)
@@ -91,7 +103,7 @@ def bref(cluster: Cluster | None) -> Blockref:
     Raises:
         NullDereference: the cluster is NULL, or has no focus.
     """
-    focus = deref(deref(cluster).focus)
+    focus = focus_of(cluster)
     return replace(focus.bref, data_off=focus.bref.data_off & OFF_MASK_RADIX)
 
 
@@ -127,8 +139,7 @@ def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
     Raises:
         NullDereference: the cluster is NULL.
     """
-    for chain in _members(deref(cluster), semantics):
-        chain.flags |= flags
+    _change_flags(deref(cluster), flags, 0, semantics)
 
 
 @snapshot(effects.chain_flags, name="flags")
@@ -146,8 +157,7 @@ def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
     Raises:
         NullDereference: the cluster is NULL.
     """
-    for chain in _members(deref(cluster), semantics):
-        chain.flags &= ~flags
+    _change_flags(deref(cluster), 0, flags, semantics)
 
 
 @require(rules.is_referenced, "a referenced cluster")
@@ -198,6 +208,10 @@ def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> Non
         KernelAssert: L233 at the first chain that is not MODIFIED, after changing the earlier ones.
         NullDereference: the cluster is NULL.
     """
-    for chain in _written(on, deref(cluster)):
+    cluster = deref(cluster)
+
+    def change(chain: Chain) -> None:
         kkassert(chain.flags & ChainFlag.MODIFIED, "L233")
         chain.bref.methods = chain.bref.methods & ~enc_check(-1) | enc_check(check_algo)
+
+    _change_chains(cluster, writable(on, cluster), change)

@@ -14,6 +14,7 @@ from hammer2_cluster.core.enforcement import Kind, Scope, needs_of, summary
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects import conservation, entry, lookups, writing
@@ -32,11 +33,16 @@ _CLUSTERS: Final = ("cluster", "cparent", "ocluster")
 
 
 class Waiving(Sequential):
-    """A runner that switches kinds of contract off, to replay calls that were not made under them."""
+    """A runner that switches off kinds of contract, or those with a certain need, for calls that cannot meet them."""
 
-    def __init__(self, chains: ChainLayer, semantics: Semantics, waived: Collection[Kind]) -> None:
+    def __init__(self, chains: ChainLayer, semantics: Semantics, waived: Collection[Kind | str]) -> None:
         super().__init__(chains, semantics)
         self.waived: Final = frozenset(waived)
+
+
+def within_a_step(on: Runner) -> Runner:
+    """Return the runner for operations that a step calls on chains of its own node. Other nodes may run meanwhile."""
+    return on if isinstance(on, Sequential) else Waiving(on.chains, on.semantics, SEQUENTIAL)
 
 
 def _met_by(arguments: Mapping[str, Any]) -> frozenset[object]:
@@ -50,7 +56,7 @@ def _met_by(arguments: Mapping[str, Any]) -> frozenset[object]:
 
 @cache
 def _met_by_runner(
-    semantics: Semantics, runner: type, chain_layer: type, waived: Collection[Kind]
+    semantics: Semantics, runner: type, chain_layer: type, waived: Collection[Kind | str]
 ) -> frozenset[object]:
     met: list[object] = [repair for repair, is_on in zip(ALL_REPAIRS, semantics, strict=True) if is_on]
     met.append(Kind.POSTCONDITION)

@@ -6,7 +6,8 @@ from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors
 from hammer2_cluster.original.contracts import ALL_REPAIRS, operation
-from hammer2_cluster.original.membership import believed
+from hammer2_cluster.original.locking import focus_of
+from hammer2_cluster.original.membership import validated
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
@@ -28,7 +29,7 @@ def rdata(cluster: Cluster | None) -> Chain:
         NullDereference: the cluster is NULL, or has no focus.
     """
     # The wait of L1260-1262 is not needed: a lock returns with the data loaded, and a late member cannot be the focus.
-    return deref(deref(cluster).focus)
+    return focus_of(cluster)
 
 
 @ensure(effects.the_result_is_the_focus)
@@ -62,7 +63,7 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
     slaves, so if any member is MODIFIED only those are used.
     """
     if on.semantics.valid_data:
-        chains = {i: deref(cluster.array[i].chain) for i in believed(on, cluster)}
+        chains = {i: deref(cluster.array[i].chain) for i in validated(on, cluster)}
         written = [i for i, chain in chains.items() if chain.flags & ChainFlag.MODIFIED]
         return sorted(written or chains, key=lambda i: not is_resolved(on, chains[i]))
     return [next((i for i, chain in cluster.members() if chain.data is not None), 0)]

@@ -4,7 +4,7 @@ from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import SEQUENTIAL, operation
 from hammer2_cluster.original.objects import Chain, Cluster
-from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import entry
 from hammer2_spec.original.effects import life_cycle as effects
@@ -159,10 +159,12 @@ async def copy(on: Runner, ocluster: Cluster | None) -> Cluster:
     if on.semantics.known_ddflag:
         new.ddflag = old.ddflag
 
-    async def copy_member(i: int) -> None:
-        chain = deref(old.array[i].chain)
-        new.array[i].chain = chain
-        on.chains.ref(chain)
+    def take_member(i: int) -> None:
+        new.array[i].chain = old.array[i].chain
 
-    await on.tell(old, copy_member, fills=new)
+    async def ref_member(i: int) -> None:
+        on.chains.ref(deref(new.array[i].chain))
+
+    reach(old, take_member, range(old.nchains), fills=new)
+    await on.tell(new, ref_member)
     return new

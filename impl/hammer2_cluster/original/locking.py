@@ -41,6 +41,12 @@ def type_of(cluster: Cluster, i: int) -> int:
     return PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[i]
 
 
+def focus_of(cluster: Cluster | None) -> Chain:
+    """Return the chain that the client reads and edits. Raises NullDereference if the last vote has chosen none."""
+    cluster = deref(cluster)
+    return deref(cluster.focus or cluster.lost_focus)
+
+
 def nmasters_of(on: Runner, cluster: Cluster) -> int | None:
     """Return the number of masters that a quorum is a majority of, or None without a PFS."""
     if cluster.pmp is None:
@@ -82,6 +88,7 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
         NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
+    cluster.lost_focus = None
     if on.semantics.fresh_focus:
         cluster.focus = None
     prior = None if cluster.focus is None else FOREIGN  # the decision needs to know only that there is a focus
@@ -192,6 +199,6 @@ async def unlock(on: Runner, cluster: Cluster | None) -> None:
 
 def forget_decision(on: Runner, cluster: Cluster) -> None:
     """Clear the focus of a cluster that is being unlocked and, with cleared_access, the flags of the decision."""
-    cluster.focus = None
+    cluster.focus = cluster.lost_focus = None
     if on.semantics.cleared_access:
         cluster.flags &= ~CLUSTER_ZFLAGS

@@ -138,7 +138,7 @@ async def lookup(
 
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
-@require(rules.has_members, "a cluster with a member")
+@require(rules.has_or_has_lost_members, "a cluster with a member")
 @ensure(effects.key_next_skips_no_element_of_any_member, needs=IDEAL, costly=True)
 @ensure(effects.the_result_is_the_least_agreed_element_in_the_range, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.the_cluster_is_reused_or_released, needs=ALL_REPAIRS, costly=True)

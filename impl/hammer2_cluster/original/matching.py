@@ -1,12 +1,12 @@
 """Combining the answers of the members to a lookup: the original asserts that they agree, and the repair votes."""
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.locking import inode_of, nmasters_of, type_of
-from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, follow_moved_parent
+from hammer2_cluster.original.locking import inode_of, nmasters_of, tid_of, type_of
+from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, follow_moved_parent, is_decided
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original.decision.resolve import majority
@@ -71,6 +71,10 @@ class Match:
         self._first: Element | None = None
         self._found: dict[int, Element | None] = {}
         self._unread: list[int] = []
+        self.winner: Element | None = None
+        """The answer that has won the vote of ``outvoted``."""
+        self.searched: set[int] = set()
+        """The slots whose node has searched its directory. Each node enters its own."""
         self.focus_slot = cparent.slot_of(cparent.focus)
 
     def take(self, i: int, answer: Answer) -> None:
@@ -125,7 +129,7 @@ class Match:
         winners = winning_answers(self._on, self._cparent, found, self.focus_slot)
         if not winners:
             return None
-        winner = winners.pop()
+        winner = self.winner = winners.pop()
         outvoted = [i for i, answer in found.items() if answer != winner]
         for i in outvoted:
             self._found[i] = None
@@ -140,16 +144,11 @@ class Match:
 
     def decided(self, _answered: Collection[int]) -> bool:
         """Return whether a quorum of masters has found the same element, or no longer can."""
-        cparent, cluster = self._cparent, self._cluster
-        late = cluster.late()
-        found = self._found_there()
-        if any(type_of(cparent, i) in SOFT_AND_SUPROOT for i in (*late, *found)):
-            return not late
-        votes: Counter[tuple[Element | None, int | None]] = Counter()
-        for i, what in found.items():
-            chain = cluster.array[i].chain
-            if type_of(cparent, i) == PfsType.MASTER and (chain is None or not chain.error):
-                votes[what, None if chain is None else chain.bref.mirror_tid] += 1
-        top_votes = max(votes.values(), default=0)
-        needed = majority(nmasters_of(self._on, cparent))
-        return top_votes >= needed or top_votes + len(late) < needed
+        ballots: dict[int, Hashable] = {}
+        for i, found in self._found_there().items():
+            chain = self._cluster.array[i].chain
+            if chain is None:
+                ballots[i] = "nothing"
+            else:
+                ballots[i] = None if chain.error else (found, tid_of(self._on, chain))
+        return is_decided(self._on, self._cparent, ballots, self._cluster.late())

@@ -1,12 +1,13 @@
 """Which members of a cluster are trusted, readable and writable, and how a failed one is removed."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, type_of
+from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid_of, type_of
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.original.resolve import quorum
-from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.original.runner import Runner, reach
+from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.vocabulary import CLUSTER_WROK, ClusterFlag, Error, PfsType
 
 QUORUM_TYPES = frozenset({PfsType.MASTER, PfsType.SLAVE})
@@ -29,6 +30,75 @@ def believed(on: Runner, cluster: Cluster) -> list[int]:
     ]
 
 
+def validated(on: Runner, cluster: Cluster) -> list[int]:
+    """Return the trusted slots, for a call that cannot wait.
+
+    After a disconnect, the quorum may need late members. Until they answer, the rest of the last quorum stays trusted.
+    """
+    trusted = believed(on, cluster)
+    if cluster.late() and not trusted and cluster.flags & ClusterFlag.RDHARD:
+        return _rest_of_the_last_quorum(on, cluster)
+    return trusted
+
+
+def _rest_of_the_last_quorum(on: Runner, cluster: Cluster) -> list[int]:
+    """Return the sound members at the tid of the last vote, or none if the late ones cannot restore its quorum."""
+    focus = cluster.focus or cluster.lost_focus
+    if focus is None:
+        return []
+    sound = [i for i, chain in cluster.members() if not chain.error and tid_of(on, chain) == tid_of(on, focus)]
+    masters = [i for i in sound + cluster.late() if type_of(cluster, i) == PfsType.MASTER]
+    if len(masters) < majority(nmasters_of(on, cluster)):
+        return []
+    return [i for i in sound if type_of(cluster, i) in QUORUM_TYPES]
+
+
+def is_decided(on: Runner, cluster: Cluster, ballots: Mapping[int, Hashable], late: Collection[int]) -> bool:
+    """Return whether the late members can no longer change a vote. Every operation stops waiting by this rule.
+
+    A soft master decides alone, and so does a soft slave without one, and every super-root. Otherwise a majority of the
+    masters must have given the same answer, or be out of reach.
+
+    ballots: the answer of each member that has given one. None counts for nothing.
+    """
+    if cluster.pmp is None or PfsType.SUPROOT in cluster.pmp.pfs_types:
+        return not late
+    types = cluster.pmp.pfs_types
+    late_types = [types[i] for i in late]
+    for soft in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
+        if soft in late_types:
+            return False
+        if soft in types and any(types[i] == soft for i in ballots):
+            return True
+    votes = [ballot for i, ballot in ballots.items() if ballot is not None and types[i] == PfsType.MASTER]
+    top_votes = max(map(votes.count, votes), default=0)
+    needed = majority(nmasters_of(on, cluster))
+    return top_votes >= needed or top_votes + late_types.count(PfsType.MASTER) < needed
+
+
+def is_known(on: Runner, cluster: Cluster, without: Collection[int] = ()) -> bool:
+    """Return whether the vote on the members' tids is decided. without: members that have failed."""
+    ballots: dict[int, int | None] = {}
+    late = []
+    for i, item in enumerate(cluster.array):  # beyond nchains too, which a creation sets only at its end
+        if item.owes:
+            late.append(i)
+        elif item.chain is not None:
+            ballots[i] = None if item.chain.error or i in without else tid_of(on, item.chain)
+    return not late or is_decided(on, cluster, ballots, late)
+
+
+def _usable(on: Runner, cluster: Cluster, types: Collection[int]) -> list[int]:
+    """Return the trusted members of these types, and beside them the late ones.
+
+    A late member's step queues behind the outstanding one. If it turns out to be out of sync, it leaves before that.
+    """
+    trusted = [i for i in validated(on, cluster) if type_of(cluster, i) in types]
+    if trusted and cluster.late():
+        return sorted(trusted + [i for i in cluster.late() if type_of(cluster, i) in types])
+    return trusted
+
+
 def _types(cluster: Cluster, hard: ClusterFlag, soft: ClusterFlag) -> set[int]:
     """Return the PfsTypes that the cluster's hard and soft access flags allow to be used."""
     return {
@@ -38,15 +108,10 @@ def _types(cluster: Cluster, hard: ClusterFlag, soft: ClusterFlag) -> set[int]:
 
 
 def readable(on: Runner, cluster: Cluster) -> Sequence[int]:
-    """Return the slots that a lookup asks: all in the original, the trusted and readable ones when repaired.
-
-    Late members are included, here and in ``writable``. Their steps queue behind the outstanding one, and a member that
-    turns out to be out of sync leaves the cluster before they run.
-    """
+    """Return the slots that a lookup asks: all in the original, the trusted and readable ones when repaired."""
     if not on.semantics.believed_lookups:
         return range(cluster.nchains)
-    types = _types(cluster, ClusterFlag.RDHARD, ClusterFlag.RDSOFT)
-    return sorted(i for i in {*believed(on, cluster), *cluster.late()} if type_of(cluster, i) in types)
+    return _usable(on, cluster, _types(cluster, ClusterFlag.RDHARD, ClusterFlag.RDSOFT))
 
 
 def writable(on: Runner, cluster: Cluster, *, under: Cluster | None = None) -> Sequence[int]:
@@ -57,8 +122,8 @@ def writable(on: Runner, cluster: Cluster, *, under: Cluster | None = None) -> S
     if not on.semantics.believed_writes:
         return range(cluster.nchains)
     types = _types(cluster, ClusterFlag.WRHARD, ClusterFlag.WRSOFT) & WRITABLE_TYPES
-    slots = {i for i in (*believed(on, cluster), *cluster.late()) if type_of(cluster, i) in types}
-    return sorted(slots if under is None else slots & {*writable(on, under)})
+    slots = _usable(on, cluster, types)
+    return slots if under is None else sorted({*slots} & {*writable(on, under)})
 
 
 def write_access(cluster: Cluster, under: Cluster | None = None) -> int:
@@ -107,6 +172,19 @@ async def remove(on: Runner, cluster: Cluster, i: int, *, is_known: bool = True)
     await on.tell(cluster, release_member, slots=[i], fills=cluster)
 
 
+def remove_late(on: Runner, cluster: Cluster, has_failed: Callable[[int], bool]) -> None:
+    """Let each late member leave the cluster if it turns out to have failed. The test runs on its node."""
+    if cluster.late():
+        locked = bool(cluster.flags & ClusterFlag.LOCKED)
+        refs = cluster.refs
+
+        def release_failed_member(i: int) -> None:
+            if has_failed(i):
+                release(on, cluster.array[i], locked, refs)
+
+        reach(cluster, release_failed_member, cluster.late())
+
+
 def refusal(cluster: Cluster, granted: int) -> int:
     """Return 0 if the cluster still has the granted write access, or else an Error."""
     return 0 if cluster.flags & granted else cluster.error or Error.INCOMPLETE
@@ -118,10 +196,12 @@ async def settle_write(on: Runner, failed: Sequence[int], granted: int, *cluster
     Returns the first cluster's Error if it has lost ``granted``, the access under which the write was made.
     """
     for cluster in clusters:
-        for i in failed:
+        prompt = [i for i in failed if not cluster.array[i].owes]
+        remove_late(on, cluster, lambda i: i in failed)
+        for i in prompt:
             if cluster.array[i].chain is not None:
                 await remove(on, cluster, i)
-        decide_anew(on, cluster)
+    await recheck(on, *clusters)
     return refusal(clusters[0], granted)
 
 
@@ -132,10 +212,11 @@ def decide_anew(on: Runner, cluster: Cluster) -> None:
     follow(on, cluster, slot)
 
 
-async def recheck(on: Runner, cluster: Cluster) -> None:
-    """Resolve a cluster again after steps on another cluster may have changed its members."""
-    await on.known(cluster)
-    decide_anew(on, cluster)
+async def recheck(on: Runner, *clusters: Cluster) -> None:
+    """Resolve clusters again after steps that may have changed their members, once all their votes are decided."""
+    await on.known(*clusters)
+    for cluster in clusters:
+        decide_anew(on, cluster)
 
 
 def follow(on: Runner, cluster: Cluster, i: int | None) -> None:

@@ -6,7 +6,8 @@ from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelPanic, deref, kkassert
 from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation, quorum_contracts, write_contracts
 from hammer2_cluster.original.data import wdata
-from hammer2_cluster.original.membership import decide_anew, refusal, takes_writes
+from hammer2_cluster.original.locking import focus_of
+from hammer2_cluster.original.membership import recheck, refusal, takes_writes
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.writes import begin_copy, begin_write, begin_write_under, end_write, write_members
@@ -150,7 +151,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     await write_members(on, write, modify_member)
     has_focus_failed = cluster.focus in [cluster.array[i].chain for i in write.failed]
     if on.semantics.rechecked_write or has_focus_failed:
-        decide_anew(on, cluster)  # this overwrites the error that L690 stores
+        await recheck(on, cluster)  # this overwrites the error that L690 stores
     return refusal(cluster, write.granted) if on.semantics.rechecked_write else 0
 
 
@@ -179,7 +180,7 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
         NullDereference: there is no focus, or no data.
     """
     cluster = deref(cluster)
-    focus = deref(cluster.focus)
+    focus = focus_of(cluster)
     kkassert(focus.flags & ChainFlag.MODIFIED, "L720")
     edited = Edited(focus.bref.type, focus.bytes, None if focus.data is None else bytearray(focus.data))
 
@@ -193,7 +194,7 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
             copy_edited(on.semantics, edited, deref(scan.data))
         return True
 
-    write = begin_copy(on, cluster)
+    write = await begin_copy(on, cluster, focus)
     await write_members(on, write, copy_to_member)
     return await end_write(on, write) if on.semantics.tolerant_modsync else 0
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -76,6 +77,8 @@ class ClusterItem:
     cache_index: int = 0
     owes: int = 0
     """Number of outstanding replies from this member's node. While nonzero, decisions treat the slot as absent."""
+    node: int | None = None
+    """The node that is sent this slot's steps, if its number is not the slot's."""
 
 
 @dataclass(slots=True)
@@ -91,6 +94,13 @@ class Iocb:
     flags: int = 0
     error: int = 0
     dio: object = None
+
+
+class Backlog(Protocol):
+    """The runner to which a cluster's late members owe their replies."""
+
+    def send_behind(self, cluster: "Cluster", slot: int, change: Callable[[int], None], fills: "Cluster") -> None:
+        """Queue a change behind a member's outstanding steps. The slot of ``fills`` is late until it is made."""
 
 
 def _items() -> list[ClusterItem]:
@@ -115,6 +125,10 @@ class Cluster:
     """Nonzero if the members are inodes."""
     array: list[ClusterItem] = field(default_factory=_items)
     iocb: Iocb | None = None
+    lost_focus: Chain | None = None
+    """The focus whose node has disconnected. The client reads and edits its copy until the next vote."""
+    backlog: Backlog | None = field(default=None, repr=False)
+    """Set once a member has been late."""
 
     def members(self) -> Iterator[tuple[int, Chain]]:
         """Yield the slots that hold a chain and have no outstanding reply, in slot order."""

@@ -13,6 +13,9 @@ every runner:
   calls, as it does in C. An operation never leaves its loop early.
 - ``until`` allows the runner to continue without the missing answers, but does not require it to.
 - A member with an outstanding reply is absent for decisions, but is still sent steps.
+- Before an operation chooses or counts the members of a cluster, it awaits ``known`` for that cluster.
+- A late member's answer is never read. Whatever the operation does with a prompt member or its answer, it also does
+  with a late one, through ``reach``.
 - ``decided`` is called after every decision, so that late members can be informed.
 - A step may outlive its operation. It captures only variables that are assigned once, and sees other nodes' chains only
   through copies taken when it was sent.
@@ -21,6 +24,7 @@ every runner:
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
 from typing import Protocol, TypeVar
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_spec.original.semantics import Semantics
@@ -80,9 +84,9 @@ class Runner(Protocol):
         """
 
     async def known(self, *clusters: Cluster) -> None:
-        """Wait until these locked clusters have enough members to decide, or no member is late.
+        """Wait until no late member can change the vote of any of these clusters.
 
-        A cluster that lost its focus in the meantime is resolved again.
+        A cluster whose focus has disconnected is resolved again.
         """
 
     def left(self, chain: Chain) -> None:
@@ -96,3 +100,16 @@ async def wait_for(answers: AsyncIterator[object]) -> None:
     """Wait for the answers of ``ask``, and discard them."""
     async for _ in answers:
         pass
+
+
+def reach(cluster: Cluster, change: Callable[[int], None], slots: Iterable[int], fills: Cluster | None = None) -> None:
+    """Make a change that never waits: now on a member that has answered, and on a late one after its other steps.
+
+    fills: the cluster whose slots or chains it changes, if that is another one.
+    """
+    for slot in slots:
+        item = cluster.array[slot]
+        if item.owes:
+            deref(cluster.backlog).send_behind(cluster, slot, change, fills or cluster)
+        elif item.chain is not None:
+            change(slot)

@@ -1,9 +1,12 @@
 """The loops of lookup, next and parent over the members, with all that the C's loops lack: a vote, and late nodes."""
 
+from collections.abc import Collection, Hashable
+
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.life_cycle import drop
-from hammer2_cluster.original.locking import resolve
-from hammer2_cluster.original.matching import Answer, Match, identity_of, winning_answers
-from hammer2_cluster.original.membership import carry, decide_anew, follow, readable, remove
+from hammer2_cluster.original.locking import resolve, tid_of
+from hammer2_cluster.original.matching import Answer, Element, Match, element, identity_of, winning_answers
+from hammer2_cluster.original.membership import carry, decide_anew, follow, is_decided, readable, remove, remove_late
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner, Step, Until
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag, Error
@@ -11,12 +14,13 @@ from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, Cluste
 
 async def search_members(on: Runner, cparent: Cluster, cluster: Cluster, match: Match, step: Step[int]) -> None:
     """Run a lookup on the readable parents until the vote is decided. The step returns its node's key_next."""
-    refs = cparent.refs
+    refs, searched = cparent.refs, match.searched
 
     async def search_member(i: int) -> Answer:
         previous = cparent.array[i].chain
         key_next = await step(i)
         carry(on, previous, cparent.array[i].chain, refs)
+        searched.add(i)
         return Answer(previous, cluster.array[i].chain, key_next)
 
     slots = readable(on, cparent)
@@ -26,18 +30,19 @@ async def search_members(on: Runner, cparent: Cluster, cluster: Cluster, match: 
 
 async def advance_members(on: Runner, cparent: Cluster, cluster: Cluster, match: Match, step: Step[int | None]) -> None:
     """Like ``search_members``, on the members of a scan. The step returns None if it has only released its member."""
-    refs, parent_refs = cluster.refs, cparent.refs
+    refs, parent_refs, searched = cluster.refs, cparent.refs, match.searched
 
     async def advance_member(i: int) -> Answer | None:
-        previous, element = cparent.array[i].chain, cluster.array[i].chain
+        previous, present = cparent.array[i].chain, cluster.array[i].chain
         key_next = await step(i)
         if key_next is None:
             if on.semantics.emptied_slot:  # the original's slot keeps the chain that it released (L920)
                 cluster.array[i].chain = None
-                carry(on, element, None, refs)
+                carry(on, present, None, refs)
             return None
-        carry(on, element, cluster.array[i].chain, refs)
+        carry(on, present, cluster.array[i].chain, refs)
         carry(on, previous, cparent.array[i].chain, parent_refs)
+        searched.add(i)
         return Answer(previous, cluster.array[i].chain, key_next)
 
     slots = range(max(cparent.nchains, cluster.nchains) if on.semantics.uneven_clusters else cparent.nchains)
@@ -49,9 +54,11 @@ async def advance_members(on: Runner, cparent: Cluster, cluster: Cluster, match:
 async def remove_outvoted_members(on: Runner, cparent: Cluster, cluster: Cluster, match: Match) -> bool:
     """Remove outvoted members from both clusters. If no answer won, set the parent's error and return False."""
     outvoted = match.outvoted()
-    is_focus_late = any(item.owes and item.chain is cparent.focus for item in cparent.array)
+    is_focus_late = bool(cparent.late()) and cparent.slot_of(cparent.focus) is None
     if is_focus_late:
-        cparent.focus = None  # the late reply may move its slot to another block
+        cparent.focus = None  # the late step may move its slot to another block
+    if outvoted is not None:
+        _remove_late_losers(on, cparent, cluster, match.winner, match.searched)
     for i in range(cluster.nchains) if outvoted is None else outvoted:
         await remove(on, cluster, i, is_known=outvoted is not None)
     if outvoted is None:
@@ -64,6 +71,22 @@ async def remove_outvoted_members(on: Runner, cparent: Cluster, cluster: Cluster
     for _, chain in cluster.members():
         cluster.ddflag = int(chain.bref.type == BrefType.INODE)
     return True
+
+
+def _remove_late_losers(
+    on: Runner, cparent: Cluster, cluster: Cluster, winner: Element | None, searched: Collection[int]
+) -> None:
+    """Let each late member leave both clusters if its answer would have lost the vote."""
+
+    def differs(i: int) -> bool:
+        chain = cluster.array[i].chain
+        return (None if chain is None else element(chain)) != winner
+
+    def is_outvoted(i: int) -> bool:
+        return i in searched and (deref(cparent.array[i].chain).error != 0 or differs(i))
+
+    remove_late(on, cparent, is_outvoted)
+    remove_late(on, cluster, differs)
 
 
 async def give_up(on: Runner, cluster: Cluster, has_winner: bool) -> None:
@@ -85,9 +108,16 @@ def _refuse(cluster: Cluster) -> None:
 
 
 def enough_parents(on: Runner, cparent: Cluster) -> Until:
-    """Return the condition on which ``parent`` stops waiting: a quorum, but every super-root, as each decides alone."""
-    quorum = on.quorum_of(cparent)
-    return lambda answered: quorum is not None and quorum(answered) and not _is_above_its_pfs(cparent)
+    """Return the condition on which ``parent`` stops waiting: the votes on the directory and its tid are decided."""
+
+    def is_enough(_answered: Collection[int]) -> bool:
+        ballots: dict[int, Hashable] = {}
+        for i, above in cparent.members():
+            tid = tid_of(on, above) if above.pmp is cparent.pmp else None  # super-roots have no common tid
+            ballots[i] = None if above.error else (identity_of(above), tid)
+        return is_decided(on, cparent, ballots, cparent.late())
+
+    return is_enough
 
 
 async def resolve_parent(on: Runner, cparent: Cluster, child: Cluster) -> None:
@@ -108,6 +138,14 @@ async def _remove_moved_members(on: Runner, child: Cluster, cparent: Cluster, fo
     """Remove members whose directory differs from the majority's from both clusters. Return False without one."""
     directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
     winners = winning_answers(on, child, directories, focus_slot)
+
+    def has_moved(i: int) -> bool:
+        above = cparent.array[i].chain
+        return above is not None and not above.error and identity_of(above) not in winners
+
+    if winners:
+        remove_late(on, child, has_moved)
+        remove_late(on, cparent, has_moved)
     for i in [i for i, directory in directories.items() if winners and directory not in winners]:
         await remove(on, cparent, i)
         await remove(on, child, i)

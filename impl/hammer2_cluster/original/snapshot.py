@@ -1,14 +1,14 @@
 """Creating a snapshot of a PFS (L1095-1203)."""
 
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from hammer2_cluster.core.contracts import ensure, require
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, SEQUENTIAL, operation
+from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, SEQUENTIAL, operation, within_a_step
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import parent
-from hammer2_cluster.original.membership import believed, write_access
+from hammer2_cluster.original.membership import believed, takes_writes, write_access
 from hammer2_cluster.original.modifying import (
     INODE_OP_FLAGS,
     INODE_PFS_CLID,
@@ -22,7 +22,7 @@ from hammer2_cluster.original.modifying import (
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import detach
-from hammer2_cluster.original.writes import Write, begin_snapshot, end_write
+from hammer2_cluster.original.writes import Write, begin_snapshot, end_write, write_members
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import snapshot as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
@@ -82,42 +82,51 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     granted = write_access(ocluster)
     super_root = await parent(on, ocluster) if on.semantics.locked_superroot else None  # parents are locked first
     if on.semantics.whole_snapshot:
-        error = await _snapshot_on_every_node(on, begin_snapshot(on, super_root, ocluster, granted), name)
+        write = await begin_snapshot(on, super_root, ocluster, granted)
+        error = await _snapshot_on_every_node(on, write, super_root, name)
     else:
-        error, made = await _snapshot_at(on, ocluster, rdata(ocluster), name)
-        if made is not None:
-            await _release(on, made)
+        made: list[Made] = []
+        error = await _snapshot_at(on, ocluster, rdata(ocluster), name, made, [])
+        for directory in made:
+            await _release(on, directory)
     if on.semantics.locked_superroot:
         await unlock(on, super_root)
     return error
 
 
 async def _snapshot_at(
-    on: Runner, ocluster: Cluster, ochain: Chain, name: str, ids: Ids | None = None
-) -> tuple[int, Made | None]:
-    """Create the snapshot on one chain's node (L1130-1199). Return an Error, and any new directory to release."""
+    on: Runner, ocluster: Cluster, ochain: Chain, name: str, made: list[Made], ids: list[Ids]
+) -> int:
+    """Create the snapshot on one chain's node (L1130-1199). Return an Error.
+
+    made: gets the new directory, which the caller must release even after an error.
+    ids: the ids that the nodes have drawn. All use the first.
+    """
     whole = on.semantics.whole_snapshot
     ripdata = ochain.data
     if whole and ripdata is None:
-        return Error.IO, None
+        return Error.IO
     nip, ncluster, error = await on.chains.inode_create(deref(ochain.hmp), name, Insert.PFSROOT)
     if nip is None:
-        return error, None
+        return error
+    made.append(Made(nip, cast("Cluster", ncluster)))
     root = await modify_ip(on, nip, ncluster, 0)
     ncluster = deref(ncluster)
     if whole and root is None:
-        return ncluster.error, Made(nip, ncluster)
+        return ncluster.error
 
     root = deref(root)
     wipdata = deref(root.data)
     wipdata[INODE_PFS_TYPE] = PfsType.MASTER
     wipdata[INODE_PFS_SUBTYPE] = PfsSubtype.SNAPSHOT
     wipdata[INODE_OP_FLAGS] |= OpFlag.PFSROOT
-    if ids is None:
+    if not (whole and ids):
         on.chains.uuidgen(root, INODE_PFS_FSID)
         on.chains.uuidgen(root, INODE_PFS_CLID)  # a private cluster, which is never synchronized with the original
-    else:
-        wipdata[FSID], wipdata[CLID] = ids
+    if whole and not error:
+        ids.append(Ids(bytes(wipdata[FSID]), bytes(wipdata[CLID])))
+    if whole and ids:  # another node may have drawn its own at the same time
+        wipdata[FSID], wipdata[CLID] = ids[0]
     for _, nchain in ncluster.members():
         nchain.bref.flags |= BrefFlag.PFSROOT
         if on.semantics.dated_snapshot:  # it is not in a PFS yet, so no flush assigns its tid (L1182-1185)
@@ -131,7 +140,7 @@ async def _snapshot_at(
         await on.chains.flush(deref(ncluster.array[i].chain))
 
     await wait_for(on.ask(ncluster, flush_member))
-    return error, Made(nip, ncluster)
+    return error
 
 
 async def _release(on: Runner, made: Made) -> None:
@@ -143,24 +152,35 @@ async def _release(on: Runner, made: Made) -> None:
 # ---- the repair whole_snapshot
 
 
-async def _snapshot_on_every_node(on: Runner, write: Write, name: str) -> int:
-    """Create the snapshot on one node after the other, with the ids of the first. Without a quorum, take all back."""
-    ids: Ids | None = None
-    directories: dict[int, Made] = {}
-    for i in write.slots:
-        error, made = await _snapshot_at(on, write.cluster, deref(write.cluster.array[i].chain), name, ids)
-        if made is not None:
-            directories[i] = made
-        if error:
-            write.failed.append(i)
-        else:
-            ripdata = deref(rdata(deref(made).cluster).data)
-            ids = Ids(bytes(ripdata[FSID]), bytes(ripdata[CLID]))
-    error = await end_write(on, write)
-    for i, made in directories.items():
-        if error or i in write.failed:
-            await _take_back(on, made)
-        await _release(on, made)
+async def _snapshot_on_every_node(on: Runner, write: Write, super_root: Cluster | None, name: str) -> int:
+    """Create the snapshot on each node, with the ids of the first. Without a quorum, take all back."""
+    on_its_node = within_a_step(on)
+    cluster = write.cluster
+    ids: list[Ids] = []
+    made: dict[int, list[Made]] = {i: [] for i in write.slots}
+    asked = Cluster(~cluster.id, cluster.pmp)  # it keeps the nodes that leave the cluster, which must clean up too
+
+    async def snapshot_member(i: int) -> bool:
+        ochain = asked.array[i].chain = deref(cluster.array[i].chain)
+        if super_root is not None and not takes_writes(super_root.array[i].chain):
+            return False
+        return not await _snapshot_at(on_its_node, cluster, ochain, name, made[i], ids)
+
+    async def finish_member(i: int) -> None:
+        for directory in made[i]:
+            if error or i in write.failed:
+                await _take_back(on_its_node, directory)
+            await _release(on_its_node, directory)
+
+    error: int = Error.INCOMPLETE
+    try:
+        await write_members(on, write, snapshot_member, changes=asked)
+        error = await end_write(on, write)
+    except Exception:
+        if asked.backlog is not None:  # the nodes go on after a cancelled call; the C ends where it has failed
+            await on.tell(asked, finish_member, slots=write.slots)
+        raise
+    await on.tell(asked, finish_member, slots=write.slots)
     return error
 
 

@@ -7,7 +7,7 @@ from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation, write_contracts
 from hammer2_cluster.original.locking import resolve, unlock
-from hammer2_cluster.original.membership import decide_anew, follow, recheck, takes_writes, writable
+from hammer2_cluster.original.membership import follow, recheck, takes_writes, writable
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.writes import (
@@ -187,7 +187,7 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
         on.chains.kprintf_cparent_null()
         return Error.INCOMPLETE if reported else 0
     cluster = deref(cluster)
-    write = await begin_write(on, cluster)
+    write = await begin_write(on, cluster, cparent)
     writable_parents = writable(on, cparent)
 
     async def delete_member(i: int) -> bool:
@@ -204,8 +204,9 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
     await write_members(on, write, delete_member, changes=cparent)
     if not reported:
         return 0
+    error = await end_write(on, write)
     await recheck(on, cparent)  # a member that could not remove its entry has an error now
-    return await end_write(on, write)
+    return error
 
 
 # ---- the repair reported_create
@@ -219,19 +220,24 @@ async def _keep_or_undo(
     if not error:
         follow(on, write.cluster, focus_slot)
         return 0, write.cluster
-    await detach(on, write.cluster, write.slots, Delete.PERMANENT if supplied is None else 0)
-    decide_anew(on, cparent)  # a member that could not undo the creation has an error now
+    await detach(on, write.cluster, write.slots, Delete.PERMANENT if supplied is None else 0, cparent)
+    await recheck(on, cparent)  # a member that could not undo the creation has an error now
     if supplied is None:
         await unlock(on, write.cluster)
     return cparent.error or error, supplied  # prefer the directory's error: the new element may not exist
 
 
-async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
-    """Delete each attached chain, including late ones, from its parent, which must be locked. flags: Delete bits."""
+async def detach(
+    on: Runner, cluster: Cluster, slots: Sequence[int], flags: int, cparent: Cluster | None = None
+) -> None:
+    """Delete each attached chain, including late ones, from its parent, which must be locked.
+
+    flags: Delete bits. cparent: the parents' cluster, if its vote must count the errors of the deletion.
+    """
 
     async def detach_member(i: int) -> None:
         chain = deref(cluster.array[i].chain)
         if chain.parent is not None:
             await on.chains.delete(chain.parent, chain, flags)
 
-    await on.tell(cluster, detach_member, slots=slots)
+    await on.tell(cluster, detach_member, slots=slots, fills=cparent)

@@ -16,7 +16,7 @@ from hammer2_cluster.original.membership import (
     write_access,
 )
 from hammer2_cluster.original.objects import Chain, Cluster
-from hammer2_cluster.original.runner import Runner, Step
+from hammer2_cluster.original.runner import Runner, Step, wait_for
 from hammer2_spec.vocabulary import Error
 
 
@@ -29,44 +29,47 @@ class Write(NamedTuple):
     slots: Sequence[int]
     """The members to which it is sent."""
     failed: list[int]
-    """The writable members that lack it so far."""
+    """The writable members that lack it so far. A late member's node enters it here when it takes the step."""
     fills_empty_slots: bool = False
 
 
-async def begin_write(on: Runner, cluster: Cluster) -> Write:
-    """Wait until the cluster can decide, and select its writable members."""
-    await on.known(cluster)
+async def begin_write(on: Runner, cluster: Cluster, *parents: Cluster) -> Write:
+    """Wait until the votes of the cluster and of any parent are decided, and select the cluster's writable members."""
+    await on.known(cluster, *parents)
     return Write(cluster, write_access(cluster), writable(on, cluster), [])
 
 
 async def begin_write_under(on: Runner, cparent: Cluster, cluster: Cluster) -> Write:
     """Begin a write that also needs a writable parent on each node."""
-    await on.known(cluster, cparent)
-    slots = writable(on, cluster, under=cparent)
-    return Write(cluster, write_access(cluster, cparent), slots, left_out(on, cluster, slots))
+    return _only_under(on, cparent, await begin_write(on, cluster, cparent))
 
 
 async def begin_creation(on: Runner, cparent: Cluster, cluster: Cluster, supplied: Cluster | None) -> Write:
     """Begin a write that fills a new cluster, or attaches the supplied one, under each writable parent."""
-    await on.known(cparent)
-    granted, slots = write_access(cparent, supplied), writable(on, cparent, under=supplied)
     if supplied is None:
-        return Write(cluster, granted, slots, [], fills_empty_slots=True)
-    return Write(cluster, granted, slots, left_out(on, supplied, slots))
+        return (await begin_write(on, cparent))._replace(cluster=cluster, fills_empty_slots=True)
+    await on.known(supplied, cparent)
+    slots = writable(on, cparent, under=supplied)
+    return Write(cluster, write_access(cparent, supplied), slots, left_out(on, supplied, slots))
 
 
-def begin_copy(on: Runner, cluster: Cluster) -> Write:
-    """Begin a write from the focus to the other members. It does not wait, because the focus must not change."""
-    slots = [i for i in writable(on, cluster) if cluster.array[i].chain is not cluster.focus]
-    return Write(cluster, write_access(cluster), slots, [])
+async def begin_copy(on: Runner, cluster: Cluster, source: Chain) -> Write:
+    """Begin a write from one chain to the other members. Masters take no edit of a soft focus that has disconnected."""
+    granted = write_access(cluster)
+    write = await begin_write(on, cluster)
+    slots = [i for i in write.slots if cluster.array[i].owes or cluster.array[i].chain is not source]
+    return Write(cluster, granted, slots if granted == write.granted else [], [])
 
 
-def begin_snapshot(on: Runner, super_root: Cluster | None, cluster: Cluster, granted: int) -> Write:
-    """Begin a write under the super-roots, if they are locked."""
-    slots = writable(on, cluster, under=super_root)
-    if super_root is not None:  # their lock waited for every node, so a late member is unreadable and about to leave
-        slots = sorted(set(slots).difference(super_root.late(), cluster.late()))
-    return Write(cluster, granted, slots, left_out(on, cluster, slots))
+async def begin_snapshot(on: Runner, super_root: Cluster | None, cluster: Cluster, granted: int) -> Write:
+    """Begin a write under the super-roots, if they are locked. They have no common vote to wait for."""
+    write = await begin_write(on, cluster)
+    return (write if super_root is None else _only_under(on, super_root, write))._replace(granted=granted)
+
+
+def _only_under(on: Runner, cparent: Cluster, write: Write) -> Write:
+    slots = writable(on, write.cluster, under=cparent)
+    return Write(write.cluster, write_access(write.cluster, cparent), slots, left_out(on, write.cluster, slots))
 
 
 def left_out(on: Runner, cluster: Cluster, slots: Sequence[int]) -> list[int]:
@@ -79,10 +82,17 @@ async def write_members(on: Runner, write: Write, step: Step[bool], changes: Clu
 
     changes: another cluster whose members the step changes.
     """
+
+    async def write_member(i: int) -> None:
+        is_done = False
+        try:
+            is_done = await step(i)
+        finally:  # the client never sees the exception of a late step
+            if not is_done:
+                write.failed.append(i)
+
     until = on.quorum_of(write.cluster, write.failed)
-    async for i, is_done in on.ask(write.cluster, step, slots=write.slots, fills=changes, until=until):
-        if not is_done:
-            write.failed.append(i)
+    await wait_for(on.ask(write.cluster, write_member, slots=write.slots, fills=changes, until=until))
 
 
 async def insert_members(
@@ -96,10 +106,14 @@ async def insert_members(
 
     async def insert_member(i: int) -> tuple[Chain | None, int]:
         previous = cparent.array[i].chain
-        if checks_parent and not takes_writes(previous):
-            return previous, Error.IO
-        error = await step(i)
-        carry(on, previous, cparent.array[i].chain, refs)
+        error: int = Error.IO
+        try:
+            if not checks_parent or takes_writes(previous):
+                error = await step(i)
+                carry(on, previous, cparent.array[i].chain, refs)
+        finally:
+            if error:
+                write.failed.append(i)
         return previous, error
 
     until = on.quorum_of(write.cluster, write.failed)
@@ -107,8 +121,6 @@ async def insert_members(
         write.cluster, insert_member, slots=write.slots, even_empty=write.fills_empty_slots, fills=cparent, until=until
     ):
         follow_moved_parent(on, cparent, previous, i)
-        if error:
-            write.failed.append(i)
         yield i, error
 
 

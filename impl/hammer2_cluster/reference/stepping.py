@@ -17,7 +17,6 @@ from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.store.files.replicas import Copies
-from hammer2_cluster.store.replication.assembly import Client
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync
 from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
@@ -31,7 +30,6 @@ from hammer2_cluster.store.tree.chains import UUID_BYTES
 from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.protocol.state import majority
-from hammer2_spec.vocabulary import Error
 
 MAX_ROUNDS: Final = 10_000
 """A step that takes this many rounds is in a livelock."""
@@ -82,17 +80,7 @@ class SteppedEngine(Engine[Inline]):
         vars(self.chains)["kmalloc"] = lambda: ShownCluster(allocate().id)
         self.chains.uuids = lambda _node, _field: next(snapshot_ids).to_bytes(UUID_BYTES, "little")
         for client in self.clients:
-            vars(client.on.chains)["inode_create"] = partial(self._create_inode_at_node, client)
             vars(client.on)["chains"] = CallLog(client.on.chains)
-
-    async def _create_inode_at_node(self, client: Client, node: int, name: str, flags: int) -> object:
-        """Run a call at its node, where the client's locks count. Only ``snapshot`` calls a node directly."""
-
-        async def create(_slot: int) -> object:
-            return await self.chains.inode_create(node, name, flags)
-
-        answers = [answer async for _, answer in client.on.ask(client.root, create, slots=[node])]
-        return answers[0] if answers else (None, None, Error.IO)
 
     def _new_resync(self, *arguments: Any) -> Resync:  # noqa: ANN401 - passed on unchanged
         self.resyncs.append(RequestedResync(*arguments))

@@ -93,6 +93,8 @@ class ClusterView(Protocol):
     @property
     def focus(self) -> ChainView | None: ...
     @property
+    def lost_focus(self) -> ChainView | None: ...
+    @property
     def array(self) -> Sequence[ItemView]: ...
     @property
     def pmp(self) -> PfsView | None: ...
@@ -114,6 +116,11 @@ def members_of(cluster: ClusterView) -> dict[int, ChainView]:
     """Return the same chains as ``chains_of``, by slot."""
     slots = enumerate(cluster.array[: cluster.nchains])
     return {slot: item.chain for slot, item in slots if item.chain is not None and not item.owes}
+
+
+def focus_of(cluster: ClusterView) -> ChainView | None:
+    """Return the focus or, if its node has disconnected since the last vote, the client's copy of it."""
+    return cluster.focus or cluster.lost_focus
 
 
 def is_locked(cluster: ClusterView) -> bool:
@@ -188,13 +195,13 @@ def an_error_grants_no_access(cluster: ClusterView) -> bool:
 
 def the_focus_is_modified(cluster: ClusterView) -> bool:
     """The focus is MODIFIED and error-free; a resize may have discarded its data (C50)."""
-    focus = cluster.focus
+    focus = focus_of(cluster)
     return focus is not None and focus.error == 0 and focus.flags & ChainFlag.MODIFIED != 0
 
 
 def the_focus_can_be_written(cluster: ClusterView) -> bool:
     """The focus is MODIFIED and error-free, and its data is loaded (C52)."""
-    focus = cluster.focus
+    focus = focus_of(cluster)
     return the_focus_is_modified(cluster) and focus is not None and focus.data is not None
 
 
@@ -210,6 +217,11 @@ def has_members(cluster: ClusterView) -> bool:
     return bool(chains_of(cluster))
 
 
+def has_or_has_lost_members(cluster: ClusterView) -> bool:
+    """At least one slot holds a chain, unless the members' nodes have disconnected since the last vote."""
+    return has_members(cluster) or cluster.lost_focus is not None
+
+
 def access_needs_a_focus(cluster: ClusterView) -> bool:
     """A cluster without a focus is neither readable nor writable (C25, C41)."""
-    return cluster.focus is not None or not (can_be_read(cluster) or can_be_written(cluster))
+    return focus_of(cluster) is not None or not (can_be_read(cluster) or can_be_written(cluster))

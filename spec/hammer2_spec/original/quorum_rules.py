@@ -4,11 +4,11 @@ Each rule reads a cluster as a configuration and a verdict, and applies properti
 the implementation takes part, so a wrong vote cannot confirm itself. A member whose reply is pending counts as absent.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from typing import Final, Protocol
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
 from hammer2_spec.original.decision import properties
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
@@ -104,6 +104,19 @@ def type_in(cluster: ClusterView, slot: int) -> int:
 def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
     """Return the masters and slaves at the quorum's tid, and the error-free members that decide alone."""
     return _trusted_slots(_members_of(on, cluster), _masters_of(on, cluster))
+
+
+def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
+    """Return the trusted members or, while late ones can restore a quorum that was lost, the rest of that quorum."""
+    trusted = trusted_slots(on, cluster)
+    focus = focus_of(cluster)
+    if trusted or focus is None or not cluster.flags & ClusterFlag.RDHARD:
+        return trusted
+    tid = _tid_of_table(on, focus)
+    sound = [slot for slot, chain in members_of(cluster).items() if not chain.error and _tid_of_table(on, chain) == tid]
+    rest = [slot for slot in sound if type_in(cluster, slot) in (PfsType.MASTER, PfsType.SLAVE)]
+    late = [slot for slot, item in enumerate(cluster.array) if item.owes]
+    return rest if is_majority(on, cluster, rest + late) else ()
 
 
 def readable_slots(on: RunnerView, cluster: ClusterView) -> list[int]:

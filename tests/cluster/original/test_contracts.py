@@ -117,7 +117,7 @@ def test_a_write_that_loses_its_quorum_unnoticed_breaks_a_contract():
     cluster = locked(on, masters(5, 5, 4))
     cluster.array[1].chain.error = Error.IO
     cluster.focus.flags |= ChainFlag.MODIFIED
-    with bug(modifying, "modify", "decide_anew(on, cluster)", "pass"), pytest.raises(ViolationError, match="quorum"):
+    with bug(modifying, "modify", "await recheck(on, cluster)", "pass"), pytest.raises(ViolationError, match="quorum"):
         call(on, modifying.modify, cluster, 0)
 
 

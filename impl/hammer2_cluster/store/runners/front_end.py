@@ -5,7 +5,7 @@ The cluster operations run here unchanged. Late nodes are handled by four rules:
 - A slot belongs to its node. A step reads the slot when it runs there, and no other party writes it.
 - A slot with an outstanding answer counts as absent. Later steps still queue behind that one, so a late lock is
 followed by its unlock.
-- Once a cluster is resolved, each late member compares itself with the focus. If it differs, it leaves the cluster.
+- Once a cluster is resolved, each late member compares itself with the quorum. If it differs, it leaves the cluster.
 - A disconnected node sends no more answers, and its slots are empty.
 """
 
@@ -19,15 +19,14 @@ from typing import Any, Final, Generic, TypeVar
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.locking import forget_decision, nmasters_of, resolve, tid_of
+from hammer2_cluster.original.locking import forget_decision, resolve, tid_of, type_of
 from hammer2_cluster.original.matching import identity_of
-from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, release
+from hammer2_cluster.original.membership import QUORUM_TYPES, is_known, release
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Answer, Step, Until
 from hammer2_cluster.store.runners.node import Errand, Fenced, Suspended, suspended
 from hammer2_cluster.store.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.original.cluster_rules import is_locked
-from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
 
@@ -36,8 +35,8 @@ Result = TypeVar("Result")
 LONGEST_PAUSE: Final = 64
 """The most ticks between two attempts of an operation."""
 
-_COMMON_FLAGS: Final = ChainFlag.DELETED | ChainFlag.MODIFIED
-"""Flags that all members of a locked cluster have in common."""
+_WRITTEN_FLAGS: Final = ChainFlag.DELETED | ChainFlag.MODIFIED
+"""The flags by which a master shows the writes that no flush has given a tid yet."""
 
 
 @dataclass(slots=True, eq=False)
@@ -149,52 +148,58 @@ class FrontEnd:
         uncertain = () if fills is None else (fills,)
         self._send(cluster, step, range(cluster.nchains) if slots is None else slots, False, uncertain, None)
 
+    def send_behind(self, cluster: Cluster, slot: int, change: Callable[[int], None], fills: Cluster) -> None:
+        """See ``Backlog``."""
+
+        async def step(slot: int) -> None:
+            change(slot)
+
+        self._send(cluster, step, [slot], False, (fills,), None)
+
     def quorum_of(self, cluster: Cluster, without: Collection[int] = ()) -> Until | None:
-        """See ``Runner.quorum_of``. A soft member or a super-root decides alone, so its answer is always awaited."""
-        pmp = cluster.pmp
-        if pmp is None or SOFT_AND_SUPROOT.intersection(pmp.pfs_types):
-            return None
-        masters = [(slot, item) for slot, item in enumerate(cluster.array) if pmp.pfs_types[slot] == PfsType.MASTER]
-        needed = majority(nmasters_of(self, cluster))
-
-        def enough(_answered: Collection[int]) -> bool:
-            chains = [item.chain for slot, item in masters if not item.owes and slot not in without]
-            tids = [tid_of(self, chain) for chain in chains if chain is not None and not chain.error]
-            top_votes = max(map(tids.count, tids), default=0)
-            return top_votes >= needed or top_votes + sum(item.owes > 0 for _, item in masters) < needed
-
-        return enough
+        """See ``Runner.quorum_of``."""
+        return lambda _answered: is_known(self, cluster, without)
 
     async def known(self, *clusters: Cluster) -> None:
         """See ``Runner.known``. The wait ends at the operation's deadline."""
+
+        def are_known() -> bool:
+            return all(is_known(self, cluster) for cluster in clusters)
+
+        if not are_known() and not self.is_past_deadline():
+            await self.hear(are_known, lambda: {node for cluster in clusters for node in _late_nodes(cluster)})
         for cluster in clusters:
-            enough = self.quorum_of(cluster)
-            if enough is not None and not enough(()) and not self.is_past_deadline():
-                await self.hear(partial(enough, ()), partial(_late_nodes, cluster))
-            if cluster.focus is None:
+            if cluster.lost_focus is not None and not cluster.error:  # a failed vote stays failed
                 resolve(self, cluster)
 
     def decided(self, cluster: Cluster) -> None:
-        """Let late members compare themselves with the focus. One that differs or is unreadable leaves (L1388-1391)."""
+        """Let late members compare themselves with the quorum. One that differs or has an error leaves (L1388-1391)."""
         focus = cluster.focus
-        doubtful = sorted({*cluster.late(), *(slot for slot, chain in cluster.members() if chain.error)})
+        unreadable = [slot for slot, chain in cluster.members() if chain.error]
         if focus is None or focus.error:
-            unreadable = [slot for slot, chain in cluster.members() if chain.error]
             self._send(cluster, partial(self._report_unreadable, cluster), unreadable, False, (), None)
             return
+        doubtful = sorted(cluster.late() + unreadable)
         if not doubtful:
             return
-        what = identity_of(focus)
         tid = tid_of(self, focus)
-        flags = focus.flags & _COMMON_FLAGS
+        in_quorum = [chain for _, chain in cluster.members() if not chain.error and tid_of(self, chain) == tid]
+        states = {(identity_of(chain), chain.flags & _WRITTEN_FLAGS) for chain in in_quorum}
+        has_quorum = cluster.flags & ClusterFlag.RDHARD != 0
         locked = cluster.flags & ClusterFlag.LOCKED != 0
         refs = cluster.refs
+
+        def is_in_sync(chain: Chain, pfs_type: int) -> bool:
+            if not has_quorum or pfs_type not in QUORUM_TYPES:  # no step depends on its tid
+                return True
+            if pfs_type == PfsType.SLAVE:  # it is never written
+                return tid_of(self, chain) == tid
+            return tid_of(self, chain) == tid and (identity_of(chain), chain.flags & _WRITTEN_FLAGS) in states
 
         async def compare(slot: int) -> None:
             item = cluster.array[slot]
             chain = deref(item.chain)
-            in_sync = chain.error == 0 and tid_of(self, chain) == tid and chain.flags & _COMMON_FLAGS == flags
-            if not in_sync or identity_of(chain) != what:
+            if chain.error or not is_in_sync(chain, type_of(cluster, slot)):
                 release(self, item, locked, refs)
 
         self._send(cluster, compare, doubtful, False, (cluster,), None)
@@ -332,6 +337,9 @@ class FrontEnd:
                     continue
                 for owing in uncertain:  # a rejected step stays outstanding until the Gone message arrives
                     owing.array[slot].owes += 1
+                    owing.backlog = self
+                    if number != slot:
+                        owing.array[slot].node = number
                 if not accepted:
                     if not has_unseen_disconnect:
                         overrun.append(number)
@@ -481,19 +489,19 @@ class FrontEnd:
         self._nodes.report(self.me, chain)
 
     def _forget_node(self, number: int) -> None:
-        """Empty a disconnected node's slots. A cluster whose focus was there has none until it is resolved again."""
+        """Empty a disconnected node's slots. A focus that was there is lost until its cluster is resolved again."""
         self.owed[number] = 0
         if self._question is not None:
             outstanding = self._question.outstanding  # changed in place, because ``hear`` watches it
             for slot in [slot for slot, node in outstanding.items() if node == number]:
                 del outstanding[slot]
         for cluster in list(self._known.values()):
-            slots = range(len(cluster.array)) if cluster.pmp is None else (number,)
+            slots = range(len(cluster.array)) if type_of(cluster, 0) == PfsType.SUPROOT else (number,)
             for slot in slots:
                 item = cluster.array[slot]
                 if (item.chain is not None or item.owes) and _node_of(cluster, slot) == number:
-                    if cluster.focus is item.chain:
-                        cluster.focus = None
+                    if cluster.focus is not None and cluster.focus.hmp == number:
+                        cluster.focus, cluster.lost_focus = None, cluster.focus
                     item.chain = None
                     item.owes = 0
 
@@ -503,6 +511,11 @@ def _late_nodes(cluster: Cluster) -> list[int]:
 
 
 def _node_of(cluster: Cluster, slot: int) -> int:
-    """Return the node that serves a slot. A super-root cluster has one member, which may be on any node."""
-    chain = cluster.array[slot].chain
-    return slot if cluster.pmp is not None or chain is None or chain.hmp is None else chain.hmp
+    """Return the node that serves a slot. The one member of a super-root's cluster may be on any node."""
+    item = cluster.array[slot]
+    chain = item.chain
+    if chain is None:
+        return slot if item.node is None else item.node
+    if chain.hmp in (slot, None) or type_of(cluster, slot) != PfsType.SUPROOT:
+        return slot
+    return deref(chain.hmp)

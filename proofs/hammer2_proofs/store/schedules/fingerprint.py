@@ -71,7 +71,7 @@ FIXED: Final = frozenset(
 """Objects that exist once per world, node or client. ``form_of`` visits their mutable parts."""
 LEFT_OUT: Final = {
     StoredChain: {"id"},  # only for messages
-    Cluster: {"id"},  # only for messages
+    Cluster: {"id", "backlog"},  # for messages, or always its own client
     Volume: {"_next_id", "waiting", "device", "name", "unreadable", "has_bad_check_code"},  # for messages, or constant
     Resync: {"progress", "on", "control", "failures"},  # statistics, or constant
     NodeSteps: {"on", "pmp", "chains", "control", "failures"},  # constant

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, focus_of, members_of
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.quorum_rules import writable_slots
 from hammer2_spec.original.semantics import Semantics
@@ -25,17 +25,20 @@ def the_result_is_1_if_a_member_has_another_size(
 
 def the_result_is_the_type_of_the_focus(cluster: ClusterView, result: int) -> bool:
     """The other members are not consulted."""
-    return cluster.focus is not None and result == cluster.focus.bref.type
+    focus = focus_of(cluster)
+    return focus is not None and result == focus.bref.type
 
 
 def the_result_is_1_if_the_focus_is_modified(cluster: ClusterView, result: int) -> bool:
     """Otherwise it is 0."""
-    return cluster.focus is not None and result == (1 if cluster.focus.flags & ChainFlag.MODIFIED else 0)
+    focus = focus_of(cluster)
+    return focus is not None and result == (1 if focus.flags & ChainFlag.MODIFIED else 0)
 
 
 def the_result_is_a_copy_of_the_focused_blockref_without_its_offset(cluster: ClusterView, result: object) -> bool:
     """The offset differs between nodes. The size radix in its low bits stays."""
-    own: Any = cluster.focus and cluster.focus.bref
+    focus = focus_of(cluster)
+    own: Any = focus and focus.bref
     return result is not own and result == replace(own, data_off=own.data_off % (OFF_MASK_RADIX + 1))
 
 

@@ -2,9 +2,9 @@
 
 from typing import Any, Protocol
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, members_of
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import trusted_slots
+from hammer2_spec.original.quorum_rules import validated_slots
 from hammer2_spec.vocabulary import ChainFlag
 
 
@@ -16,7 +16,7 @@ class LoadingView(ClusterView, Protocol):
 
 def the_result_is_the_focus(cluster: ClusterView, result: ChainView) -> bool:
     """Callers read and edit only that member."""
-    return result is cluster.focus
+    return result is focus_of(cluster)
 
 
 def the_result_is_modified(result: ChainView) -> bool:
@@ -44,7 +44,7 @@ def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
     Until a flush, a slave has the tid of a written master. So if a trusted member is MODIFIED, only such members count.
     """
     members = members_of(cluster)
-    trusted = [members[slot] for slot in trusted_slots(on, cluster)]
+    trusted = [members[slot] for slot in validated_slots(on, cluster)]
     written = [chain for chain in trusted if chain.flags & ChainFlag.MODIFIED]
     return {chain: chain.data is not None or chain.flags & ChainFlag.INITIAL != 0 for chain in written or trusted}
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple, Protocol
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, PfsView, members_of
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, PfsView, focus_of, members_of
 
 Gain = tuple[ChainView, int, int]
 """A chain, and the references and locks that a call has given to the client. Negative numbers are releases."""
@@ -72,7 +72,7 @@ class Entry:
         self._first_call: Final = len(self._calls)
         self._first_gain: Final = len(self._gains)
         self.before: Final = {
-            given: Before(members_of(given), given.focus, given.refs, given.flags, given.pmp)
+            given: Before(members_of(given), focus_of(given), given.refs, given.flags, given.pmp)
             for given in (cluster, cparent, ocluster, supplied)
             if given is not None
         }

@@ -94,7 +94,7 @@ def only_success_repoints_the_inode_and_dirties_its_vnode(
 
 def blocks(cluster: ClusterView) -> dict[ChainView, bytes]:
     """Return the data of the focus, even a late one, and of each member that has any."""
-    chains = [cluster.focus, *rules.chains_of(cluster)]
+    chains = [rules.focus_of(cluster), *rules.chains_of(cluster)]
     return {chain: bytes(chain.data) for chain in chains if chain is not None and chain.data is not None}
 
 

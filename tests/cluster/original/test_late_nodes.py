@@ -1,0 +1,253 @@
+"""Operations on the asynchronous runner, with nodes that are late or lost. ``lateness`` searches these in general."""
+
+import pytest
+
+from hammer2_cluster.core.retry import Cancelled
+from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original.call_log import CallLog
+from hammer2_cluster.original.snapshot import snapshot
+from hammer2_cluster.store.runners.loading import load_first
+from hammer2_cluster.store.runners.simulated import Simulation
+from hammer2_proofs.original.operations.chain_model import NodeSpec
+from hammer2_proofs.original.operations.judge import Judge
+from hammer2_proofs.original.operations.search import Script
+from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import BrefType, ChainFlag, Lookup, PfsType, Resolve
+
+MASTER = NodeSpec()
+EDITED = 0x40
+
+
+class Nodes:
+    """A client whose calls fail if they need a stalled node, unless they may wait for it."""
+
+    def __init__(self, specs):
+        judge = Judge(specs, 0, REPAIRED_2, Script())
+        self.model, self.top = judge.model, judge.top()
+        self.sim = Simulation(len(specs), instant_answers=True)
+        self.on = self.sim.client("me", CallLog(self.model))
+
+    def run(self, operation, *arguments, may_wait=False):
+        self.sim.start("me", operation(self.on, *arguments))
+        while not self.sim.has_ended("me"):
+            if may_wait and not self.sim.events():
+                self.sim.stalled.clear()
+            self.sim.happen()
+        return self.sim.result("me")
+
+    def stall(self, *nodes):
+        self.sim.stalled.clear()
+        self.sim.settle()
+        self.sim.stalled.update(nodes)
+
+    def lose(self, node):
+        self.sim.disconnect(node)
+        self.sim.exhaust()
+
+    def fail(self, node, question, answer):
+        def choose(asked, answers):
+            return answer if (self.model.last_node, asked) == (node, question) else answers[0]
+
+        self.model.chooser.choose = choose
+
+    def open(self):
+        return self.run(lookups.lookup_init, self.top, 0)
+
+    def find(self, directory, key):
+        return self.run(lookups.lookup, directory, 0, key, key, 0)[0]
+
+    def holders(self, key):
+        return [node.number for node in self.model.nodes if any(chain.bref.key == key for chain in node.elements())]
+
+
+def modified_root(masters):
+    nodes = Nodes([MASTER] * masters)
+    nodes.run(locking.lock, nodes.top, Resolve.ALWAYS)
+    nodes.stall(masters - 1)
+    assert nodes.run(modifying.modify, nodes.top, 0) == 0
+    return nodes
+
+
+def slots(cluster):
+    return [slot for slot, _ in cluster.members()]
+
+
+def test_a_supplied_cluster_is_attached_on_a_majority_after_a_disconnect():
+    nodes = Nodes([MASTER] * 3)
+    old, new = nodes.open(), nodes.open()
+    found = nodes.find(old, 2)
+    nodes.stall(2)
+    assert nodes.run(topology.delete, old, found, 0) == 0
+    nodes.lose(1)
+    assert nodes.run(topology.create, None, new, found, 9, 0, BrefType.INODE, 1024, 0, may_wait=True)[0] == 0
+    assert nodes.holders(9) == [0, 2]
+
+
+@pytest.mark.parametrize("lost", [0, 1], ids=["the focus", "another member"])
+def test_an_edit_reaches_a_majority_after_a_disconnect(lost):
+    nodes = modified_root(4)
+    data.wdata(nodes.top).data[EDITED] = 0x99
+    nodes.lose(lost)
+    assert nodes.run(modifying.modsync, nodes.top, may_wait=True) == 0
+    assert [chain.data[EDITED] for _, chain in nodes.top.members()] == [0x99] * 3
+
+
+def test_masters_take_no_edit_of_a_lost_soft_master():
+    nodes = Nodes([MASTER, MASTER, NodeSpec(type=PfsType.SOFT_MASTER)])
+    nodes.run(locking.lock, nodes.top, Resolve.ALWAYS)
+    nodes.run(modifying.modify, nodes.top, 0)
+    data.wdata(nodes.top).data[EDITED] = 0x99
+    nodes.lose(2)
+    assert nodes.run(modifying.modsync, nodes.top) != 0
+    assert [chain.data[EDITED] for _, chain in nodes.top.members()] == [0x11] * 2
+
+
+def test_a_write_at_its_deadline_is_not_accepted_on_a_minority():
+    nodes = modified_root(4)
+    nodes.lose(1)
+    data.wdata(nodes.top).data[EDITED] = 0x99
+    with nodes.on.at_most(0):
+        assert nodes.run(modifying.modsync, nodes.top) != 0
+
+
+@pytest.mark.parametrize("lost", [None, 0, 1])
+def test_the_check_method_and_the_flags_reach_a_late_member(lost):
+    nodes = modified_root(3)
+    if lost is not None:
+        nodes.lose(lost)
+    accessors.setmethod_check(nodes.on, nodes.top, 3)
+    accessors.set_chainflags(nodes.top, ChainFlag.UNLINKED | ChainFlag.BMAPUPD, REPAIRED_2)
+    accessors.clr_chainflags(nodes.top, ChainFlag.UNLINKED, REPAIRED_2)
+    assert accessors.bref(nodes.top).methods >> 4 == 3
+    nodes.stall()
+    states = {slot: (chain.bref.methods >> 4, chain.flags) for slot, chain in nodes.top.members()}
+    assert states == {slot: (3, ChainFlag.MODIFIED | ChainFlag.BMAPUPD) for slot in range(3) if slot != lost}
+
+
+def test_a_copy_knows_the_members_that_have_answered():
+    nodes = modified_root(3)
+    accessors.set_chainflags(nodes.top, ChainFlag.UNLINKED, REPAIRED_2)
+    assert accessors.isunlinked(nodes.run(life_cycle.copy, nodes.top), REPAIRED_2)
+
+
+def test_delete_waits_for_its_parent():
+    nodes = Nodes([MASTER] * 3)
+    directory = nodes.open()
+    found = nodes.find(directory, 1)
+    nodes.stall(2)
+    nodes.find(directory, 2)
+    nodes.lose(0)
+    assert nodes.run(topology.delete, directory, found, 0, may_wait=True) == 0
+    assert nodes.holders(1) == [0]
+
+
+def test_a_late_member_that_fails_to_create_leaves_the_parent():
+    nodes = Nodes([MASTER] * 3)
+    directory = nodes.open()
+    nodes.stall(2)
+    nodes.fail(2, "create", "no space")
+    assert nodes.run(topology.create, None, directory, None, 9, 0, BrefType.INODE, 1024, 0)[0] == 0
+    nodes.stall()
+    assert slots(directory) == [0, 1]
+
+
+def test_a_late_member_that_is_outvoted_leaves_the_parent():
+    nodes = Nodes([MASTER, MASTER, NodeSpec(keys=(2,))])
+    directory = nodes.open()
+    nodes.stall(2)
+    nodes.find(directory, 1)
+    nodes.stall()
+    assert slots(directory) == [0, 1]
+
+
+@pytest.mark.parametrize("load", ["load_async", "load_first"])
+def test_a_load_succeeds_while_a_late_master_can_restore_the_quorum(load):
+    nodes = Nodes([MASTER] * 3)
+    nodes.stall(2)
+    nodes.run(locking.lock, nodes.top, Resolve.NEVER)
+    nodes.lose(0)
+    delivered = []
+    if load == "load_async":
+        data.load_async(nodes.on, nodes.top, delivered.append, None)
+    else:
+        nodes.run(load_first, nodes.top, delivered.append)
+    assert [iocb.chain.hmp for iocb in delivered] == [1]
+
+
+def test_a_load_fails_once_no_quorum_is_possible():
+    nodes = Nodes([MASTER] * 5)
+    nodes.stall(4)
+    nodes.run(locking.lock, nodes.top, Resolve.ALWAYS)
+    for node in range(3):
+        nodes.lose(node)
+    delivered = []
+    data.load_async(nodes.on, nodes.top, delivered.append, None)
+    assert [iocb.chain for iocb in delivered] == [None]
+
+
+def test_block_tables_of_different_tids_make_a_quorum():
+    nodes = Nodes([NodeSpec(indirect=True, table_tid=tid) for tid in range(1, 5)])
+    directory = nodes.open()
+    nodes.lose(3)
+    found, _ = nodes.run(lookups.lookup, directory, 0, 0, 9, Lookup.MATCHIND)
+    assert (accessors.type(found), slots(found)) == (BrefType.INDIRECT, [0, 1, 2])
+
+
+def test_parent_waits_for_a_majority_of_one_directory():
+    nodes = Nodes([MASTER] * 3)
+    directory = nodes.open()
+    found = nodes.find(directory, 2)
+    nodes.run(lookups.lookup_done, directory)
+    nodes.stall(2)
+    nodes.fail(0, "wait for a lock", "moved to another directory")
+    above = nodes.run(lookups.parent, found, may_wait=True)
+    assert (above.error, slots(above)) == (0, [1, 2])
+
+
+def test_a_soft_master_waits_for_no_master():
+    nodes = Nodes([MASTER, MASTER, MASTER, NodeSpec(type=PfsType.SOFT_MASTER)])
+    nodes.stall(0, 1, 2)
+    assert nodes.find(nodes.open(), 2).focus.hmp == 3
+
+
+def snapshots(nodes):
+    return [len(nodes.model.snapshots_on(node.number)) for node in nodes.model.nodes]
+
+
+def is_released(nodes):
+    return not any(chain.refs for chain in nodes.model.chains if chain.pmp is nodes.model.spmp)
+
+
+def test_a_snapshot_waits_only_for_a_majority():
+    nodes = modified_root(3)
+    assert nodes.run(snapshot, nodes.top, "now") == 0
+    assert snapshots(nodes) == [1, 1, 0]
+    nodes.stall()
+    assert (snapshots(nodes), is_released(nodes)) == ([1, 1, 1], True)
+
+
+@pytest.mark.parametrize("failing", [1, 2], ids=["prompt", "late"])
+def test_a_snapshot_is_taken_back_where_it_has_failed(failing):
+    nodes = modified_root(3)
+    nodes.fail(failing, "modify", "write error")
+    assert nodes.run(snapshot, nodes.top, "now", may_wait=True) == 0
+    nodes.stall()
+    assert (snapshots(nodes), is_released(nodes)) == ([int(node != failing) for node in range(3)], True)
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_a_snapshot_survives_a_disconnect_and_is_taken_back_if_cancelled(is_cancelled):
+    nodes = modified_root(3)
+    nodes.sim.start("me", snapshot(nodes.on, nodes.top, "now"))
+    while snapshots(nodes) != [1, 0, 0]:
+        nodes.sim.happen()
+    if is_cancelled:
+        nodes.sim.cancel("me")
+        nodes.stall()
+        with pytest.raises(Cancelled):
+            nodes.sim.result("me")
+        assert snapshots(nodes) == [0, 0, 0]
+    else:
+        nodes.sim.disconnect(1)
+        nodes.stall()
+        assert (nodes.sim.result("me"), snapshots(nodes)) == (0, [1, 0, 1])
