@@ -1,8 +1,7 @@
 """The search for late nodes: a program must do on slow and failing nodes what it does when they answer in turn.
 
-Read the modules in this order:
+The programs make their calls through ``operations.caller``. Read the modules in this order:
 
-    caller       makes a program's calls, and notes the result that the program sees
     sequential   runs a program with all contracts, and records the nodes after each call
     late_run     runs it on the asynchronous front end, under a schedule
     comparison   the rules by which a late run must match the sequential one

@@ -9,8 +9,8 @@ from typing import Final
 
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.snapshot import CLID, FSID
+from hammer2_proofs.original.operations.caller import EDIT, FAILED
 from hammer2_proofs.original.operations.judge import ALONE
-from hammer2_proofs.original.operations.lateness.caller import EDIT, FAILED
 from hammer2_proofs.original.operations.lateness.late_run import LateRun
 from hammer2_proofs.original.operations.lateness.sequential import (
     Answer,

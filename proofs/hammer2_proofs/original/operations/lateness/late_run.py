@@ -14,7 +14,7 @@ from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.simulated import Event, Simulation
-from hammer2_proofs.original.operations.lateness.caller import FAILED, Call, Caller
+from hammer2_proofs.original.operations.caller import FAILED, Call, Caller
 from hammer2_proofs.original.operations.lateness.sequential import Answer
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import Semantics

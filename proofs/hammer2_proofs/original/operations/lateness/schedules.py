@@ -11,9 +11,9 @@ from enum import Flag, auto
 from itertools import combinations
 from typing import Any, Final, NamedTuple, TypeVar
 
+from hammer2_proofs.original.operations.caller import EDIT, FAILED
 from hammer2_proofs.original.operations.chain_model import Node
 from hammer2_proofs.original.operations.judge import Violation
-from hammer2_proofs.original.operations.lateness.caller import EDIT, FAILED
 from hammer2_proofs.original.operations.lateness.comparison import Comparison, SequentialRuns
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.lateness.sequential import Program, Record

@@ -11,8 +11,8 @@ from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.original.snapshot import CLID, FSID
+from hammer2_proofs.original.operations.caller import Call, Caller
 from hammer2_proofs.original.operations.chain_model import WRITTEN_BY_OTHERS, Model, Node, inode_above
-from hammer2_proofs.original.operations.lateness.caller import Call, Caller
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.quorum_rules import trusted_slots
 from hammer2_spec.original.semantics import Semantics
