@@ -52,9 +52,6 @@ from hammer2_spec.store.protocol.model import (
 from tests.support.paths import RELEASED_CHECKS
 
 RELEASED = json.loads(RELEASED_CHECKS.read_text())
-OTHER_FAMILIES = "induction counting sizes completeness master-count"
-REPLACED = {f"hammer2-cluster prove equivalence {OTHER_FAMILIES}": f"hammer2-cluster prove {OTHER_FAMILIES}"}
-"""Released commands that a stronger proof has replaced. The induction covers every size and every set of repairs."""
 
 
 def command_lines(steps: Iterable[Step]) -> list[str]:
@@ -89,7 +86,7 @@ def missing_commands(released: list[str], present: list[str]) -> list[str]:
     """Return the released commands that no longer run. A command may gain arguments, and its module may move."""
 
     def words(command: str) -> set[str]:
-        return {present_name(word) for word in REPLACED.get(command, command).split()}
+        return {present_name(word) for word in command.split()}
 
     unmatched = sorted(map(words, present), key=len)
     missing = []

@@ -14,10 +14,11 @@ import pytest
 from hammer2_oracle.cli import main
 from tests.support.paths import ROOT
 
+RELEASES = ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae", "28ad891"]
 
-@pytest.fixture(params=["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae"])
-def released(request):
-    return json.loads(lzma.decompress((Path(__file__).with_name(request.param) / "interface.json.xz").read_bytes()))
+
+def interface_of(release):
+    return json.loads(lzma.decompress((Path(__file__).with_name(release) / "interface.json.xz").read_bytes()))
 
 
 def accepts(function, released):
@@ -59,11 +60,13 @@ def broken_names(released):
     return broken
 
 
-def test_released_names_accept_their_released_arguments(released):
+def test_released_names_accept_their_released_arguments():
     """Use a subprocess, because one module loads CrossHair, which disables icontract."""
-    program = "import json, sys, tests.released.test_interface as test; print(test.broken_names(json.load(sys.stdin)))"
-    printed = subprocess.check_output([sys.executable, "-c", program], input=json.dumps(released), text=True, cwd=ROOT)
-    assert printed == "[]\n"
+    program = """
+from tests.released.test_interface import RELEASES, broken_names, interface_of
+print([(release, name) for release in RELEASES for name in broken_names(interface_of(release))])
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, cwd=ROOT) == "[]\n"
 
 
 @pytest.mark.parametrize(
@@ -80,8 +83,9 @@ def test_moved_constants_resolve_under_their_released_path(name, released, prese
     assert resolve_name(f"hammer2_oracle.{released}:{name}") is resolve_name(f"hammer2_oracle.{present}:{name}")
 
 
-def test_released_flags_exist(released):
-    assert set(released["flags"]) - set(flags(main)) == set()
+@pytest.mark.parametrize("release", RELEASES)
+def test_released_flags_exist(release):
+    assert set(interface_of(release)["flags"]) - set(flags(main)) == set()
 
 
 @pytest.mark.parametrize(

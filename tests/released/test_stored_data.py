@@ -11,6 +11,7 @@ from click.testing import CliRunner
 from hammer2_oracle.cli import main
 from hammer2_oracle.selfcheck.fuzz.pytest_rounds import relocated
 from hammer2_oracle.selfcheck.fuzz.record import failing_before, read_campaigns
+from tests.released.test_interface import RELEASES
 
 RELEASE = Path(__file__).with_name("07c0c7e")
 
@@ -33,7 +34,7 @@ def contents(store, *options):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("modified", [False, True], ids=["as written", "after resync and a write"])
-@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae"])
+@pytest.mark.parametrize("release", RELEASES)
 def test_the_store_opens_whole(tmp_path, release, modified):
     unpack("store", tmp_path, release)
     store = tmp_path / "s"
@@ -44,7 +45,7 @@ def test_the_store_opens_whole(tmp_path, release, modified):
     )
     if release == "cda4b16":
         del snapshot["a/../b//"]  # it was stored after the snapshot
-    pending = {"pending": (tmp_path / "pending").read_bytes()} if release == "d5ebfae" else {}
+    pending = {"pending": (tmp_path / "pending").read_bytes()} if release in ("d5ebfae", "28ad891") else {}
     for name, content in pending.items():
         assert run("store", "get", store, name, "--soft", 4) == content
     if modified:

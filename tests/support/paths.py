@@ -5,4 +5,4 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 ROOT = TESTS.parent
 PORTS = TESTS / "ports"
-RELEASED_CHECKS = TESTS / "released" / "d5ebfae" / "checks.json"
+RELEASED_CHECKS = TESTS / "released" / "28ad891" / "checks.json"
