@@ -1,6 +1,5 @@
 """Hypothesis profiles, the printed seed, and a line that reproduces each failure."""
 
-import fcntl
 import gc
 import os
 import random
@@ -28,6 +27,7 @@ from hammer2_cluster.store.runners import threaded
 from hammer2_oracle.selfcheck.claims import evidence, ledger
 from hammer2_proofs.support.options import usable_cores
 from tests.support.clock_kit import CLOCK
+from tests.support.sharing import made_once
 
 
 class Examples(DirectoryBasedExampleDatabase):
@@ -157,17 +157,15 @@ def no_slow_nodes_in_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(scope="session")
 def quick_vectors(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A quick set of vectors of the original, shared by all processes of a run. Do not modify it."""
-    mine = tmp_path_factory.getbasetemp()
-    directory = (mine.parent if "PYTEST_XDIST_WORKER" in os.environ else mine) / "quick-vectors"
-    with directory.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (directory / "manifest.json").exists():
-            command = [str(Path(sys.executable).with_name("hammer2-cluster")), "vectors", "--out", str(directory)]
-            hashes = {**os.environ, "PYTHONHASHSEED": "1"}
-            made = subprocess.run(command, env=hashes, capture_output=True, text=True, check=False)
-            assert (made.returncode, made.stderr) == (0, "")
-    return directory
+    """A quick set of vectors of the original. Do not modify it."""
+
+    def write_vectors(directory: Path) -> None:
+        command = [str(Path(sys.executable).with_name("hammer2-cluster")), "vectors", "--out", str(directory)]
+        hashes = {**os.environ, "PYTHONHASHSEED": "1"}
+        made = subprocess.run(command, env=hashes, capture_output=True, text=True, check=False)
+        assert (made.returncode, made.stderr) == (0, "")
+
+    return made_once(tmp_path_factory, "quick-vectors", write_vectors)
 
 
 @pytest.hookimpl(trylast=True)

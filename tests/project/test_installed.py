@@ -8,13 +8,17 @@ import subprocess
 import sys
 import sysconfig
 import venv
+import zipfile
 from functools import partial
 from pathlib import Path
 
 import pytest
 
 from hammer2_oracle.cli import COMMANDS
+from hammer2_oracle.cli.commands.harness import FILES as HARNESSES
+from tests.project.test_packaging import PACKAGES
 from tests.support.paths import PORTS, ROOT
+from tests.support.sharing import made_once
 
 pytestmark = pytest.mark.slow
 
@@ -39,27 +43,35 @@ COMPILED = {"explore calibration --tids 1": "llvmlite", "prove counting --solver
 OTHER_SYSTEM = "import os, sys; sys.modules.update(numba=None, llvmlite=None, cvc5=None); vars(os).pop('fdatasync', 0)"
 
 
+def files_in(packages):
+    files = (path for path in packages.glob("hammer2_*/**/*") if path.is_file() and path.suffix != ".pyc")
+    return {path.relative_to(packages): path.read_bytes() for path in files if "dist-info" not in str(path)}
+
+
 def install(source, target):
     options = ["--no-deps", "--no-build-isolation", "--no-index", "--no-compile", "--target", target]
     subprocess.run([sys.executable, "-m", "pip", "-qq", "install", *options, source], check=True)
-    files = (path for path in target.glob("hammer2_*/**/*") if path.is_file() and "dist-info" not in str(path))
-    return {path.relative_to(target): path.read_bytes() for path in files}
+    return files_in(target)
 
 
-@pytest.fixture(scope="module")
-def built(tmp_path_factory):
-    """An environment with the wheel and our dependencies, in which the checkout cannot be imported."""
-    home = tmp_path_factory.mktemp("installed")
-    backend = tmp_path_factory.mktemp("backend")  # as in an isolated build, only the backend can be imported
+def build_and_install(home):
+    backend = home / "backend"  # as in an isolated build, only the backend can be imported
+    backend.mkdir(parents=True)
     for name in ("hatchling", "packaging", "pathspec", "pluggy", "trove_classifiers"):
         (backend / name).symlink_to(Path(sysconfig.get_path("purelib"), name))
     command = [sys.executable, "-S", "-m", "hatchling", "build", "-d", home]
     subprocess.run(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": str(backend)}, check=True)
     venv.create(home / "env", symlinks=True)
     [packages] = home.glob("env/lib/*/site-packages")
-    files = install(*home.glob("*.whl"), packages)
+    install(*home.glob("*.whl"), packages)
     (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
-    return home, files
+
+
+@pytest.fixture(scope="module")
+def built(tmp_path_factory):
+    """An environment with the wheel and our dependencies, in which the checkout cannot be imported."""
+    home = made_once(tmp_path_factory, "installed", build_and_install)
+    return home, files_in(*home.glob("env/lib/*/site-packages"))
 
 
 @pytest.fixture
@@ -69,6 +81,21 @@ def python(built, tmp_path):
     environment = os.environ | {"HAMMER2_CACHE": unwritable, "PYTHONPATH": str(tmp_path)}
     run = partial(subprocess.run, cwd=tmp_path, env=environment, capture_output=True, text=True)
     return lambda line: run([built[0] / "env/bin/python", *shlex.split(line)])
+
+
+def test_the_wheel_holds_the_typed_packages_and_nothing_else(built):
+    [wheel] = built[0].glob("*.whl")
+    with zipfile.ZipFile(wheel) as archive:
+        files = set(archive.namelist())
+        (metadata,) = (archive.read(name).decode() for name in files if name.endswith("dist-info/METADATA"))
+    tops = {name.partition("/")[0] for name in files}
+    assert {top for top in tops if not top.endswith(".dist-info")} == set(PACKAGES)
+    assert {f"{package}/py.typed" for package in PACKAGES} <= files
+    assert {str(path.relative_to(ROOT / "spec")) for path in PACKAGES["hammer2_spec"].rglob("*.py")} <= files
+    assert {f"hammer2_oracle/harnesses/{name}" for name in HARNESSES.values()} <= files
+    assert any(name.endswith("licenses/LICENSE") for name in files)
+    assert "License-Expression: BSD-3-Clause\n" in metadata
+    assert "Requires-Python: >=3.11\n" in metadata
 
 
 def test_the_sdist_and_a_git_url_install_the_same_files_as_the_wheel(built, tmp_path):

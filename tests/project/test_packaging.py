@@ -6,7 +6,6 @@ import re
 import subprocess
 import sys
 import tomllib
-import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -16,7 +15,6 @@ from packaging.requirements import Requirement
 from packaging.version import Version
 
 from hammer2_oracle.cli import COMMANDS
-from hammer2_oracle.cli.commands.harness import FILES as HARNESSES
 from tests.support.paths import ROOT
 
 PACKAGES = {
@@ -119,24 +117,6 @@ def test_the_list_of_packages_is_exact() -> None:
 def test_every_declared_dependency_is_imported() -> None:
     files = sources("impl", "proofs", "oracle")
     assert DECLARED - {found.package for path in files for found in imports_of(path.read_text(), "")} == set()
-
-
-@pytest.mark.slow
-def test_the_wheel_holds_the_typed_packages_and_nothing_else(tmp_path: Path) -> None:
-    command = [sys.executable, "-m", "pip", "-qq", "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir"]
-    subprocess.run([*command, str(tmp_path), str(ROOT)], check=True)
-    (wheel,) = tmp_path.glob("*.whl")
-    with zipfile.ZipFile(wheel) as archive:
-        files = set(archive.namelist())
-        (metadata,) = (archive.read(name).decode() for name in files if name.endswith("dist-info/METADATA"))
-    tops = {name.partition("/")[0] for name in files}
-    assert {top for top in tops if not top.endswith(".dist-info")} == set(PACKAGES)
-    assert {f"{package}/py.typed" for package in PACKAGES} <= files
-    assert {str(path.relative_to(ROOT / "spec")) for path in PACKAGES["hammer2_spec"].rglob("*.py")} <= files
-    assert {f"hammer2_oracle/harnesses/{name}" for name in HARNESSES.values()} <= files
-    assert any(name.endswith("licenses/LICENSE") for name in files)
-    assert "License-Expression: BSD-3-Clause\n" in metadata
-    assert "Requires-Python: >=3.11\n" in metadata
 
 
 def locked() -> dict[str, list[Requirement]]:

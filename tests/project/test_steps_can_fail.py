@@ -18,23 +18,6 @@ from hammer2_proofs.engines.mutation.injection import edited_text, read_bugs
 from tests.support.paths import ROOT
 
 BUGS = read_bugs(Path(__file__).with_name("step_bugs.toml"))
-SLOW_STEPS = (
-    "check-proofs",
-    "collect-interleavings",
-    "advice",
-    "callers",
-    "original-advice",
-    "collect-random",
-    "sync-orders",
-    "sync-advice",
-    "sync-random",
-    "every-small-configuration",
-    "quorum",
-    "interleavings-random",
-    "proofs",
-    "mutation",
-)
-"""Too slow to also run without the bug. Their expected output can only come from it."""
 
 
 def test_every_standard_step_has_an_injected_bug() -> None:
@@ -72,13 +55,11 @@ def run(copy: Path, command: str) -> tuple[int, str]:
 @pytest.mark.slow
 @pytest.mark.parametrize("step", BUGS)
 def test_an_injected_bug_fails_its_step(copy: Path, step: str) -> None:
+    """`make verify-all` shows that the step passes without the bug."""
     bug = BUGS[step]
     file = copy / bug.edits[0].file.relative_to(ROOT)
     text = file.read_text(encoding="utf-8")
     broken = edited_text(*bug.edits)
-    if step not in SLOW_STEPS:
-        status, output = run(copy, bug.check)
-        assert status == 0, output
     file.write_text(broken, encoding="utf-8")
     try:
         status, output = run(copy, bug.check)
