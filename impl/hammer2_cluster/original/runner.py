@@ -24,7 +24,6 @@ every runner:
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
 from typing import Protocol, TypeVar
 
-from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_spec.original.semantics import Semantics
@@ -105,11 +104,13 @@ async def wait_for(answers: AsyncIterator[object]) -> None:
 def reach(cluster: Cluster, change: Callable[[int], None], slots: Iterable[int], fills: Cluster | None = None) -> None:
     """Make a change that never waits: now on a member that has answered, and on a late one after its other steps.
 
-    fills: the cluster whose slots or chains it changes, if that is another one.
+    fills: the cluster whose slots or chains it changes, if that is another one. A runner that makes members late
+    must set the cluster's ``backlog``, because nothing else leads to their nodes.
     """
     for slot in slots:
         item = cluster.array[slot]
-        if item.owes:
-            deref(cluster.backlog).send_behind(cluster, slot, change, fills or cluster)
-        elif item.chain is not None:
-            change(slot)
+        if not item.owes:
+            if item.chain is not None:
+                change(slot)
+        elif cluster.backlog is not None:
+            cluster.backlog.send_behind(cluster, slot, change, fills or cluster)

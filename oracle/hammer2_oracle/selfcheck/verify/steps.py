@@ -200,7 +200,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "late-nodes",
         _module("original.operations.lateness"),
-        70,
+        110,
         about="Slow and lost nodes change no result, in a heuristic search",
         subject=Subject.ORIGINAL,
     ),

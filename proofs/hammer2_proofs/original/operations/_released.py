@@ -41,6 +41,9 @@ class _OneLateNode:
     def lost_node(self, _run: LateRun, _nodes: Iterable[int], /) -> None:
         return None
 
+    def cancels(self, _run: LateRun, /) -> bool:
+        return False
+
     def ends_episode(self, _run: LateRun, /) -> bool:
         return not self.stays_behind
 

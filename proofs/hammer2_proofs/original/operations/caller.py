@@ -33,6 +33,8 @@ class Call(NamedTuple):
     result: object
     """The part of its result that must not depend on the order of the answers."""
     given: tuple[Cluster, ...]
+    refs: tuple[int, ...]
+    """The references of those clusters before the call."""
     returned: tuple[Cluster, ...]
     written: Cluster | None
     """The cluster that a successful write has changed."""
@@ -94,13 +96,15 @@ class Caller(Judge):
     ) -> Any:  # noqa: ANN401 - whatever it returns
         """Run an operation. shows: reduces its result to ``Call.result``."""
         self.before_call()
+        given = tuple(filter(is_cluster, args))
+        refs = tuple(cluster.refs for cluster in given)
         result = self.do(operation, *args)
         returned = tuple(filter(is_cluster, result if isinstance(result, tuple) else [result]))
         self.held += [cluster for cluster in returned if cluster not in self.held]
         shown = shows(result)
         written = None if writes is None or shown == FAILED else (*returned, writes)[0]
         flags = args[-1] if isinstance(args[-1], int) else None
-        self.after_call(Call(operation.__name__, flags, shown, tuple(filter(is_cluster, args)), returned, written))
+        self.after_call(Call(operation.__name__, flags, shown, given, refs, returned, written))
         return result
 
     # ---- references and locks
@@ -195,8 +199,10 @@ class Caller(Judge):
             self.model.deliver()
             self.demand(len(delivered) == 1, "The callback is made once", f"{len(delivered)} times")
             iocb = delivered.pop()
-            content: Any = iocb.chain and (iocb.chain.data or iocb.dio)
-            return FAILED if iocb.chain is None else content[EDITED]
+            if iocb.chain is None:
+                return FAILED
+            content: Any = iocb.chain.data or iocb.dio
+            return content[EDITED], self.tid(iocb.chain)
 
         self.call(data.load_async, cluster, delivered.append, None, shows=shows)
         if rules.is_locked(cluster):

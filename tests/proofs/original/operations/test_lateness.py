@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import injected, read_bugs
 from hammer2_proofs.original.operations.lateness.__main__ import main
-from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Size, search
+from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import SequentialRun
 from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
@@ -32,6 +32,7 @@ def test_a_bug_violates_its_rule(name):
     assert BUGS[name].shows in result.stdout
 
 
+@pytest.mark.slow
 def test_the_printed_command_finds_the_violation_again():
     with injected(*BUGS["a change in memory skips a late member"].edits):
         first = CliRunner().invoke(main, [])
@@ -42,12 +43,14 @@ def test_the_printed_command_finds_the_violation_again():
 
 
 def test_a_pass_names_its_bounds_and_heuristics():
-    result = run("copy", "four masters")
+    result = run("copy", "a slave that is behind and four masters")
     assert result.exit_code == 0
     assert all(text in result.stdout for text in (*REDUCTIONS, "2 waiting calls", "1 × disconnect", "one program only"))
 
 
-@pytest.mark.parametrize(("program", "world"), [("copy", "nine masters"), ("nothing", "four masters")])
+@pytest.mark.parametrize(
+    ("program", "world"), [("copy", "nine masters"), ("nothing", "a slave that is behind and four masters")]
+)
 def test_an_unknown_name_is_bad_usage(program, world):
     assert run(program, world).exit_code == 2
 
@@ -63,10 +66,11 @@ def test_a_deep_search_includes_the_default_one():
     assert set(DEFAULT) < set(DEEP)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("heuristic", ["alike_faults", "shared_episodes", "whole_clusters"])
 def test_each_heuristic_only_saves_runs(heuristic):
-    programs = {name: PROGRAMS[name] for name in ("copy", "from_chain")} | {"again": PROGRAMS["copy"]}
-    size = Size("three masters, the last is behind", calls=1, faults=2)
+    programs = {name: PROGRAMS[name] for name in ("copy", "find what some lack")} | {"again": PROGRAMS["copy"]}
+    size = Size("three masters, the last lacks a key", calls=1, faults=2, kinds=Faults.DISCONNECTS)
     with_it, without = ([*search(size._replace(**{heuristic: is_on}), programs)] for is_on in (True, False))
     assert len(with_it) < len(without)
     assert not [result.story for result in without if result.violation]

@@ -23,12 +23,13 @@ from hammer2_proofs.support.status import ExitStatus
 _KINDS: Final = {
     Faults.DISCONNECTS: "disconnect",
     Faults.BAD_ANSWERS: "bad answer",
-    Faults.ALL: "disconnect or bad answer",
+    Faults.OF_NODES: "disconnect or bad answer",
+    Faults.CANCELLATIONS: "cancelled call",
 }
 _HEURISTICS: Final = {
     "shared_episodes": "a sequence of calls is varied in one program only",
     "alike_faults": "the second fault repeats the first on another node",
-    "whole_clusters": "only while the sequential run trusts every node",
+    "whole_clusters": "only until the sequential run drops a node",
 }
 
 

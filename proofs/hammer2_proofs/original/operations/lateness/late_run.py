@@ -10,12 +10,13 @@ from enum import Enum
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
 
+from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.simulated import Event, Simulation
 from hammer2_proofs.original.operations.caller import FAILED, Call, Caller
-from hammer2_proofs.original.operations.lateness.sequential import Answer
+from hammer2_proofs.original.operations.lateness.sequential import Answer, Program
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import Semantics
 
@@ -48,6 +49,9 @@ class Schedule(Protocol):
 
     def lost_node(self, run: "LateRun", nodes: Iterable[int]) -> int | None:
         """Choose one of these nodes to disconnect now, or none."""
+
+    def cancels(self, run: "LateRun") -> bool:
+        """Choose whether the caller cancels the waiting call, and with it the program."""
 
     def ends_episode(self, run: "LateRun") -> bool:
         """Choose whether all nodes catch up after the last call."""
@@ -107,6 +111,16 @@ class LateRun(Caller):
         """Whether any step or answer is outstanding."""
         return any(self._senders) or any(self._undelivered)
 
+    def run_program(self, program: Program) -> None:
+        """Run a program. If it is cancelled, the front end must release all that it holds."""
+        try:
+            program(self)
+        except Cancelled:
+            self._front_end.release_since({})
+            self._check_references()
+        else:
+            self.end_episode()
+
     # ---- the program's calls
 
     def top(self, nchains: int | None = None) -> Cluster:
@@ -134,6 +148,10 @@ class LateRun(Caller):
             self.has_waited = True
             busy = [node for node, senders in enumerate(self._senders) if senders or self._undelivered[node]]
             self.demand(busy, "Every call ends")
+            if self._schedule.cancels(self):
+                self.story.append(f"[{self.doing} is cancelled]")
+                simulation.cancel(CLIENT)
+                continue
             node = min(busy, key=lambda node: node in self.slow.nodes)
             if node in self.slow.nodes:
                 self.awaited.add(node)
@@ -154,14 +172,18 @@ class LateRun(Caller):
 
     def end_episode(self) -> None:
         """Let all nodes catch up, and check them."""
+        self._check_references()
+        if self._rules:
+            self._rules.check_nodes(self)
+
+    def _check_references(self) -> None:
+        last_call = self.doing
         self._catch_up()
         self.do(late_steps)
-        self.doing = self.calls[-1].name
+        self.doing = last_call
         if self.lost:
             self._forget_lost_memory()
         self.judge()
-        if self._rules:
-            self._rules.check_nodes(self)
 
     def _forget_lost_memory(self) -> None:
         """A lost node's references and locks vanish, and so do the clusters that its steps have made."""

@@ -21,11 +21,12 @@ from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.reading import EDITED
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import PfsType
 
 Choice = TypeVar("Choice")
 
 REDUCTIONS: Final = (
-    "The slow nodes are a largest minority, and the prompt ones answer in slot order.",
+    "As many nodes are slow as a majority of the masters can spare, and the prompt ones answer in slot order.",
     "A node disconnects only around an answer that a call awaits, or after such a call or an edit.",
     "Of nodes in the same state, the first stands for all. States are compared without most of their data.",
 )
@@ -39,7 +40,8 @@ class Faults(Flag):
 
     DISCONNECTS = auto()
     BAD_ANSWERS = auto()
-    ALL = DISCONNECTS | BAD_ANSWERS
+    OF_NODES = DISCONNECTS | BAD_ANSWERS
+    CANCELLATIONS = auto()
 
 
 class Size(NamedTuple):
@@ -51,7 +53,7 @@ class Size(NamedTuple):
     """The most calls that wait for answers in one episode."""
     faults: int = 0
     """The most faults in one run."""
-    kinds: Faults = Faults.ALL
+    kinds: Faults = Faults.OF_NODES
     paces: tuple[Pace, ...] = (Pace.STALLED,)
     episodes: int = 1
     """The most episodes of a run that have unusual choices."""
@@ -60,7 +62,7 @@ class Size(NamedTuple):
     shared_episodes: bool = True
     """A heuristic: an episode is varied only in the first program that has calls of the same kinds."""
     whole_clusters: bool = False
-    """A heuristic: an episode is varied only if the sequential run trusts every node up to its first waiting call."""
+    """A heuristic: an episode is varied only until the sequential run drops a node that it has trusted at first."""
 
     @property
     def world(self) -> World:
@@ -147,7 +149,7 @@ class PlannedSchedule:
         if is_new:
             self._stop_if_known(run)
         count = len(run.model.nodes)
-        minorities = [*combinations(range(count), max(1, (count - 1) // 2))]
+        minorities = [*combinations(range(count), max(1, (run.model.types.count(PfsType.MASTER) - 1) // 2))]
         usual = Slow(minorities[-1])
 
         def alternatives() -> list[Slow]:
@@ -208,6 +210,11 @@ class PlannedSchedule:
             self._faults.append((len(run.calls), _DISCONNECT))
         return node
 
+    def cancels(self, _run: LateRun) -> bool:
+        """See ``Schedule``."""
+        may_cancel = Faults.CANCELLATIONS in self._size.kinds and len(self._faults) < self._size.faults
+        return self._pick(lambda: ["cancel"] if may_cancel else []) is not None
+
     def _may_fail(self, run: LateRun, node: int, kind: Faults, fault: str) -> bool:
         if len(self._faults) >= self._size.faults or kind not in self._size.kinds or node in run.lost:
             return False
@@ -254,8 +261,7 @@ def run_once(sequential: SequentialRuns, schedule: PlannedSchedule) -> tuple[Vio
     """Run a program under one schedule. Return the violation, if any, and its story."""
     run = LateRun(sequential.world, sequential.semantics, schedule, _SkippingReplays(sequential, schedule))
     try:
-        sequential.program(run)
-        run.end_episode()
+        run.run_program(sequential.program)
     except _KnownState:
         pass
     except Violation as violation:
@@ -271,18 +277,20 @@ def _kind_of(record: Record) -> Hashable:
     """Return what sets a call apart from others of its operation."""
     call = record.call
     outcome = call.result if call.result in (None, FAILED) else "something"
-    return call.name, len(call.given), call.flags, outcome, record.in_sync
+    return call.name, tuple(refs > 1 for refs in call.refs), call.flags, outcome, record.in_sync
 
 
 def _first_plans(records: Sequence[Record], size: Size, known: set[Hashable]) -> Iterator[Plan]:
     """Yield a plan without choices for each episode to vary. known: the kinds of earlier episodes."""
     starts = [0, *(number + 1 for number, record in enumerate(records) if record.asks)]
+    first_end = [*starts[1:], len(records)][0]
     for index, start in enumerate(starts):
         ends = [*starts[index + 1 :], len(records)][: size.calls]
-        if size.whole_clusters and len(records[ends[0] - 1].in_sync) < len(size.world.specs):
+        if size.whole_clusters and records[ends[0] - 1].in_sync != records[first_end - 1].in_sync:
             return
         kinds = [
             tuple(_kind_of(record) for record in records[start:end] if record.call.name not in _RELEASES)
+            + (("the end",) if end == len(records) else ())
             for end in ends
         ]
         lengths = [length for length, kind in enumerate(kinds, start=1) if kind not in known]

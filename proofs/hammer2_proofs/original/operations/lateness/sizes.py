@@ -22,7 +22,8 @@ DEFAULT: Final = (
     Size("three masters", calls=3, paces=tuple(Pace)),
     *(Size(name, calls=2) for name in ONE_OF_EACH_KIND),
     Size("three masters", calls=2, faults=1),
-    Size("four masters", calls=2, faults=1, kinds=Faults.DISCONNECTS, whole_clusters=True),
+    Size("three masters", calls=1, faults=1, kinds=Faults.CANCELLATIONS, whole_clusters=True),
+    Size("a slave that is behind and four masters", calls=2, faults=1, kinds=Faults.DISCONNECTS, whole_clusters=True),
     Size("two soft masters", calls=1, faults=1, whole_clusters=True),
     Size("five masters with block tables", calls=1, faults=2, whole_clusters=True),
 )
@@ -34,7 +35,9 @@ DEEP: Final = (
     *(Size(name, calls=1, faults=1) for name in UNEVEN),
     Size("three masters", calls=3, faults=1, paces=tuple(Pace)),
     Size("three masters", calls=1, faults=2, alike_faults=False),
+    Size("three masters with block tables of three tids", calls=2, faults=1, kinds=Faults.CANCELLATIONS),
     Size("four masters", calls=2, faults=1),
+    Size("five masters, the first is behind", calls=2, faults=1, kinds=Faults.DISCONNECTS, whole_clusters=True),
     Size("five masters", calls=1, faults=2, alike_faults=False, whole_clusters=True),
     Size("five masters", calls=2, faults=2, kinds=Faults.DISCONNECTS, alike_faults=False, whole_clusters=True),
 )

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from hammer2_proofs.original.operations.chain_model import NodeSpec
-from hammer2_proofs.original.operations.programs import SOFT_MASTER, SOFT_SLAVE, WORLDS, M
+from hammer2_proofs.original.operations.programs import SLAVE, SOFT_MASTER, SOFT_SLAVE, WORLDS, M
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.vocabulary import BrefType
 
@@ -16,6 +16,8 @@ EVEN: Final = {
 }
 UNEVEN: Final = {
     **{name: world for name, world in WORLDS.items() if name.startswith("three masters") and name not in EVEN},
+    "five masters, the first is behind": World((replace(M, tid=4), M, M, M, M), 5),
+    "a slave that is behind and four masters": World((replace(SLAVE, tid=4), M, M, M, M), 4),
     "three masters of five": World((M,) * 3, 5),
     "three masters with block tables of three tids": World(
         tuple(NodeSpec(indirect=True, table_tid=tid) for tid in (1, 2, 3)), 3
