@@ -36,11 +36,11 @@ verify-nightly: verify-deep
 
 ## make test             the quick tests
 test: environment
-	@$(PY) -m pytest -n auto --dist worksteal -m "not slow" $(ARGS)
+	@$(PY) -m pytest -n auto --dist worksteal -m "not slow and not long" $(ARGS)
 
-## make test-slow        the other tests; ARGS='-m ""' runs both sets
+## make test-slow        the other tests; ARGS='-m long' runs only those that CI leaves out
 test-slow: environment
-	@$(PY) -m pytest -n auto --dist worksteal -m slow $(ARGS)
+	@$(PY) -m pytest -n auto --dist worksteal -m "slow or long" $(ARGS)
 
 ## make lint             ruff on all code; import-linter and mypy --strict on the source
 lint: environment

@@ -25,7 +25,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: apt-get update
       - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server bmake
-      - run: make test ARGS='-m ""'
+      - run: make test ARGS='-m "not long"'
   verify:
     runs-on: ubuntu-latest
     container: python:${{ matrix.python }}-bookworm

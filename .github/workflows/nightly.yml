@@ -8,7 +8,7 @@ permissions:
 jobs:
   deep:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -23,9 +23,20 @@ jobs:
           path: |
             verify.html
             build/evidence
+  long-tests:
+    runs-on: ubuntu-latest
+    container: python:3.13-bookworm
+    timeout-minutes: 90
+    env:
+      REQUIRE_TOOLS: "1"
+    steps:
+      - uses: actions/checkout@v4
+      - run: apt-get update
+      - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server bmake
+      - run: make test-slow ARGS='-m long'
   newest:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5

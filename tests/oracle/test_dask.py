@@ -69,6 +69,7 @@ def dask(tmp_path):
         yield cluster
 
 
+@pytest.mark.long
 def test_results_equal_local_ones(dask):
     line = "explore calibration --tids 3 --json"
     remote = json.loads(dask.run(line).stdout)
@@ -104,11 +105,13 @@ def run_steps_that_kill_their_workers(cluster):
         assert run_steps([step], cluster=cluster).status == status
 
 
+@pytest.mark.long
 def test_a_step_is_retried_on_another_worker_and_undecided_without_one(dask):
     dask.call(run_steps_that_kill_their_workers)
     assert [worker.wait() for worker in dask.workers] == [-9, -9]
 
 
+@pytest.mark.long
 def test_a_worker_with_other_code_is_named(dask, tmp_path):
     other = shutil.copytree(ROOT / "spec", tmp_path / "other")
     (other / "hammer2_spec" / "original" / "decision" / "resolve.py").write_text("")
@@ -118,6 +121,7 @@ def test_a_worker_with_other_code_is_named(dask, tmp_path):
     assert (done.returncode, "has other code" in line) == (2, True)
 
 
+@pytest.mark.long
 def test_an_unreachable_scheduler_gets_one_line(tmp_path):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))

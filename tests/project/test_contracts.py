@@ -218,7 +218,7 @@ def sample(tmp_path: Path, sample_list: str) -> SamplePackage:
     return made
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_confirmed_contracts_pass_with_a_summary_line(sample: SamplePackage) -> None:
     status, output = sample.run()
     assert status == 0
@@ -230,7 +230,7 @@ def test_confirmed_contracts_pass_with_a_summary_line(sample: SamplePackage) -> 
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "after", "status", "expected"),
     [

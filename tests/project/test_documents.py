@@ -190,7 +190,7 @@ def test_the_readme_quotes_the_source_that_it_links_to():
         assert " ".join(code.split()) in " ".join((ROOT / file).read_text().split())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_site_builds_strictly_and_its_search_covers_the_generated_reference(tmp_path):
     subprocess.run([sys.executable, "-m", "mkdocs", "build", "--site-dir", tmp_path], cwd=ROOT, check=True)
     indexed = {entry["location"] for entry in json.loads((tmp_path / "search/search_index.json").read_text())["docs"]}

@@ -98,6 +98,7 @@ def test_the_wheel_holds_the_typed_packages_and_nothing_else(built):
     assert "Requires-Python: >=3.11\n" in metadata
 
 
+@pytest.mark.long
 def test_the_sdist_and_a_git_url_install_the_same_files_as_the_wheel(built, tmp_path):
     home, files = built
     [sdist] = home.glob("*.tar.gz")
@@ -173,6 +174,7 @@ for record, sources in zip(records, evidence.sources_of_each([record.command for
 """
 
 
+@pytest.mark.long
 def test_results_that_are_current_in_the_checkout_are_current_in_its_wheel_until_that_is_edited(built, tmp_path):
     shutil.unpack_archive(*built[0].glob("*.tar.gz"), tmp_path, filter="data")
     [checkout] = tmp_path.glob("hammer2_cluster-*")

@@ -33,7 +33,7 @@ def test_the_test_of_each_mutant_checks_its_claim() -> None:
         assert function_of(bug.check) in {check.name for check in every[mutate_claims.claim_of(bug)]}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("changes", "status", "said"),
     [

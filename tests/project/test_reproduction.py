@@ -72,7 +72,7 @@ def draws(printed: str) -> list[str]:
     return [line for line in printed.splitlines() if line.startswith("drew ")]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_seed_is_printed_and_determines_the_examples(suite: Path) -> None:
     first, second, other = (
         run(f"{sys.executable} -m pytest test_planted.py -k drawn -s {seed}", suite)

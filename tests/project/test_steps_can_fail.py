@@ -52,7 +52,7 @@ def run(copy: Path, command: str) -> tuple[int, str]:
     return done.returncode, done.stdout + done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("step", BUGS)
 def test_an_injected_bug_fails_its_step(copy: Path, step: str) -> None:
     """`make verify-all` shows that the step passes without the bug."""

@@ -36,7 +36,7 @@ def script(text: str) -> tuple[str, str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", TUTORIALS)
+@pytest.mark.parametrize("name", [TUTORIAL.name, pytest.param("test-cluster-check.md", marks=pytest.mark.long)])
 def test_the_tutorial_commands_print_the_documented_output(name: str, tmp_path: Path) -> None:
     needs(TUTORIALS[name])
     commands, expected = script(TUTORIAL.with_name(name).read_text())

@@ -283,7 +283,7 @@ class StoreCommands(RuleBasedStateMachine):
                 self.get(b"a")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.hypothesis
 @pytest.mark.claims("C80", "C94", "C97")
 def test_acknowledged_writes_and_deletions_persist_across_commands() -> None:

@@ -380,14 +380,14 @@ def test_chains_behave_like_a_dictionary() -> None:
     run_state_machine_as_test(ChainsAreADictionary, settings=STEPS)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_files_behave_like_a_dictionary() -> None:
     run_state_machine_as_test(
         FilesAreADictionary, settings=settings(STEPS, max_examples=STEPS.max_examples // 3, stateful_step_count=25)
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_names_with_colliding_hashes_are_distinguished(monkeypatch: pytest.MonkeyPatch) -> None:
     real = stored_chains.dirhash
 

@@ -467,6 +467,6 @@ class StoredBesideModel(RuleBasedStateMachine):
             self.scan(0, KEY_MAX, Lookup.ALWAYS)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_stored_layer_matches_the_model() -> None:
     run_machine(StoredBesideModel, settings=settings(max_examples=500 if THOROUGH else 40, stateful_step_count=60))

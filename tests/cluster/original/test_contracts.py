@@ -210,7 +210,7 @@ def test_a_misspelled_repair_is_refused():
         ensure(bool, "anything", needs=["sound_vote"])(locking.lock)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_no_set_of_repairs_breaks_a_contract_that_it_leaves_on():
     rng = random.Random(20150330)
     for case in cases(PROGRAMS, WORLDS):

@@ -28,7 +28,7 @@ ZFLAGS = [flag for flag in ClusterFlag if flag & CLUSTER_ZFLAGS]
 MASTER = Slot(True, PfsType.MASTER, 5, 0)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_original_and_its_specification_match_every_recorded_call() -> None:
     outcomes: Counter[str] = Counter()
     with lzma.open(RECORDING, "rt", encoding="utf-8") as rows:

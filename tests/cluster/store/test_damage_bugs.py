@@ -34,6 +34,7 @@ def failures_of(check):
     return errors
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS.values(), ids=list(BUGS))
 def test_the_check_fails_only_with_the_bug(bug):
     assert failures_of(bug.check) == []

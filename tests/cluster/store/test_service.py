@@ -70,7 +70,7 @@ def get(service: Service, name: bytes, c: int = 0) -> bytes:
     return service.read(c, lambda: read_all(service.clients[c].filesystem, name))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.claims("C02", "C05", "C07", "C85", "C97")
 @pytest.mark.timeout(1200)
 def test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes(tmp_path: Path, run_seed: str) -> None:

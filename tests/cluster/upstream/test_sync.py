@@ -111,7 +111,7 @@ for _ in range(2):
     assert (done.stdout, "ViolationError" in done.stderr) == ("holds\n", True)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_all_recordings_agree_and_meet_the_slow_contracts():
     command = [sys.executable, "-m", "hammer2_oracle", "check", "data/golden/sync-public.jsonl.xz"]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}

@@ -153,7 +153,7 @@ def test_each_protocol_error_has_its_own_message(fault: str, message: str) -> No
     assert any(detail.startswith(message) for detail in details), details
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "message"),
     [
@@ -530,7 +530,7 @@ SMALL = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("has", "claimed"), [("seed", "repaired"), ("repaired", "seed"), ("-fresh_focus", "repaired")])
 def test_the_smallest_case_of_each_failure_class_is_kept_and_the_rest_counted(has: str, claimed: str) -> None:
     port = parse(has)

@@ -141,7 +141,7 @@ def test_a_c_cluster_is_tested_on_its_capabilities_and_skips_unsupported_steps(
     assert handshake["started"]["language"] == "C"  # type: ignore[index]  # an object
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS)
 def test_every_injected_bug_of_the_c_port_is_detected(c_port: str, bug: int) -> None:
     report = run_conformance([c_port, str(bug)], QUICK._replace(slots=2, lives=100))

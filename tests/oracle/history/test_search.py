@@ -95,7 +95,7 @@ def cross_check(seed):
     return False
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("narrow", [False, True])
 def test_verdicts_and_explanations_match_brute_force(monkeypatch, narrow):
     if narrow:

@@ -179,7 +179,7 @@ def mutate(sample, draw):
             sample.edit_ref(place, draw.choice([0, 1, 3, 8, 15, 24, 32, 34, 48, 56, 58, 64]), data)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "rounds"), [("mx3", 400), ("mx1", 40), ("mx2", 40)])
 def test_mutations_with_recomputed_check_codes(name, rounds, tmp_path):
     sample = Sample(name, tmp_path)

@@ -38,7 +38,7 @@ def traces() -> list[Trace]:
     return [decode(line) for line in lines()]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_public_trace_agrees_and_they_cover_every_operation() -> None:
     seen: set[str] = set()
     steps = 0
@@ -102,7 +102,7 @@ def decodable_edit(document: dict[str, Any], path: tuple[Any, ...]) -> bytes | N
     return None
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_any_single_edit_is_detected_at_its_step() -> None:
     rng = random.Random(20150330)
     detected: dict[str, int] = {}
@@ -123,7 +123,7 @@ def test_any_single_edit_is_detected_at_its_step() -> None:
     assert min(detected[part] for part in ("outcome", "calls", "result", "state")) > EDITS // 20
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("part", ["calls", "state"])
 def test_an_omitted_or_duplicated_entry_is_detected_at_its_step(part: str) -> None:
     rng = random.Random(part)
@@ -253,7 +253,7 @@ def test_the_schema_rejects_unknown_fields() -> None:
     assert not validator.is_valid(document)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("repair", sorted({*Semantics._fields} - UNRECORDED))
 def test_each_repair_makes_some_recorded_trace_diverge(repair: str) -> None:
     """The recordings are of the original, so enabling any one repair makes some trace diverge."""

@@ -37,7 +37,7 @@ def test_integers_are_written_as_bigint_and_read_in_both_forms(trace):
     assert status(trace) == 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("state", [0, 2])
 def test_no_changed_value_agrees(trace, state):
     for record, name in fields(trace["states"][state]):

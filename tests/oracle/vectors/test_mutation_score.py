@@ -145,7 +145,7 @@ def test_protocol_mutants_are_killed_survive_or_time_out(
     )  # legal traces alone cannot kill a more permissive mutant
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_most_mutants_of_the_protocol_are_killed_by_its_traces(monkeypatch: pytest.MonkeyPatch) -> None:
     found = scenarios_of_one_cluster(monkeypatch)
     monkeypatch.setattr(strength_protocol, "MODULES", (reading,))
@@ -157,7 +157,7 @@ def test_most_mutants_of_the_protocol_are_killed_by_its_traces(monkeypatch: pyte
     assert result.properties
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_most_mutants_of_the_operations_are_killed_by_their_traces(
     monkeypatch: pytest.MonkeyPatch, quick_vectors: Path
 ) -> None:

@@ -93,7 +93,7 @@ def test_the_manifest_matches_the_files(directory: Path) -> None:
             assert len({json.dumps(trace) for trace in traces}) == len(traces)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_vectors_are_reproducible_byte_for_byte(directory: Path, tmp_path: Path) -> None:
     command: list[str | Path] = [PROGRAM, "vectors", "--out", tmp_path]
     subprocess.run(command, env={**os.environ, "PYTHONHASHSEED": "2"}, capture_output=True, check=True)
@@ -307,7 +307,7 @@ def test_a_receipt_against_another_manifest_differs(directory: Path, tmp_path: P
     assert "expected a manifest, got nowhere.json: No such file" in invoke("check", tmp_path / "receipt.jsonl").stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_check_judges_a_whole_set_and_leaves_a_receipt(directory: Path, tmp_path: Path) -> None:
     receipt = tmp_path / "receipt.jsonl"
     done = invoke("check", "--vectors", directory, "--receipt", receipt)
@@ -351,7 +351,7 @@ def run_port(directory: Path, where: Path, *port: str) -> Result:
         return invoke("conform", "--timeout", "30", "--vectors", directory, "--", sys.executable, *port)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_correct_port_gets_a_passing_receipt(directory: Path, tmp_path: Path) -> None:
     for port, part in (("port.py", "operations"), ("operations_port.py", "resolve")):
         finished = run_port(directory, tmp_path, str(PORTS / port), "seed")
@@ -407,7 +407,7 @@ def test_vectors_detect_signed_tid_comparison(directory: Path) -> None:
     assert any(resolve(*as_signed(configuration), SEED) != resolve(*configuration, SEED) for configuration in asked)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "after", "error"),
     [

@@ -31,7 +31,7 @@ def sample(name):
         return json.loads(next(islice(file, 11998 if name == "check" else 0, None)))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "count"), [("check", 154_007), ("collect", 12_000)])
 def test_all_recordings_agree(name, count):
     result = json.loads(run("check", "--json", FILES[name]).stdout)

@@ -166,7 +166,7 @@ def expression(random, depth):
     return binary if random.random() < 0.6 else random.choice(others)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_random_expressions(tmp_path):
     random = Random(SEED)
     operators = OPERATORS.split()[:10]
@@ -242,7 +242,7 @@ def random_calls(random, count, most):
     return [random_call(random, slot_types, random.randint(0, len(slot_types) + 1)) for slot_types in types]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_example(tmp_path):
     calls = [*random_calls(Random(SEED), 150, 8), Call((Slot(MASTER),), None), Call((), None, TOP)]
     function = Function(write_port(tmp_path), "check")
@@ -250,7 +250,7 @@ def test_the_example(tmp_path):
     assert [function.run(call).outputs for call in calls] == got
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_mutants_of_the_example(tmp_path):
     """The compiled mutant confirms each counterexample, and agrees with the reference where that was proved."""
     random, verdicts = Random(SEED), set()

@@ -28,7 +28,7 @@ def condition(random, depth):
     return random.choice([a < b, a <= b, a > b, a >= b, a == b, a != b, P[1]])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_random_queries_on_a_shared_circuit():
     random, seen = Random(20150330), Counter()
     for _ in range(6):

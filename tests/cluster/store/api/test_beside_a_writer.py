@@ -88,7 +88,7 @@ def writer(request, tmp_path, monkeypatch):
 # ---- status and the healer, which take no lock
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @either_kind
 def test_status_is_healthy_whichever_read_the_writer_precedes(writer, tmp_path, monkeypatch):
     monkeypatch.setattr(health, "_ATTEMPTS", 1)  # so that no quiet attempt follows
@@ -103,7 +103,7 @@ def test_status_is_healthy_whichever_read_the_writer_precedes(writer, tmp_path, 
         assert status.healthy, (moment, status)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @either_kind
 def test_status_reports_the_tids_if_the_writer_always_outruns_it(writer, tmp_path, monkeypatch):
     monkeypatch.setattr(health, "_ATTEMPTS", 2)

@@ -114,7 +114,7 @@ def calls(tmp_path):
         assert all(report.in_step for report in cluster.resync())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("kind", [SystemExit, AlarmError])
 @pytest.mark.parametrize(
     "name",

@@ -129,7 +129,7 @@ def test_store_that_is_full_of_small_files_says_so_and_removes_them():
         cluster.put("new", bytes(100))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_snapshot_limit_is_a_plain_refusal():
     devices = empty(size=4 * MIB)
     with opened(devices) as cluster:

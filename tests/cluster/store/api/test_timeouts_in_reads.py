@@ -51,7 +51,7 @@ def expire_at_a_new_place(patch, places):
     patch.setattr(Volume, "read", read_or_expire)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("call", CALLS)
 def test_the_call_ends_with_an_error_of_the_api_and_the_store_goes_on(call, original, tmp_path, monkeypatch):
     places = set()

@@ -134,7 +134,7 @@ def test_blocks_are_synced_before_their_header_is_written(tmp_path) -> None:
         assert all(isinstance(entries[n - 1], Sync) for n in places)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(tmp_path, nodes: int) -> None:
     journal, chance, files = SharedJournal(created(tmp_path, nodes)), random.Random(nodes), Files()
@@ -161,7 +161,7 @@ def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(
             found = checked(images, allowed, f"{where}, and cut again while {name!r} was put")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("change", ["snapshot", "delete_snapshot"])
 def test_snapshot_change_is_atomic_across_a_crash_and_resync(change: str) -> None:
     devices, files = memory(3, SIZE), {b"f%d" % n: bytes([n]) * 3000 for n in range(6)}

@@ -152,7 +152,7 @@ def version_on(image: bytes) -> Tree:
     return tree_of(at_once(open_volume(MemoryDevice(SIZE, image))))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.claims("C92", "C97")
 def test_target_crash_keeps_a_complete_version_and_repeats_little_work(
     media: Media,
@@ -191,7 +191,7 @@ def test_new_session_during_a_checkpointed_pass_does_not_abort_the_resync() -> N
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.claims("C92", "C97")
 @pytest.mark.parametrize("seed", range(30 if THOROUGH else 3))
 def test_repeated_target_crashes_with_concurrent_writes_repeat_little_work(seed: int) -> None:
@@ -331,7 +331,7 @@ PROCESSES = multiprocessing.get_context("forkserver")
 MANY = 2 * CHECKPOINT_EVERY
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.claims("C92")
 def test_killed_resync_resumes_from_its_checkpoint(tmp_path: Path) -> None:
     devices = [FileDevice.make(tmp_path / f"{n}.img", 1 << 23) for n in range(3)]

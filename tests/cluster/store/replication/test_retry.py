@@ -124,7 +124,7 @@ def test_operation_fails_at_its_timeout_and_releases_everything(name: str, lost:
     assert not world.leaked([1] if lost == "disconnected" else None)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", WITH_PARENTS)
 def test_operation_that_is_cancelled_at_any_point_releases_everything(name: str) -> None:
     for instant in (True, False):

@@ -83,13 +83,13 @@ def test_every_kind_has_a_matrix_and_a_page(number: str, matrix: str) -> None:
     assert "\n## Counterexample" in rendering.markdown(entries()[number])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("number", vote.FINDINGS)
 def test_a_finding_of_the_vote_is_found_again(number: str) -> None:
     assert json.loads(printed(number, "--reproduce", "--json"))["again"]["breaks"] in vote.FINDINGS[number].examples
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_reproduce_shows_the_properties_of_both_check_and_collect() -> None:
     lines = printed("Q01", "--reproduce").splitlines()
     assert {line.removeprefix("violated: ") for line in lines[1::2]} == vote.FINDINGS["Q01"].examples.keys()

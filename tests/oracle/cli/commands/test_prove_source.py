@@ -17,6 +17,7 @@ from hammer2_proofs.upstream.vote.evaluation import answer
 from hammer2_spec.upstream.vote.findings import FINDINGS
 from hammer2_spec.upstream.vote.repairs import UPSTREAM
 from tests.support.c_kit import EXAMPLE, HARNESSES, HEADER, RESOLVE, as_check, edited, write_port
+from tests.support.marks import first_in_ci
 from tests.support.toolchain_kit import needs
 
 CHECK = ("--decision", "check", "--semantics", "upstream")
@@ -117,7 +118,7 @@ def test_a_missing_assertion_is_refuted():
     assert "replay accepts any answer" in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_properties_of_check_fail_as_the_findings_say():
     result = prove(EXAMPLE, "--decision", "check", "--properties-only", "--slots", "2", "--json")
     found = standings(result)
@@ -131,7 +132,7 @@ def test_the_properties_of_check_fail_as_the_findings_say():
     assert found["success_needs_a_quorum"]["proved_slots"] == [0, 1, 2]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_properties_of_resolve_are_judged_for_the_c():
     found = standings(prove(RESOLVE, "--properties-only", "--slots", "2", "--json"))
     assert len(found) == 36
@@ -456,7 +457,7 @@ def test_no_property_is_proved_of_a_port_that_always_panics(decision):
     assert [name for name, claim in found.items() if claim["answer"] == "proved"] == ["defined_behaviour"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_repaired_example_reaches_every_hypothesis():
     result = prove((HARNESSES / "repaired_cluster.c").read_text(), *PROPERTIES)
     assert result.exit_code == 0
@@ -494,7 +495,7 @@ def with_global(declaration, statement):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("declaration", "statement", "name", "value"),
-    [
+    first_in_ci(
         (
             "extern int hammer2_debug;",
             'if (hammer2_debug & 8) printf("%u", cluster->focus->bytes);',
@@ -506,7 +507,7 @@ def with_global(declaration, statement):
         ("static long lax;", "if (lax == -77) return 0;", "lax", -77),
         ("", "{ extern unsigned lax; if (lax > 3) return 0; }", "lax", 4),
         ("extern _Bool lax;", "if (lax) return 0;", "lax", 1),
-    ],
+    ),
 )
 def test_a_global_variable_takes_every_value_unless_the_user_fixes_it(declaration, statement, name, value):
     text = with_global(declaration, statement)
@@ -526,7 +527,7 @@ def test_a_harmless_message_is_proved_for_every_value():
     assert (result.exit_code, json.loads(result.stdout)["variables"]) == (0, ["hammer2_debug"])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("mask", "status"), [("0x4000", 0), ("0x2000", 1)])
 @pytest.mark.parametrize("standard", [CHECK, ("--decision", "check", "--properties-only", "success_needs_a_quorum")])
 def test_only_upstreams_debug_bit_may_panic_on_copies_that_differ(mask, status, standard):
@@ -568,7 +569,7 @@ def test_the_last_line_and_the_json_name_the_chosen_restrictions():
     assert all(option in result.stdout.splitlines()[-1] for option in chosen)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_survey_of_the_properties_fits_on_a_screen_and_the_rest_is_on_request():
     options = ("--decision", "check", "--properties-only", "--slots", "1")
     brief = prove(EXAMPLE, *options).stdout
@@ -587,7 +588,7 @@ def with_quorum_changed(condition, statement="quorum--;"):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("condition", "statement", "names"),
-    [
+    first_in_ci(
         ("#ifdef HAMMER2_A", "quorum--;", ["HAMMER2_A"]),
         ("#ifdef _KERNEL", "quorum--;", ["_KERNEL"]),
         ("#ifdef NDEBUG", "quorum--;", ["NDEBUG"]),
@@ -599,7 +600,7 @@ def with_quorum_changed(condition, statement="quorum--;"):
         ("#if 0\n#if 1\n#endif\n#endif\n#if 0 || HAMMER2_A > 1", "quorum--;", ["HAMMER2_A"]),
         ("#ifdef HAMMER2_A", "quorum *= HAMMER2_A;", ["HAMMER2_A"]),
         ("#ifndef HAMMER2_A\n#define HAMMER2_A 1\n#endif\n#if 1", "quorum *= HAMMER2_A;", ["HAMMER2_A"]),
-    ],
+    ),
 )
 def test_a_macro_that_the_build_may_define_is_undecided(condition, statement, names):
     needs("a C compiler")

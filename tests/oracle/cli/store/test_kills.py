@@ -80,7 +80,7 @@ def everything_in(directory):
         return {(at, name): cluster.get(name, snapshot=at) for at in labels for name in cluster.names(snapshot=at)}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["put - a", "rm a", "snapshot new", "snapshot old --delete", "resync", "replace 0"])
 def test_nothing_acknowledged_is_lost_when_a_command_is_killed(tmp_path, command):
     """SIGKILL at random system calls of the command, and at its first and its last."""

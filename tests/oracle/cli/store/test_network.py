@@ -175,7 +175,7 @@ def test_how_to_matches_the_output_of_the_commands(tmp_path, name):
     assert re.sub(r"conflict-\w+|\d{3,}", "N", printed) == re.sub(r"conflict-\w+|\d{3,}", "N", shown)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.claims("C07", "C97")
 def test_two_client_processes_stay_linearizable_under_kills_stops_and_partitions(tmp_path, run_seed):
     result = partitions.run(tmp_path, 0, int(run_seed))

@@ -199,7 +199,7 @@ def test_only_declared_faults_are_scheduled(capabilities, kinds):
     assert all(phases[-1].available for phases in rounds)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_our_cluster_passes_with_eight_threads():
     report, verdicts = conform("--concurrent-only --recovery-window 60 --timeout 60", [sys.executable, THREADED])
     assert (report["status"], verdicts) == (0, PASSED), report
@@ -221,7 +221,7 @@ def test_our_cluster_fails_with_a_quorum_of_one():
     assert_stale_read(*next(run for run in runs if run[1][0] == "failed"))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_etcd_passes_with_default_reads():
     needs("etcd")
     report, verdicts = conform("--fault-rounds 4 --recovery-window 60 --timeout 60", ETCD)

@@ -101,7 +101,7 @@ def test_a_correct_cluster_passes() -> None:
     ]  # fmt: skip
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.claims("C05", "C34", "C90", "C97")
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("words", [[], ["itself"]])
@@ -141,7 +141,7 @@ def test_a_faulty_cluster_violates_its_rule_with_a_minimal_scenario(bug: str) ->
     examination.close()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("bug", ["unflushed", "votes-at-once"])
 def test_random_scenarios_detect_and_shrink_a_bug(bug: str) -> None:
     examination = Examination([*PORT, bug], 30)

@@ -38,6 +38,7 @@ def ways_taken(semantics):
     return of_defined, of_all
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("semantics", [SEED, WITH_RESOLVE_REPAIRED, REPAIRED, REPAIRED_2], ids=describe)
 def test_the_default_cases_take_exactly_the_branches_of_legal_calls(semantics):
     every = every_way(semantics)

@@ -75,7 +75,7 @@ def first_failure(report: Report) -> OperationJudgement:
     return judgement
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("semantics", ["seed", "repaired"])
 def test_a_correct_port_passes(semantics: str) -> None:
     report = conformance_report(semantics)
@@ -134,7 +134,7 @@ def test_a_port_that_claims_missing_repairs_fails() -> None:
     assert record.like == ["the original"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "message"),
     [
@@ -202,7 +202,7 @@ def report_and_divergences(*words: str) -> tuple[Report, list[AnyDivergence]]:
     return report, records(report, [*PORT, *words], "conform ...")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
     report, divergences = report_and_divergences("repaired", "repaired", "wrong-argument")
     schema = json.loads((ROOT / "docs" / "reference" / "divergence.schema.json").read_text())
@@ -234,7 +234,7 @@ def test_messages_match_the_published_schema() -> None:
         jsonschema.validate({"run": 1, "call": {"f": "chain_eat", "chain": 1}}, SCHEMA)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_repairs_are_inferred_from_operations() -> None:
     plan = QUICK._replace(infer=True, programs=28, lives=5)
     report = conformance_report("-moved_parent,-fresh_focus", "repaired", plan=plan)
@@ -244,7 +244,7 @@ def test_repairs_are_inferred_from_operations() -> None:
     assert "its answers match -fresh_focus,-moved_parent" in list(lines(report, []))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_an_answer_that_no_repairs_explain_is_a_divergence() -> None:
     report = conformance_report(
         "repaired", "repaired", "wrong-outcome", plan=QUICK._replace(infer=True, programs=1, lives=0)
@@ -258,7 +258,7 @@ EVERY_FLIP = [(base, name) for base in (SEED, REPAIRED) for name in Semantics._f
 FLIPS = EVERY_FLIP if NIGHTLY else [(SEED, "believed_writes"), (REPAIRED, "abstaining_members")]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("base", "name"), FLIPS)
 def test_inference_detects_a_single_added_or_missing_repair(base: Semantics, name: str) -> None:
     has = base._replace(**{name: not getattr(base, name)})
@@ -309,7 +309,7 @@ PORTED_FIRST = (
 )  # fmt: skip
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_inference_for_a_partial_port_fits_the_ported_operations() -> None:
     observations = [
         Observation(question, predicted_reply(SEED, question))

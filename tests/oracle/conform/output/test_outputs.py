@@ -87,7 +87,7 @@ def test_skipped_cases_keep_their_reason(tmp_path: Path) -> None:
     ] * 5
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_an_abandoned_run_is_a_junit_error(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "repaired", "repaired", "exit", "0")
     assert [element.get("message") for element in suite.iter("error")] == ["the implementation was restarted 20 times"]
@@ -152,7 +152,7 @@ def test_one_run_writes_junit_and_html(tmp_path: Path) -> None:
     assert {path.name for path in tmp_path.iterdir()} == {"j.xml", "p.html"}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("options", [["--semantics", "repaired"], ["--baseline", "known.json"]])
 def test_a_port_of_the_vote_gets_the_same_files(tmp_path: Path, options: list[str]) -> None:
     (tmp_path / "known.json").write_text("{}")

@@ -84,6 +84,7 @@ def test_a_port_that_matches_no_semantics_is_compared_with_the_nearest():
     assert (part["semantics"], part["matches"]) == ("+clear_flags", False)
 
 
+@pytest.mark.long
 def test_the_recommended_fix_passes_the_baseline_of_upstream():
     build()
     assert conform(*QUICK, "--baseline", "known.json", "--update-baseline")["status"] == 0
@@ -94,6 +95,7 @@ def test_the_recommended_fix_passes_the_baseline_of_upstream():
     assert conform(*QUICK, "--baseline", "known.json")["properties"]["the_scan_terminates"] == "violated only here"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "kind", "slots", "feeds"),
     [
@@ -113,6 +115,7 @@ def test_a_bug_in_the_queues_is_found_and_shrunk(bug, kind, slots, feeds):
     assert run("replay", "divergences").exit_code == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "name"),
     [
@@ -141,6 +144,7 @@ def test_a_crash_is_drawn_and_the_summary_says_that_it_failed():
     assert any(line.startswith("collect: failed; the port crashed: killed by SIG") for line in lines)
 
 
+@pytest.mark.long
 def test_a_case_that_violates_several_properties_is_drawn_once():
     build()
     Path("known.json").write_text("{}")
@@ -222,6 +226,7 @@ NEVER_WAITS = (
 )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("files", [EXAMPLE, WITH_REPAIRS], ids=["upstream", "repaired"])
 def test_a_port_that_cannot_wait_passes_as_synchronous(files):
     build(*NEVER_WAITS, files=files)
@@ -259,6 +264,7 @@ GROW = """{
 }"""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("edits", "options", "status"),
     [

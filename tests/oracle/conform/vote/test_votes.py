@@ -57,6 +57,7 @@ def conform(*options, port=("./port",)):
     return report
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("bug", "slots"), [(ROUNDING, 1), (SIGNED, 1), (LAST_SLOT, 1), (EIGHTH_SLOT, 8)])
 def test_a_bug_is_found_shrunk_and_replayed(bug, slots):
     build(bug)
@@ -82,6 +83,7 @@ def test_a_port_that_crashes_hangs_or_answers_nonsense_fails(fault):
     assert (report["status"], report["divergences"][0]["standing"]) == (1, "misbehaved")
 
 
+@pytest.mark.long
 def test_deliberate_differences_pass_by_the_properties():
     build(("(out->flags & ~ZFLAGS) | flags", "flags"), ("? E_IO :", "? (out->error = 0x80000) :"))
     assert conform("--semantics", "auto")["parts"]["check"]["matches"] is False
@@ -114,6 +116,7 @@ def test_a_bad_baseline_is_rejected_and_kept(text):
     assert (result.exit_code, len(result.stderr.splitlines()), Path("known.json").read_text()) == (2, 1, text)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("semantics", ["repaired", "+sound_copies,+done_ends"])
 def test_repairs_are_inferred(semantics):
     report = conform("--semantics", "auto", port=(sys.executable, str(ROOT / "tests/ports/vote_port.py"), semantics))
@@ -128,6 +131,7 @@ def test_the_one_node_profile_accepts_the_bsd_form_and_finds_its_bugs():
     assert conform("--profile", "one-node")["status"] == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("decision", ["check", "collect"])
 @pytest.mark.parametrize(("profile", "edits"), [("cluster", []), ("one-node", [(ENTRY, ENTRY + ONE_NODE)])])
 def test_the_c_table_runs_without_python(decision, profile, edits):

@@ -139,7 +139,7 @@ def test_rounds_exclude_a_time_limit_and_tests(other):
     assert CliRunner().invoke(main, ["fuzz", "--rounds=1", other]).exit_code == 2
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_counted_rounds_are_the_same_with_any_number_of_jobs():
     def counts(jobs):
         options = ["--rounds=3", "--seed=1", f"--jobs={jobs}", "--machine=operations", "--machine=resolve", "--json"]

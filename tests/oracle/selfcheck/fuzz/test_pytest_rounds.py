@@ -126,7 +126,7 @@ def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return path
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_failure_is_reproduced_by_the_printed_command_and_the_next_campaign(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "kept" / "campaigns.jsonl"
     finished = run_script(kept, "--seed", "5", "-n0", str(suite))

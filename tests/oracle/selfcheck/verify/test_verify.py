@@ -432,7 +432,7 @@ def test_the_list_shows_every_step_without_running_it() -> None:
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_claim_without_checks_fails_verify(tmp_path: Path) -> None:
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "docs", "tests"):
         shutil.copytree(ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))

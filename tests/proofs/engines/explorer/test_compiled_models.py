@@ -266,7 +266,7 @@ def compare_random_states(name: str) -> tuple[frozenset[str], frozenset[str]]:
     return frozenset(broken), frozenset(reached)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "depth", "workers", "symmetry"),
     [
@@ -286,7 +286,7 @@ def test_violations_and_witnesses_have_the_same_depth_as_in_plain_python(
     assert expected.broken
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", EXPLORED)
 def test_random_states_evaluate_as_in_plain_python(name: str) -> None:
     broken, reached = compare_random_states(name)

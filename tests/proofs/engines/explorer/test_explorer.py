@@ -31,7 +31,7 @@ from tests.support.toolchain_kit import needs_a_memory_limit
 SIX_STEPS = ["Lock", "Begin", "ModifyNode(0)", "Commit", "Unlock", "Disconnect(0)"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("tids", "symmetry", "states", "transitions", "depth"),
     [
@@ -53,7 +53,7 @@ def test_calibration_counts_match_other_model_checkers(
     assert not found.never
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("workers", [2, 3])
 def test_workers_lose_no_state_in_levels_of_many_rounds(workers: int) -> None:
     assert search(calibration.model(3, 1, 5), workers=workers).states == 6_449_116
@@ -72,7 +72,7 @@ def test_injected_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> Non
         assert titles == SIX_STEPS
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("bounds", [(1, 1, 2, False), (2, 1, 1, False), (3, 0, 1, False), (2, 0, 2, True)])
 def test_compiled_search_agrees_with_the_reference(bounds: tuple[int, int, int, bool], symmetry: bool) -> None:
@@ -482,7 +482,7 @@ def test_liveness_report_says_what_holds_and_what_is_unchecked(tmp_path: Path) -
     assert "fair cycles were not checked (--symmetry)" in CliRunner().invoke(explore, [*AWAY, "--symmetry"]).stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("without", "status"), [([], 0), (["--without", "disabled-is-evidence", "--faults", "2"], 1)])
 def test_liveness_has_the_same_verdict_with_two_workers(without, status):
     assert [CliRunner().invoke(explore, [*AWAY, *without, "--workers", workers]).exit_code for workers in "12"] == [

@@ -55,7 +55,7 @@ def forgotten(model: Model[Any, Any], cycle: Trace) -> set[tuple[str, int | None
     return set.intersection(*possible) - taken
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("rule", ["exclusive_pass", "replacement_first"])
 def test_reported_cycle_is_closed_fair_and_avoids_the_goal(rule: str) -> None:
     bounds = {"writes": 1, "elections": UNLIMITED, "faults": 1}

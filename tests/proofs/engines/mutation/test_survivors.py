@@ -85,7 +85,7 @@ def test_survivor_is_killed_on_rerun_or_reported_gone_if_its_source_changed(
     assert (status, output.startswith("gone")) == (1, True), "a stale entry fails the hunt"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("function", "scenarios"),
     [("sessions.Session._commit", ["one-write"]), ("sessions.Session._commit", []), ("life_cycle.copy", ["one-write"])],
@@ -105,7 +105,7 @@ def test_infinite_loop_times_out(
     assert (status, "survivors: 1 timed out" in output, "a loop without an end" in output) == (3, True, True), output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_phase_of_the_hunt_reports_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     signs: list[object] = []
     monkeypatch.setattr(hunt_survivors, "still_going", lambda *told: signs.append(told))

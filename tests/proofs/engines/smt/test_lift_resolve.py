@@ -96,7 +96,7 @@ def leaves(x: Value) -> list[z3.ExprRef]:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("n", range(MAXCLUSTER + 1))
 def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
     arguments, semantics = symbolic(n)

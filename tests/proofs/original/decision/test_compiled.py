@@ -54,7 +54,7 @@ def count_in_a_new_process(directory: Path) -> tuple[int, bool]:
     return int(result), compilations != "0"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cache_is_reused_until_any_source_changes(tmp_path: Path) -> None:
     outer, inner = tmp_path / "outer.py", tmp_path / "inner.py"
     outer.write_text(OUTER)
@@ -77,7 +77,7 @@ def test_cache_is_reused_until_any_source_changes(tmp_path: Path) -> None:
     assert count_in_a_new_process(tmp_path) == (6, False)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_corrupt_cache_files_are_rebuilt(tmp_path: Path) -> None:
     (tmp_path / "outer.py").write_text(OUTER)
     (tmp_path / "inner.py").write_text(INNER)

@@ -196,7 +196,7 @@ def test_enumeration_refuses_a_decision_that_computes_with_tids_or_errors(
     assert f"more than the order of tids and of errors decides: resolve.py:1: slot.{field} + 1" in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_injected_bug_is_found_in_machine_code_and_confirmed_by_cpython() -> None:
     decide = wrong(*MISTAKES[1][:2])
     *_, last = compare(1, (0, 1), SEED, decide, cache=False)

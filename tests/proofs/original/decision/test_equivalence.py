@@ -42,7 +42,7 @@ def refuted(program: types.ModuleType, count: int, about: str = "") -> dict[str,
     return {result.name: result.detail for result in results if result.status is Status.REFUTED}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("count", range(5))
 def test_resolve_equals_its_specification(count: int) -> None:
     for obligation in equivalence.obligations(counts=[count]):
@@ -50,7 +50,7 @@ def test_resolve_equals_its_specification(count: int) -> None:
             assert discharge(obligation, solver).status is Status.PROVED, (obligation.name, solver)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_obligations_cover_every_size_function_and_field() -> None:
     names = [obligation.name for obligation in equivalence.obligations()]
     assert len(set(names)) == len(names)
@@ -130,7 +130,7 @@ BUGS = {
 }  # fmt: skip
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS)
 def test_injected_bug_is_refuted_by_the_expected_obligation(bug: str) -> None:
     old, new, count, name = BUGS[bug]

@@ -49,7 +49,7 @@ def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluste
 # Successful proofs. `hammer2-cluster prove` runs all of them in both solvers.
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_decision_is_right_for_any_number_of_slots_and_any_repairs() -> None:
     assert not_proved(any_number_of_slots(any_switches())) == {}
 
@@ -88,7 +88,7 @@ def changed(path: Path, before: str, after: str) -> ModuleType:
     return module
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("semantics", "before", "after", "fails"),
     [
@@ -173,7 +173,7 @@ def test_none_used_as_a_number_is_refuted(tmp_path: Path) -> None:
 # Weakened invariants.
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("function", ["configured_masters", "votes_for", "quorum", "choose"])
 def test_every_part_of_an_invariant_is_needed(function: str) -> None:
     claim = of(function, any_switches())

@@ -29,7 +29,7 @@ def test_machine_code_and_cpython_decide_the_same(
     assert [verdict_of(answer) for answer in answers] == [decision.implementation(*one, semantics) for one in many]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @settings(max_examples=1000)
 @given(configurations(), ANY_SEMANTICS)
 def test_naive_reference_decides_the_same(configuration: Configuration, semantics: Semantics) -> None:

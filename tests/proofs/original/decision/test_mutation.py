@@ -95,7 +95,7 @@ def test_mutant_that_needs_a_partial_repair_set_is_refuted(mutation: Mutation, c
     assert result.kill.call.semantics not in (SEED, REPAIRED)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_counterexample_from_z3_is_reused_for_the_next_mutant(mutation: Mutation) -> None:
     tester = MutationTester(empty_bank())
     [first, second] = chosen(mutation, "`slot.tid > tid` became `slot.tid < tid`", "`slot.tid > tid` became `False`")
@@ -176,7 +176,7 @@ def proved(mutant: Mutant) -> bool:
         return False
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_no_mutant_that_a_call_refutes_is_proved_equivalent(mutation: Mutation, calls: Bank) -> None:
     some = [mutant for mutant in mutation.mutants[::100] if calls.kill(load(mutant).resolve)]
     assert len(some) > 6
@@ -190,7 +190,7 @@ def test_mutant_that_is_wrong_for_one_slot_only_is_not_proved_equivalent(mutatio
     assert not proved(wrong)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_mutant_that_calls_with_another_argument_is_not_proved_equivalent(mutation: Mutation) -> None:
     wrong = [m for m in mutation.mutants if "votes_for(slot.error," in m.text or "outranks(slot, error, " in m.text]
     assert len(wrong) >= 4
@@ -201,7 +201,7 @@ def test_lemmas_of_the_proofs_are_proved() -> None:
     assert mutant_proof.unproved_lemmas() == ()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_false_lemma_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mutant_proof, "LEMMAS", {"votes_for": two_at_the_most})
     assert mutant_proof.unproved_lemmas.__wrapped__() == ("two_at_the_most",)
@@ -248,7 +248,7 @@ def refuted(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> bool:
     return any(given and not holds for given, holds in evaluations(wanted, semantics, calls))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
 def test_hypothesis_of_each_property_is_satisfiable(wanted: AnyProperty, calls: Bank) -> None:
     for semantics in (SEED, REPAIRED):
@@ -261,7 +261,7 @@ def test_negated_property_is_refuted_when_repaired(wanted: AnyProperty, calls: B
     assert refuted(negated, REPAIRED, calls)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
 def test_no_property_is_refuted_when_repaired(wanted: AnyProperty, calls: Bank) -> None:
     assert not refuted(wanted, REPAIRED, calls)

@@ -98,7 +98,7 @@ def test_pair_counterexample_reproduces_in_the_original() -> None:
     assert not evaluation.holds
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name",
     [
@@ -169,7 +169,7 @@ NO_ACCESS = NAMED["an_error_grants_no_access"]
 FOCUS_AT_QUORUM = NAMED["a_focused_master_or_slave_is_at_the_tid_of_the_quorum"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("prop", "tampered", "message"),
     [
@@ -240,7 +240,7 @@ NEEDED_TO_LEAVE_NO_CHOICE = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("left_out", sorted(NEEDED_TO_LEAVE_NO_CHOICE))
 def test_without_one_of_these_properties_two_verdicts_are_possible(left_out: str) -> None:
     found = [

@@ -63,13 +63,13 @@ def test_the_output_names_the_operations_that_a_search_leaves_out():
     assert (len(missing), "snapshot" in missing, "lock" in missing) == (22, True, False)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_standard_search_calls_every_operation():
     part = STANDARD.index(Explore(ALL_ROUTES)) + 1
     assert "33 of 33 operations" in CliRunner().invoke(main, ["--part", str(part)]).output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_standard_random_runs_call_every_operation():
     turn = Turn("interleavings", DEFAULT_SEED)
     turn.generate_runs(RUNS["interleavings"])

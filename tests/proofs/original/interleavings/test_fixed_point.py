@@ -64,7 +64,7 @@ def test_a_bug_in_the_models_replication_is_found(bug):
         explore(SMALL)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @with_each_of_its_bugs
 def test_a_bug_in_an_operation_is_found(bug):
     with bug.injected(with_contracts=True), pytest.raises(Counterexample):
@@ -98,7 +98,7 @@ def test_a_stored_trace_is_found_again_and_a_wrong_one_is_not(monkeypatch):
     assert repairs.outdated() == ["sound_votes"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_another_readers_error_excuses_a_refusal_but_no_other_does():
     world = World("MMM", writes=0, faults=2, all_routes=True)
     check_short_runs(world, depth=2)

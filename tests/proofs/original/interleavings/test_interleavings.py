@@ -29,7 +29,7 @@ def run(steps, bounds=TWO_FAULTS, *, recovers=True):
         return machine.cluster.nodes
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productive():
     machines = []
 
@@ -148,7 +148,7 @@ def test_a_focus_on_a_stale_master_violates_the_invariant(monkeypatch):
         machine.the_focus_is_at_the_quorums_tid()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_program_of_the_search_runs_as_printed():
     result = search(TWO_FAULTS, "repaired-2,-rechecked_write")
     assert result.depth == 4
@@ -156,7 +156,7 @@ def test_the_program_of_the_search_runs_as_printed():
         exec(result.program, {})  # noqa: S102 - our own output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
     run("check")
     monkeypatch.setattr("hammer2_cluster.store.tree.chains.StoredChains.unlock", lambda *_: None)
@@ -208,7 +208,7 @@ def test_the_prepared_states_are_as_their_names_say():
     assert list(map(written_nodes, PREPARED)) == [*ordinary, [], [0, 1, 2], [0, 1, 2], [0]]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @with_each_of_its_bugs
 def test_a_bug_is_found_from_a_prepared_state(bug):
     with bug.injected(with_contracts=True):

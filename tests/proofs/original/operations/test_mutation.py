@@ -46,7 +46,7 @@ def few_traces() -> Replayed:
         return Replayed([decode(line) for line in file.read().splitlines()[::8]], SEED)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_code_specialised_for_the_original_replays_the_recordings(original_code: Code) -> None:
     judge = few_traces()
 
@@ -64,7 +64,7 @@ def every_mutant() -> list[Mutant]:
     return mutants()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_repair_only_code_is_absent_under_the_original(original_code: Code) -> None:
     repaired = code_of(REPAIRED, list(OPERATIONS))
     assert "believed" in repaired.functions["membership"]

@@ -36,7 +36,7 @@ ONLY_A_RESULT = {"reported_delete"}
 OPERATION_REPAIRS = [name for name in Semantics._fields if name not in RESOLVE_REPAIRS]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_repaired_operations_obey_all_rules_under_faults() -> None:
     """Run every seventh case. `make verify` runs all, with more faults."""
     coverage = Coverage()
@@ -44,7 +44,7 @@ def test_repaired_operations_obey_all_rules_under_faults() -> None:
     assert coverage.runs > 2000
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("program", sorted(PROGRAMS.keys() - MAX_QUESTIONS))
 def test_all_runs_on_one_or_two_masters_obey_the_rules(program: str) -> None:
     worlds = {name: WORLDS[name] for name in ("a master", "two masters")}

@@ -60,7 +60,7 @@ def always(flag: ClusterFlag) -> Changed:
     return lambda verdict: verdict._replace(flags=verdict.flags | flag)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("cleared_caches")
 @pytest.mark.parametrize(
     ("changed", "detected"),

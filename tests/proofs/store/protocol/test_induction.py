@@ -17,7 +17,7 @@ from hammer2_spec.transition_system import replaced
 SMALL = SETUP._replace(masters=2, views=(0b11, 0b11), writes=1, elections=2, faults=1, free_epochs=False, endless=False)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_inductive_invariants_hold_in_every_reachable_state_of_a_small_cluster() -> None:
     model = protocol(SMALL)
     seen = {*model.initial}
@@ -56,7 +56,7 @@ def selected(text: str, **without: bool) -> list[Obligation]:
     return [obligation for obligation in obligations(wanted, SETUP._replace(**without)) if wanted(obligation.name)]  # type: ignore[arg-type]  # switches
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("text", ["Win keeps: ", "SyncFinish: ", "Heal keeps: a tid has one content", "so that "])
 def test_actions_preserve_the_invariants(text: str) -> None:
     asked = selected(text)
@@ -64,7 +64,7 @@ def test_actions_preserve_the_invariants(text: str) -> None:
     assert {discharge(obligation).status for obligation in asked} == {Status.PROVED}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("mechanism", "text"),
     [

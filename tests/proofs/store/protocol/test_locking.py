@@ -9,7 +9,7 @@ from hammer2_proofs.store.stateful.programs import Program
 from hammer2_spec.store import locking
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_compiled_search_agrees_with_plain_python():
     model = model_without(masters=1, slaves=1)
     compiled, plain = search(model), reference.explore(model)

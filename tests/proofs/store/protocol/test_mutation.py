@@ -23,7 +23,7 @@ def changed(function: object, old: str, new: str) -> ast.FunctionDef:
     return body
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_only_the_selected_mutant_runs() -> None:
     model = mutation.EXPLORATIONS[0].model
     early = changed(writing.acknowledge, "replies(m, s, c) < needed(m, s, c)", "replies(m, s, c) < 0")
@@ -41,7 +41,7 @@ def test_only_the_selected_mutant_runs() -> None:
     assert found[2].actions["Acknowledge"] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_mutating_a_shared_helper_does_not_mutate_the_invariants() -> None:
     model = mutation.EXPLORATIONS[0].model
     minority = changed(state.majority, "m.masters // 2 + 1", "1")
@@ -52,7 +52,7 @@ def test_mutating_a_shared_helper_does_not_mutate_the_invariants() -> None:
     assert "what a read returned is known" in found.stepped
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_lose_source_mutant_is_killed_only_with_three_tids() -> None:
     careless = changed(tree.lose_source, "s.snapshot != s.tids or ", "")
     verdicts = {}
@@ -90,7 +90,7 @@ def test_changes_to_bounds_or_ablation_code_yield_no_mutant(function: object, ol
     assert (folding.shape(text) == folding.shape(text.replace(old, new))) == same
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_variant_does_not_fall_through_into_another() -> None:
     model = mutation.EXPLORATIONS[0].model
     endless = changed(writing.acknowledge, "return s._replace(known=s.known | client.content)", "pass")

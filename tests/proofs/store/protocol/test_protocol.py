@@ -61,7 +61,7 @@ def without(bounds: Setup, mechanism: str) -> Setup:
     return bounds._replace(**{mechanism: False})  # type: ignore[arg-type]  # one of the switches
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bounds", "slaves", "states", "transitions", "depth"),
     [
@@ -103,7 +103,7 @@ SHORTEST_WITHOUT = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("mechanism", SHORTEST_WITHOUT)
 def test_disabled_mechanism_has_the_pinned_counterexample_with_one_client(mechanism: str) -> None:
     """The bounds are one client, two writes, two elections and unlimited faults, without the liveness mechanisms."""
@@ -113,7 +113,7 @@ def test_disabled_mechanism_has_the_pinned_counterexample_with_one_client(mechan
     assert min(shortest.values()) == min(SHORTEST_WITHOUT[mechanism].values())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("mechanism", "steps"),
     [("promise", 12), ("refuse_lower_epochs", 18), ("blank_is_no_evidence", 12), ("volatile_is_evidence", 12)],
@@ -152,7 +152,7 @@ SCENARIOS: dict[str, dict[str, object]] = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_compiled_and_plain_protocol_agree_in_every_scenario(scenario: str) -> None:
     values: dict[str, object] = {"views": (0b11,), "faults": 1, **SCENARIOS[scenario]}
@@ -176,7 +176,7 @@ def reachable(model: Model[Setup, State]) -> set[State]:
     return seen
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("masters", "slaves", "changes"),
     [(3, 0, {}), (2, 2, {"elections": 0}), (3, 0, {"flush_before_ack": False}), (3, 0, {"check_predecessor": False})],
@@ -233,7 +233,7 @@ def test_overwriting_a_written_soft_master_is_detected(injected: Callable[..., S
     }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("rank_tids", [False, True])
 def test_compiled_and_plain_protocol_agree(symmetry: bool, rank_tids: bool) -> None:
@@ -256,14 +256,14 @@ def endless(**changes: bool) -> Setup:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_all_nodes_synchronize_after_faults_stop_despite_endless_writes() -> None:
     found = search(protocol(endless()))
     assert found.complete
     assert check(found) == []
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_endless_writes_never_exhaust_an_epoch() -> None:
     found = search(build("protocol", {"elections": 1, "faults": 0, "losses": 0}, frozenset({"endless"})))
     assert found.complete
@@ -301,7 +301,7 @@ def test_replaced_master_rejoins_only_if_recording_it_is_fair(
         }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_ignoring_disabled_nodes_is_safe_but_cannot_recover_from_an_outage() -> None:
     bounds = setup(writes=1, faults=2, disabled_is_evidence=False)
     found = search(protocol(bounds), symmetry=True)

@@ -62,7 +62,7 @@ def test_losing_a_write_after_the_snapshot_is_detected_with_three_tids() -> None
     }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_compiled_and_plain_tree_agree() -> None:
     found, expected = search(tree(1), few=0), reference.explore(tree(1))
     assert (found.states, found.hash, found.actions) == (expected.states, expected.hash, expected.actions)

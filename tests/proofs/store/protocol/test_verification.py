@@ -23,7 +23,7 @@ def verified(monkeypatch: pytest.MonkeyPatch, run: Run, *options: str) -> Result
     return CliRunner().invoke(verification.main, options)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_run_with_the_recorded_counts_passes(monkeypatch: pytest.MonkeyPatch) -> None:
     assert key(SMALL) in recorded()
     assert verified(monkeypatch, SMALL).exit_code == verification.HOLDS
@@ -47,7 +47,7 @@ def test_unrecorded_run_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "1 not recorded" in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_unreached_witness_or_action_fails_unless_listed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -81,7 +81,7 @@ def test_liveness_check_with_omitted_successors_fails(monkeypatch: pytest.Monkey
     assert "1 successors left out" in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_run_that_stops_at_the_memory_limit_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verification, "MEMORY", 2**20)
     assert key(RECORDED) in recorded()

@@ -24,7 +24,7 @@ def first_violation(scenario: Scenario, seed: int, runs: int) -> Counterexample 
     return next(filter(None, islice(guided(scenario, seed), runs)), None)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("scenario", GUIDED, ids=lambda scenario: scenario.name)
 @settings(max_examples=1, phases=[Phase.reuse, Phase.generate])
@@ -35,7 +35,7 @@ def test_guided_runs_find_no_violation(scenario: Scenario, seed: int) -> None:
         pytest.fail(f"after {len(wrong.moves)} steps: {wrong.what}\ndrawn by: {command(scenario, wrong.moves)}")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_guided_runs_find_a_replayable_violation_without_replacement_records() -> None:
     weak = replace(EVERY["media-are-lost"], without="record_replacement")
     wrong = first_violation(weak, 2, 2000)

@@ -38,7 +38,7 @@ from hammer2_spec.store.protocol.state import MECHANISMS
 TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", PLANTS)
 def test_search_finds_and_names_an_injected_bug(name: str) -> None:
     plant = PLANTS[name]
@@ -65,13 +65,13 @@ def test_every_kind_of_write_is_checked_alike(changes: dict[str, Any]) -> None:
     assert found.what == plant.shows
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_search_finds_nothing_without_the_injected_bug() -> None:
     found = search(PLANTS["flush-on-a-write-disabled-node"].scenario, seconds=2)
     assert found.counterexample is None
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_shrinking_drops_irrelevant_steps() -> None:
     plant = PLANTS["copies-nothing"]
     with plant.apply():
@@ -270,7 +270,7 @@ def test_silent_step_with_an_external_effect_is_a_violation(
     assert found.counterexample.what == "a silent step has an effect outside its node"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_ablation_of_a_protocol_mechanism_violates_a_property() -> None:
     result = bite("flush_before_ack", 5)
     assert (result.verdict, result.scenario) == ("found", "fault")
@@ -308,7 +308,7 @@ def test_violation_in_a_final_state_is_a_counterexample(monkeypatch: pytest.Monk
     assert found.what == "something is left"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_ablation_self_test_passes_and_reports_missed_bugs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

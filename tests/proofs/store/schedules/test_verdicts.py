@@ -157,7 +157,7 @@ def test_a_known_schedule_is_replayed_before_any_search():
     assert (result.verdict, result.schedules, result.scenario) == ("found", 1, "a-pass-of-an-old-session")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_guided_runs_disable_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
     monkeypatch.setattr(ablation, "MAX_GUIDED_RUNS", 1000)

@@ -48,7 +48,7 @@ def test_equal_seeds_give_equal_walks() -> None:
     assert any(not str(move).isdigit() for move in way())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_walks_inject_every_kind_of_fault() -> None:
     met: set[str] = set()
 

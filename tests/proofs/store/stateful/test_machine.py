@@ -172,7 +172,7 @@ def test_model_rejects_impossible_reads(outcome):
         model.observed(({} if outcome == "lost" else {("", "a"): b"1"}).__eq__, outcome)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
     assert hunt_survivors.bad_day(2, 0) == ("", 2)
     monkeypatch.setattr(System, "finish", lambda _: 1 // 0)
@@ -190,7 +190,7 @@ def test_a_read_that_takes_time_may_see_any_moment_since_it_began():
             model.returned(read, {("", "a"): seen}.__eq__, seen)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_a_seed_reproduces_a_run_to_the_byte(seed):
     def outcome():

@@ -15,7 +15,7 @@ FAULTS = {"FlushFail", "GiveUp", "Preempt", "SyncInterrupt", "WriteFail"}
 """Actions that need a fault at one moment, which a few short runs may miss."""
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.hypothesis
 @pytest.mark.claims("C80", "C90", "C97")
 @pytest.mark.timeout(3600)

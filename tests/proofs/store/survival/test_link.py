@@ -17,7 +17,7 @@ from hammer2_spec.store.protocol import state
 BUGS = read_bugs(Path(__file__).with_name("link_bugs.toml"))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", BUGS)
 def test_bug_is_refuted_and_replayed(name):
     bug = BUGS[name]

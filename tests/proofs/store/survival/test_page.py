@@ -63,7 +63,7 @@ def arguments_of(function):
     return [logic.symbolic(name, kind) for name, kind in list(logic.parameters(function).items())[1:]]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("action", page.ACTIONS, ids=lambda action: action.__name__)
 def test_lifted_action_equals_cpython(action):
     arguments = arguments_of(action)

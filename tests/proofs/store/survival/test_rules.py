@@ -52,7 +52,7 @@ def test_store_that_votes_with_an_unsettled_choice_is_refuted(monkeypatch):
     assert "the store votes with generation" in refutation("mounting")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_store_that_counts_slaves_is_refuted(monkeypatch):
     monkeypatch.setattr(reclaim, "counts_as_holder", lambda n, full_node, _masters: n != full_node)
     assert "1 do without a copy, and in the model 0" in refutation("snapshots")

@@ -67,7 +67,7 @@ def test_the_stored_runs_are_runs_of_the_findings():
         assert synchronize(record.case(), applying(FINDINGS[label[:3]].shown_with)) == record.outcome()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_advice_and_the_property_table_hold_on_recorded_cases():
     cases = [with_limit(record.case()) for record in [*recordings().values()][::50] if record.k != "wide"]
     assert sum(assumed(history_of(case, UPSTREAM)) for case in cases) > len(cases) / 2

@@ -45,7 +45,7 @@ def test_notation_round_trips(decision, read):
         assert read(words_of(case), case.nmasters) == case
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "number", [k for k, finding in FINDINGS.items() if Call in map(type, finding.examples.values())]
 )
@@ -57,7 +57,7 @@ def test_solver_finds_each_defect_of_check(number):
     assert discharge(*named(wanted, REPAIRED)).status is Status.PROVED
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("repairs", [UPSTREAM, REPAIRED])
 def test_merging_states_loses_no_history(repairs):
     for bounds in (Bounds((MASTER, MASTER), 2, (1, 2), 2), Bounds((MASTER, MASTER, SLAVE), 2, (1,), 1)):
