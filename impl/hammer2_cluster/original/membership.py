@@ -76,7 +76,7 @@ def is_decided(on: Runner, cluster: Cluster, ballots: Mapping[int, Hashable], la
     return top_votes >= needed or top_votes + late_types.count(PfsType.MASTER) < needed
 
 
-def is_known(on: Runner, cluster: Cluster, without: Collection[int] = ()) -> bool:
+def is_quorum_known(on: Runner, cluster: Cluster, without: Collection[int] = ()) -> bool:
     """Return whether the vote on the members' tids is decided. without: members that have failed."""
     ballots: dict[int, int | None] = {}
     late = []
@@ -99,11 +99,11 @@ def _usable(on: Runner, cluster: Cluster, types: Collection[int]) -> list[int]:
     return trusted
 
 
-def _types(cluster: Cluster, hard: ClusterFlag, soft: ClusterFlag) -> set[int]:
-    """Return the PfsTypes that the cluster's hard and soft access flags allow to be used."""
+def _types(flags: int, hard: ClusterFlag, soft: ClusterFlag) -> set[int]:
+    """Return the PfsTypes that a cluster's hard and soft access flags allow to be used."""
     return {
-        *(HARD_TYPES if cluster.flags & hard else ()),
-        *(SOFT_TYPES if cluster.flags & soft else ()),
+        *(HARD_TYPES if flags & hard else ()),
+        *(SOFT_TYPES if flags & soft else ()),
     }
 
 
@@ -111,17 +111,20 @@ def readable(on: Runner, cluster: Cluster) -> Sequence[int]:
     """Return the slots that a lookup asks: all in the original, the trusted and readable ones when repaired."""
     if not on.semantics.believed_lookups:
         return range(cluster.nchains)
-    return _usable(on, cluster, _types(cluster, ClusterFlag.RDHARD, ClusterFlag.RDSOFT))
+    return _usable(on, cluster, _types(cluster.flags, ClusterFlag.RDHARD, ClusterFlag.RDSOFT))
 
 
-def writable(on: Runner, cluster: Cluster, *, under: Cluster | None = None) -> Sequence[int]:
+def writable(
+    on: Runner, cluster: Cluster, *, under: Cluster | None = None, granted: int = CLUSTER_WROK
+) -> Sequence[int]:
     """Return the slots that a write goes to: all in the original, the writable ones when repaired (C31, C83).
 
     under: the parent cluster, if the write needs it. The slot must then be writable there too.
+    granted: the WROK bits that the write may use.
     """
     if not on.semantics.believed_writes:
         return range(cluster.nchains)
-    types = _types(cluster, ClusterFlag.WRHARD, ClusterFlag.WRSOFT) & WRITABLE_TYPES
+    types = _types(cluster.flags & granted, ClusterFlag.WRHARD, ClusterFlag.WRSOFT) & WRITABLE_TYPES
     slots = _usable(on, cluster, types)
     return slots if under is None else sorted({*slots} & {*writable(on, under)})
 

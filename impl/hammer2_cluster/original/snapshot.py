@@ -123,10 +123,9 @@ async def _snapshot_at(
     if not (whole and ids):
         on.chains.uuidgen(root, INODE_PFS_FSID)
         on.chains.uuidgen(root, INODE_PFS_CLID)  # a private cluster, which is never synchronized with the original
-    if whole and not error:
+    if whole:
         ids.append(Ids(bytes(wipdata[FSID]), bytes(wipdata[CLID])))
-    if whole and ids:  # another node may have drawn its own at the same time
-        wipdata[FSID], wipdata[CLID] = ids[0]
+        wipdata[FSID], wipdata[CLID] = ids[0]  # another node may have drawn its own at the same time
     for _, nchain in ncluster.members():
         nchain.bref.flags |= BrefFlag.PFSROOT
         if on.semantics.dated_snapshot:  # it is not in a PFS yet, so no flush assigns its tid (L1182-1185)
@@ -162,7 +161,7 @@ async def _snapshot_on_every_node(on: Runner, write: Write, super_root: Cluster 
 
     async def snapshot_member(i: int) -> bool:
         ochain = asked.array[i].chain = deref(cluster.array[i].chain)
-        if super_root is not None and not takes_writes(super_root.array[i].chain):
+        if on.semantics.locked_superroot and not takes_writes(deref(super_root).array[i].chain):
             return False
         return not await _snapshot_at(on_its_node, cluster, ochain, name, made[i], ids)
 

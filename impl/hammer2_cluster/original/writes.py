@@ -56,15 +56,18 @@ async def begin_creation(on: Runner, cparent: Cluster, cluster: Cluster, supplie
 async def begin_copy(on: Runner, cluster: Cluster, source: Chain) -> Write:
     """Begin a write from one chain to the other members. Masters take no edit of a soft focus that has disconnected."""
     granted = write_access(cluster)
-    write = await begin_write(on, cluster)
-    slots = [i for i in write.slots if cluster.array[i].owes or cluster.array[i].chain is not source]
-    return Write(cluster, granted, slots if granted == write.granted else [], [])
+    await on.known(cluster)
+    members = writable(on, cluster, granted=granted)
+    slots = [i for i in members if cluster.array[i].owes or cluster.array[i].chain is not source]
+    return Write(cluster, granted, slots, [])
 
 
 async def begin_snapshot(on: Runner, super_root: Cluster | None, cluster: Cluster, granted: int) -> Write:
     """Begin a write under the super-roots, if they are locked. They have no common vote to wait for."""
     write = await begin_write(on, cluster)
-    return (write if super_root is None else _only_under(on, super_root, write))._replace(granted=granted)
+    if super_root is not None:
+        write = _only_under(on, super_root, write)
+    return write._replace(granted=granted)
 
 
 def _only_under(on: Runner, cparent: Cluster, write: Write) -> Write:

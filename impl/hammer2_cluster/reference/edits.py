@@ -4,14 +4,16 @@ The caller edits a chain's data in place, as in C, so no operation sees the edit
 that each node has performed, and would store different data under one tid.
 """
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 
 from icontract import ViolationError
 
 from hammer2_cluster.original.modifying import PFS_IDENTITY
+from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.replication.failure.failures import point_above
 from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.check_codes import matches
 from hammer2_cluster.store.tree.inode_data import TABLE_AT
 from hammer2_spec.vocabulary import BrefType, ChainFlag
@@ -40,6 +42,17 @@ def require_modsync_after_edits(engine: SteppedEngine, client: int) -> None:
                         f"nodes {first.hmp} and {node} differ in the data at key {chain.bref.key:#x}; "
                         "call modsync after the last edit, and edit no block table"
                     )
+
+
+def require_modsync_after_a_lost_focus(clusters: Iterable[Cluster]) -> None:
+    """Raise ViolationError if only the copy of a disconnected focus has an edit, which the next vote would discard."""
+    for cluster in clusters:
+        lost = cluster.lost_focus
+        if lost is None or not lost.flags & ChainFlag.MODIFIED or lost.bref.type == BrefType.INDIRECT:
+            continue
+        written = [chain for _, chain in cluster.members() if chain.flags & ChainFlag.MODIFIED and not chain.error]
+        if written and _replicated_part(own(lost)) != _replicated_part(own(written[0])):
+            raise ViolationError(f"only node {lost.hmp} has the last edit, and it has failed; call modsync first")
 
 
 def _replicated_part(chain: StoredChain) -> Hashable:

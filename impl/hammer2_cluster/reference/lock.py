@@ -12,7 +12,8 @@ from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference.arguments import bind, check_key_is_free, locks_exclusively
 from hammer2_cluster.reference.contents import Version, data_in
-from hammer2_cluster.reference.operations import WRITING, snapshot
+from hammer2_cluster.reference.edits import require_modsync_after_a_lost_focus
+from hammer2_cluster.reference.operations import WRITING, modsync, setmethod_check, snapshot
 from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
 from hammer2_spec.original.semantics import REPAIRED_2
@@ -117,6 +118,7 @@ class Lock:
             self._check_contract_after_unlock(unlock)
             self._require_lock("unlock")
             self._awaits_unlock = False
+            self._transaction.perform(self._check_lost_edits)
             self._transaction.release()
 
     def call(self, operation: Callable[..., Any], /, *arguments: object, **options: object) -> Any:  # noqa: ANN401 - the operation's result
@@ -149,6 +151,8 @@ class Lock:
 
         async def command() -> object:
             check_key_is_free(operation.__name__, bound.arguments)
+            if "on" in bound.arguments and operation not in (modsync, setmethod_check):
+                await self._check_lost_edits()
             result = operation(*bound.args, **bound.kwargs)
             return await result if inspect.iscoroutine(result) else result
 
@@ -156,6 +160,9 @@ class Lock:
         parts = result if isinstance(result, tuple) else (result,)
         self._returned.update(part for part in parts if isinstance(part, Cluster))
         return result
+
+    async def _check_lost_edits(self) -> None:
+        require_modsync_after_a_lost_focus(cluster for cluster in (self.cluster, *self._returned) if cluster.refs)
 
     def _is_foreign(self, argument: object) -> bool:
         clusters = {self.cluster, *self._returned}

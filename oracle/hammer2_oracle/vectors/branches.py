@@ -57,6 +57,11 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
     },
     (("locked_superroot", True),): {
         ("writes", "if super_root is not None:", False): "locked_superroot: the super-root is always locked",
+        (
+            "snapshot",
+            "if on.semantics.locked_superroot and not takes_writes(deref(super_root).array[i].chain):",
+            True,
+        ): NO_LATE_NODE,
     },
     (("locked_superroot", True), ("believed_writes", True)): {
         ("snapshot", "if whole and ripdata is None:", True): "locking the super-root loads every writable member",
@@ -85,14 +90,10 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
     },
     (("believed_writes", True),): {
         ("membership", "return above is not None and above.error == 0", False): NO_LATE_NODE,
-        ("writes", "if checks_parent and not takes_writes(previous):", True): NO_LATE_NODE,
+        ("writes", "if not checks_parent or takes_writes(previous):", False): NO_LATE_NODE,
     },
     (("believed_writes", False), ("reported_create", False), ("reported_delete", False)): {
         ("membership", "return above is not None and above.error == 0", False): "callers delete only attached chains",
-    },
-    (("believed_writes", False),): {
-        ("accessors", "return [chain for i, chain in cluster.members() if i in slots]", False): "without "
-        "believed_writes every member is written (standing.writable)"
     },
 }
 """The branches of the operations that no legal call takes, by repairs, then by module, source line and direction."""

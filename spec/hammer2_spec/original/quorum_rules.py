@@ -106,14 +106,19 @@ def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
     return _trusted_slots(_members_of(on, cluster), _masters_of(on, cluster))
 
 
+def slots_at_the_tid_of(on: RunnerView, cluster: ClusterView, focus: ChainView) -> list[int]:
+    """Return the error-free members that vote with the tid of this chain."""
+    tid = _tid_of_table(on, focus)
+    return [slot for slot, chain in members_of(cluster).items() if not chain.error and _tid_of_table(on, chain) == tid]
+
+
 def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
     """Return the trusted members or, while late ones can restore a quorum that was lost, the rest of that quorum."""
     trusted = trusted_slots(on, cluster)
     focus = focus_of(cluster)
     if trusted or focus is None or not cluster.flags & ClusterFlag.RDHARD:
         return trusted
-    tid = _tid_of_table(on, focus)
-    sound = [slot for slot, chain in members_of(cluster).items() if not chain.error and _tid_of_table(on, chain) == tid]
+    sound = slots_at_the_tid_of(on, cluster, focus)
     rest = [slot for slot in sound if type_in(cluster, slot) in (PfsType.MASTER, PfsType.SLAVE)]
     late = [slot for slot, item in enumerate(cluster.array) if item.owes]
     return rest if is_majority(on, cluster, rest + late) else ()

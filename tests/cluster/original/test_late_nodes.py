@@ -1,11 +1,13 @@
 """Operations on the asynchronous runner, with nodes that are late or lost. ``lateness`` searches these in general."""
 
 import pytest
+from icontract import ViolationError
 
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.snapshot import snapshot
+from hammer2_cluster.reference import ReferenceCluster, operations
 from hammer2_cluster.store.runners.loading import load_first
 from hammer2_cluster.store.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
@@ -251,3 +253,39 @@ def test_a_snapshot_survives_a_disconnect_and_is_taken_back_if_cancelled(is_canc
         nodes.sim.disconnect(1)
         nodes.stall()
         assert (nodes.sim.result("me"), snapshots(nodes)) == (0, [1, 0, 1])
+
+
+def test_a_cluster_that_the_runner_has_never_seen_loses_a_disconnected_member():
+    nodes = Nodes([MASTER] * 3)
+    nodes.lose(0)
+    assert nodes.run(locking.lock, nodes.top, Resolve.ALWAYS) == 0
+    assert slots(nodes.top) == [1, 2]
+
+
+@pytest.mark.parametrize("stalled", [(), (0,)])
+def test_a_load_under_a_soft_focus_reads_no_master(stalled):
+    nodes = Nodes([MASTER, NodeSpec(type=PfsType.SOFT_MASTER, tid=7)])
+    nodes.stall(*stalled)
+    nodes.run(locking.lock, nodes.top, Resolve.ALWAYS)
+    delivered = []
+    data.load_async(nodes.on, nodes.top, delivered.append, None)
+    assert [iocb.chain.hmp for iocb in delivered] == [1]
+
+
+@pytest.mark.parametrize("next_call", ["modsync", "resolve", "unlock"])
+def test_the_reference_cluster_never_drops_the_edit_of_a_failed_focus_silently(next_call):
+    with ReferenceCluster() as cluster:
+        with cluster.lock() as file:
+            file.modify(b"old")
+        file = cluster.lock()
+        file.call(operations.modify, file.cluster, 0)
+        file.call(operations.wdata, file.cluster).data[512:515] = b"new"
+        cluster.fail(0)
+        if next_call == "modsync":
+            assert file.call(operations.modsync, file.cluster) == 0
+            file.unlock()
+            assert cluster.nodes[2].data == b"new"
+        else:
+            with pytest.raises(ViolationError, match="call modsync first"):
+                file.unlock() if next_call == "unlock" else file.call(operations.resolve, file.cluster)
+            assert cluster.nodes[2].data == b"old"

@@ -21,7 +21,7 @@ from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.locking import forget_decision, resolve, tid_of, type_of
 from hammer2_cluster.original.matching import identity_of
-from hammer2_cluster.original.membership import QUORUM_TYPES, is_known, release
+from hammer2_cluster.original.membership import QUORUM_TYPES, is_quorum_known, release
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Answer, Step, Until
 from hammer2_cluster.store.runners.node import Errand, Fenced, Suspended, suspended
@@ -158,13 +158,13 @@ class FrontEnd:
 
     def quorum_of(self, cluster: Cluster, without: Collection[int] = ()) -> Until | None:
         """See ``Runner.quorum_of``."""
-        return lambda _answered: is_known(self, cluster, without)
+        return lambda _answered: is_quorum_known(self, cluster, without)
 
     async def known(self, *clusters: Cluster) -> None:
         """See ``Runner.known``. The wait ends at the operation's deadline."""
 
         def are_known() -> bool:
-            return all(is_known(self, cluster) for cluster in clusters)
+            return all(is_quorum_known(self, cluster) for cluster in clusters)
 
         if not are_known() and not self.is_past_deadline():
             await self.hear(are_known, lambda: {node for cluster in clusters for node in _late_nodes(cluster)})
@@ -334,6 +334,8 @@ class FrontEnd:
                 accepted = node.accept(errand)
                 has_unseen_disconnect = node.times_lost != self._times_lost[number]
                 if not accepted and not node.connected and not has_unseen_disconnect:
+                    if item.chain is not None:  # the cluster was made elsewhere, and has missed the news
+                        self._forget_node(number)
                     continue
                 for owing in uncertain:  # a rejected step stays outstanding until the Gone message arrives
                     owing.array[slot].owes += 1

@@ -194,14 +194,14 @@ STEPS: tuple[Step, ...] = (
         "operations",
         _module("original.operations", "1", "8", "--quick"),
         25,
-        about="The operations keep their contracts; 1 in 8 cases gets a fault",
+        about="Repaired operations keep contracts; 1 in 8 cases gets a fault",
         subject=Subject.ORIGINAL,
     ),
     Step(
         "late-nodes",
         _module("original.operations.lateness"),
         110,
-        about="Slow and lost nodes change no result, in a heuristic search",
+        about="Repaired operations cope with late nodes; a heuristic search",
         subject=Subject.ORIGINAL,
     ),
     Step(
@@ -343,7 +343,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
     _larger("operations", 140, _module("original.operations"))._replace(
-        kind=Kind.EXPLORED, about="The operations keep their contracts under any one fault"
+        kind=Kind.EXPLORED, about="Repaired operations keep their contracts under any one fault"
     ),
     _larger("late-nodes", 900, _module("original.operations.lateness", "--deep")),
     Step(

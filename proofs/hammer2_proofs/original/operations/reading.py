@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, matching
+from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_proofs.original.operations.chain_model import inode_above
 from hammer2_proofs.original.operations.judge import ALONE, Judge
@@ -491,6 +492,9 @@ class Reader(Judge):
         delivered: list[Iocb] = []
         token = object()
         valid = {chain for _, chain in cluster.members() if not chain.error and self.is_trusted(cluster, chain)}
+        if cluster.focus is not None and cluster.flags & ClusterFlag.RDSOFT:  # the others may be behind a soft focus
+            soft = {chain for i, chain in cluster.members() if self.type_in(cluster, i) in SOFT_TYPES}
+            valid = {chain for chain in valid & soft if self.tid(chain) == self.tid(cluster.focus)}
         valid = {chain for chain in valid if chain.flags & ChainFlag.MODIFIED} or valid  # slaves lack unflushed writes
         blank = {chain for chain in valid if chain.data is None and chain.flags & ChainFlag.INITIAL}
         ready = {chain for chain in valid if chain.data is not None} | blank

@@ -1,11 +1,13 @@
 """The results of rdata, wdata and load_async."""
 
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import validated_slots
-from hammer2_spec.vocabulary import ChainFlag
+from hammer2_spec.original.quorum_rules import slots_at_the_tid_of, type_in, validated_slots
+from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
+
+_SOFT: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE)
 
 
 class LoadingView(ClusterView, Protocol):
@@ -42,9 +44,13 @@ def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
     """Return the members with valid data, and whether each can deliver it without a read.
 
     Until a flush, a slave has the tid of a written master. So if a trusted member is MODIFIED, only such members count.
+    Under a soft focus, only the soft members at its tid do.
     """
     members = members_of(cluster)
-    trusted = [members[slot] for slot in validated_slots(on, cluster)]
+    slots = validated_slots(on, cluster)
+    if cluster.focus is not None and cluster.flags & ClusterFlag.RDSOFT:
+        slots = [slot for slot in slots_at_the_tid_of(on, cluster, cluster.focus) if type_in(cluster, slot) in _SOFT]
+    trusted = [members[slot] for slot in slots]
     written = [chain for chain in trusted if chain.flags & ChainFlag.MODIFIED]
     return {chain: chain.data is not None or chain.flags & ChainFlag.INITIAL != 0 for chain in written or trusted}
 

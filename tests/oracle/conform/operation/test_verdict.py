@@ -65,7 +65,7 @@ def test_an_unknown_operation_is_refused_in_one_line():
 
 BUGS = {
     "embedded data is not copied": ("modsync", "modifying", "INODE if self.has_block_table():", "INODE:"),
-    "slot 0 is copied": ("modsync", "modifying", "focus = deref(cluster.focus)", "focus = cluster.array[0].chain"),
+    "slot 0 is copied": ("modsync", "modifying", "focus = focus_of(cluster)", "focus = cluster.array[0].chain"),
     "no second resolve": ("modify", "modifying", " or has_focus_failed", ""),
     "keys are doubles": ("lookup", "matching", "*self._key_nexts.values()])", "*self._key_nexts.values()], key=float)"),
     "a name has one byte for each letter": ("snapshot", "snapshot", "dirhash(name)", "dirhash('x' * len(name))"),

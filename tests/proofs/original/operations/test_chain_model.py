@@ -279,9 +279,15 @@ def read_unwritten(node: Node) -> None:
     node.read()
 
 
+def on_another_node(node: Node) -> None:
+    node.model.running_node = 1
+    node.model.setflush(node.element)
+
+
 VIOLATIONS: dict[str, Callable[[Node], object]] = {
     "a freed chain is never touched": lambda node: node.model.ref(node.model.nodes[0].elements()[1]),
     "a chain is used only while it is referenced": lambda node: node.model.drop(node.model.nodes[0].elements()[1]),
+    "a chain is used only on its own node": on_another_node,
     "only what is locked is unlocked": lambda node: node.model.unlock(node.element),
     "the last reference of a locked chain is not dropped": the_last_reference,
     "what is locked shared is not locked exclusively too, which waits for itself": shared_and_exclusively,

@@ -1,6 +1,6 @@
 """Run every program under the schedules of slow nodes, disconnects and faults, and compare it with its sequential run.
 
-python -m hammer2_proofs.original.operations.lateness [--deep] [--world NAME] [--program NAME]
+A world is a small initial cluster, and a size a world with bounds on the lateness and the faults.
 """
 
 import gc
@@ -75,8 +75,8 @@ def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool
         print(f"{sum(runs.values()):,} runs, {bounds}", *runs, sep="\n  ", flush=True)
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
     print(
-        f"late nodes, repaired-2: {len(programs)} programs, {len(violated)} violations in {total:,} runs on "
-        f"{len({size.name for size in sizes})} clusters; {time.process_time() - began:.0f} CPU-seconds"
+        f"late nodes, repaired-2: {len(violated)} violations in {total:,} runs; programs: {len(programs)}, "
+        f"worlds: {len({size.name for size in sizes})}; {time.process_time() - began:.0f} CPU-seconds"
     )
     return ExitStatus.DIFFER if violated else ExitStatus.AGREE
 
@@ -91,7 +91,10 @@ def main(deep: bool, world: str | None, program: str | None, keep_going: bool) -
     every = DEEP if deep else DEFAULT
     sizes = [size for size in every if world in (None, size.name)]
     if not sizes:
-        raise click.BadParameter(f"the worlds are: {'; '.join({size.name: 0 for size in every})}", param_hint="--world")
+        raise click.BadParameter(
+            f"the worlds {'with' if deep else 'without'} --deep are: {'; '.join({size.name: 0 for size in every})}",
+            param_hint="--world",
+        )
     if program is not None and program not in PROGRAMS:
         raise click.BadParameter(f"the programs are: {'; '.join(PROGRAMS)}", param_hint="--program")
     try:

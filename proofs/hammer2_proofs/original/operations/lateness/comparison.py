@@ -66,6 +66,7 @@ class Comparison:
         types = [spec.type for spec in sequential.world.specs]
         self._masters: Final = {node for node, pfs_type in enumerate(types) if pfs_type == PfsType.MASTER}
         self._soft: Final = {node for node, pfs_type in enumerate(types) if pfs_type in ALONE}
+        self._deciding_soft: Final = {node for node in self._soft if types[node] == PfsType.SOFT_MASTER} or self._soft
         self._matching = 0
         """The number of first calls that have had the reference's results."""
 
@@ -73,9 +74,9 @@ class Comparison:
         return self._reference[len(run.calls) - 1].in_sync - run.faulty
 
     def _can_decide(self, run: LateRun, nodes: Collection[int]) -> bool:
-        """Return whether these nodes include all soft members or, without any, a majority of the masters."""
+        """Return whether these nodes include all soft members that decide or, without any, a majority of masters."""
         if self._soft:
-            return self._soft.issubset(nodes)
+            return self._deciding_soft.issubset(nodes)
         return len(self._masters.intersection(nodes)) >= run.needed()
 
     def _must_match(self, run: LateRun) -> bool:

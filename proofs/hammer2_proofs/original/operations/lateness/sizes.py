@@ -15,6 +15,7 @@ ONE_OF_EACH_KIND: Final = (
     "three masters with embedded data",
     "three masters and a slave",
     "three masters and a soft master",
+    "a soft slave and a soft master",
 )
 """The uneven worlds of the default search."""
 
