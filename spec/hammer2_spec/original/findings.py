@@ -386,7 +386,8 @@ FINDINGS: dict[str, Finding] = {
         ),
         mended=(
             "Only trusted members are tried, those with data first, and no slave that missed a write since the last "
-            "flush. If all fail, the callback gets an error."
+            "flush. Under a soft focus, only soft members at its tid are. If all fail, the "
+            "callback gets an error."
         ),
     ),
     "F31": Finding(

@@ -43,13 +43,13 @@ def test_the_printed_command_finds_the_violation_again():
 
 
 def test_a_pass_names_its_bounds_and_heuristics():
-    result = run("copy", "a slave that is behind and four masters")
+    result = run("copy", "four masters, and slaves behind and ahead")
     assert result.exit_code == 0
     assert all(text in result.stdout for text in (*REDUCTIONS, "2 waiting calls", "1 × disconnect", "one program only"))
 
 
 @pytest.mark.parametrize(
-    ("program", "world"), [("copy", "nine masters"), ("nothing", "a slave that is behind and four masters")]
+    ("program", "world"), [("copy", "nine masters"), ("nothing", "four masters, and slaves behind and ahead")]
 )
 def test_an_unknown_name_is_bad_usage(program, world):
     assert run(program, world).exit_code == 2
@@ -67,10 +67,11 @@ def test_a_deep_search_includes_the_default_one():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("heuristic", ["alike_faults", "shared_episodes", "whole_clusters"])
+@pytest.mark.parametrize("heuristic", ["alike_faults", "shared_episodes", "only_masters", "whole_clusters"])
 def test_each_heuristic_only_saves_runs(heuristic):
     programs = {name: PROGRAMS[name] for name in ("copy", "find what some lack")} | {"again": PROGRAMS["copy"]}
-    size = Size("three masters, the last lacks a key", calls=1, faults=2, kinds=Faults.DISCONNECTS)
+    world = "three masters and a slave" if heuristic == "only_masters" else "three masters, the last lacks a key"
+    size = Size(world, calls=1, faults=2, kinds=Faults.DISCONNECTS)
     with_it, without = ([*search(size._replace(**{heuristic: is_on}), programs)] for is_on in (True, False))
     assert len(with_it) < len(without)
     assert not [result.story for result in without if result.violation]

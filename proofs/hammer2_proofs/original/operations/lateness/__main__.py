@@ -29,6 +29,7 @@ _KINDS: Final = {
 _HEURISTICS: Final = {
     "shared_episodes": "a sequence of calls is varied in one program only",
     "alike_faults": "the second fault repeats the first on another node",
+    "only_masters": "only masters are slow or faulty",
     "whole_clusters": "only until the sequential run drops a node",
 }
 

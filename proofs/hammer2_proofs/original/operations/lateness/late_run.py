@@ -118,6 +118,9 @@ class LateRun(Caller):
         except Cancelled:
             self._front_end.release_since({})
             self._check_references()
+            if self.doing == "snapshot":
+                left = [node.number for node in self.model.nodes if self.model.snapshots_on(node.number)]
+                self.demand(not left, "A snapshot that is cancelled leaves nothing behind", f"nodes {left}")
         else:
             self.end_episode()
 

@@ -30,7 +30,7 @@ REDUCTIONS: Final = (
     "A node disconnects only around an answer that a call awaits, or after such a call or an edit.",
     "Of nodes in the same state, the first stands for all. States are compared without most of their data.",
 )
-"""The heuristics of every size. None is proved to keep all outcomes, and ``Size`` has three more."""
+"""The heuristics of every size. None is proved to keep all outcomes, and ``Size`` has four more."""
 _DISCONNECT: Final = "disconnect"
 _RELEASES: Final = ("unlock", "drop", "lookup_done")
 
@@ -61,6 +61,8 @@ class Size(NamedTuple):
     """A heuristic: a further fault repeats the first, on another node in the same call."""
     shared_episodes: bool = True
     """A heuristic: an episode is varied only in the first program that has calls of the same kinds."""
+    only_masters: bool = False
+    """A heuristic: no other node is slow or has a fault."""
     whole_clusters: bool = False
     """A heuristic: an episode is varied only until the sequential run drops a node that it has trusted at first."""
 
@@ -103,6 +105,9 @@ class PlannedSchedule:
         self._size: Final = size
         self._plan: Final = plan
         self._seen: Final = seen
+        self._varied_nodes: Final = [
+            node for node, spec in enumerate(size.world.specs) if spec.type == PfsType.MASTER or not size.only_masters
+        ]
         self._position = 0
         self._last_planned: Final = max(plan.choices, default=0)
         self._faults: Final[list[tuple[int, str]]] = []
@@ -148,8 +153,7 @@ class PlannedSchedule:
             self._states = [_state_of(run, node) for node in run.model.nodes]
         if is_new:
             self._stop_if_known(run)
-        count = len(run.model.nodes)
-        minorities = [*combinations(range(count), max(1, (run.model.types.count(PfsType.MASTER) - 1) // 2))]
+        minorities = [*combinations(self._varied_nodes, max(1, (run.model.types.count(PfsType.MASTER) - 1) // 2))]
         usual = Slow(minorities[-1])
 
         def alternatives() -> list[Slow]:
@@ -217,6 +221,8 @@ class PlannedSchedule:
 
     def _may_fail(self, run: LateRun, node: int, kind: Faults, fault: str) -> bool:
         if len(self._faults) >= self._size.faults or kind not in self._size.kinds or node in run.lost:
+            return False
+        if node not in self._varied_nodes:
             return False
         faulty = run.faulty
         if self._faults and self._size.alike_faults and (self._faults[-1] != (len(run.calls), fault) or node in faulty):

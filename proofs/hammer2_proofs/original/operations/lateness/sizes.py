@@ -24,7 +24,15 @@ DEFAULT: Final = (
     *(Size(name, calls=2) for name in ONE_OF_EACH_KIND),
     Size("three masters", calls=2, faults=1),
     Size("three masters", calls=1, faults=1, kinds=Faults.CANCELLATIONS, whole_clusters=True),
-    Size("a slave that is behind and four masters", calls=2, faults=1, kinds=Faults.DISCONNECTS, whole_clusters=True),
+    Size("three masters of which none agree", calls=1, faults=1, kinds=Faults.DISCONNECTS),
+    Size(
+        "four masters, and slaves behind and ahead",
+        calls=2,
+        faults=1,
+        kinds=Faults.DISCONNECTS,
+        only_masters=True,
+        whole_clusters=True,
+    ),
     Size("two soft masters", calls=1, faults=1, whole_clusters=True),
     Size("five masters with block tables", calls=1, faults=2, whole_clusters=True),
 )

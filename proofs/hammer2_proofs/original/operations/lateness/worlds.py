@@ -17,7 +17,7 @@ EVEN: Final = {
 UNEVEN: Final = {
     **{name: world for name, world in WORLDS.items() if name.startswith("three masters") and name not in EVEN},
     "five masters, the first is behind": World((replace(M, tid=4), M, M, M, M), 5),
-    "a slave that is behind and four masters": World((replace(SLAVE, tid=4), M, M, M, M), 4),
+    "four masters, and slaves behind and ahead": World((replace(SLAVE, tid=4), replace(SLAVE, tid=6), M, M, M, M), 4),
     "three masters of five": World((M,) * 3, 5),
     "three masters with block tables of three tids": World(
         tuple(NodeSpec(indirect=True, table_tid=tid) for tid in (1, 2, 3)), 3
