@@ -134,9 +134,11 @@ class Assembly:
             if tid is None and self.failures.is_mounted(node):  # its resync worker will mount it
                 runner.disconnect(node)
 
-    def _spoil(self, client: Hashable, node: int) -> None:
-        if isinstance(client, int):
-            self.journals[client].spoil(node)
+    def _spoil(self, client: Hashable, node: int) -> bool:
+        if not isinstance(client, int):
+            return False
+        self.journals[client].spoil(node)
+        return node in self.journals[client].refusing
 
     def client(self, number: int, label: bytes = LABEL, semantics: Semantics = REPAIRED_2) -> Client:
         """Create a client with its own copy of the root."""

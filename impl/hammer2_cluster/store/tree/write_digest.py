@@ -29,6 +29,8 @@ class Journal:
         self._digests: Final[dict[int, bytes]] = {}
         self._begun_in: Final[dict[int, int]] = {}
         """The epoch of the current write on each node."""
+        self.refusing: Final[set[int]] = set()
+        """The nodes that have refused a change of the current write, because another session has begun."""
         self.may_change: Callable[[int, int], bool] = lambda _n, _epoch: True
         """(node, epoch) -> whether a write begun in that epoch may still change the node."""
 
@@ -39,6 +41,7 @@ class Journal:
         """Start a session's write on a node."""
         self._digests[n] = NOTHING
         self._begun_in[n] = epoch
+        self.refusing.discard(n)
 
     def forget(self) -> None:
         """Discard all nodes' digests of earlier writes."""
@@ -56,6 +59,7 @@ class Journal:
         """Raise Fenced unless the chain's node may be changed."""
         node = deref(chain.hmp)
         if not self.may_change(node, self._begun_in.get(node, 0)):
+            self.refusing.add(node)
             raise Fenced(f"node {node}: another session has begun")
 
     def _fence_content(self, chain: Chain) -> None:

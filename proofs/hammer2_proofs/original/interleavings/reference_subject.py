@@ -154,8 +154,6 @@ class ReferenceSubject:
         self._requests[client].is_changed = True
         with self._giving_up_on_refusal(client) as lock:
             reference_calls.snapshot(lock, label)
-        if isinstance(lock.error, WouldBlockError) and self._blocked_nodes():  # it needs every super-root, not a quorum
-            self._requests[client].sound_masters = frozenset()
         return Answer(Reply.SNAPSHOT_TAKEN, client, label) if lock.state is LockState.HELD else None
 
     @contextmanager

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.reference import ReferenceCluster, WouldBlockError, operations
+from hammer2_cluster.reference import ReferenceCluster, operations
 from hammer2_cluster.reference.disk import Disk
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_oracle.selfcheck.fuzz.registry import RUNS
@@ -147,7 +147,7 @@ def test_a_snapshot_survives_the_crash_of_a_minority_inside_it(phase, crashing, 
 
 
 @pytest.mark.slow
-def test_a_snapshot_may_wait_only_for_another_lock(monkeypatch):
+def test_a_snapshot_does_not_wait_for_another_lock_on_a_minority(monkeypatch):
     with checked_run() as machine:
         machine.lock(0, shared=True)
         for node in (1, 2):
@@ -156,7 +156,9 @@ def test_a_snapshot_may_wait_only_for_another_lock(monkeypatch):
         machine.lock_directory(1)
         directory = machine.cluster.locks[1]
         machine.snapshot(1)
-        assert isinstance(directory.error, WouldBlockError)
+        assert directory.error is None
+        machine.unlock(1)
+        assert [len(machine.cluster.snapshots(node)) for node in (1, 2)] == [1, 1]
     monkeypatch.setattr(f"{CALLS}.snapshot", lambda lock, _: lock._transaction.refuse_to_wait())  # noqa: SLF001 - no public call waits for nothing
     with pytest.raises(AssertionError, match="a_sound_quorum_serves_every_request"):
         touch_and_take_a_snapshot()

@@ -34,7 +34,8 @@ def test_the_values_have_every_field_of_the_objects():
         return {field.name for field in fields(objects)} - set(values._fields)
 
     assert not_kept_by_name(Chain, ChainValue) == {"id", "hmp", "pmp", "data"}
-    assert not_kept_by_name(Cluster, ClusterValue) == {"id", "pmp", "array", "iocb"}
+    of_the_asynchronous_runner = {"backlog", "lost_focus"}
+    assert not_kept_by_name(Cluster, ClusterValue) == {"id", "pmp", "array", "iocb", *of_the_asynchronous_runner}
 
 
 @pytest.mark.slow

@@ -213,7 +213,7 @@ def test_wrong_use_is_an_error_and_not_a_finding(factory, options):
         check_implementation(factory, seed=1, **options)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_example_passes_and_says_what_was_not_tried():
     output = subprocess.check_output([sys.executable, "-m", "pytest", "examples/register"], cwd=ROOT, text=True)
     assert re.search("not tried: partitions, and crashes inside a call.*conform", output)

@@ -101,7 +101,7 @@ class Failures:
         chains: StoredChains,
         root: Cluster,
         inode: InodeData,
-        spoil: Callable[[Hashable, int], None],
+        spoil: Callable[[Hashable, int], bool | None],
         devices: Sequence[Device | None],
         successors: Successors | None = None,
         *,
@@ -117,7 +117,7 @@ class Failures:
             chains: their volumes.
             root: the mounted PFS root, on the nodes that have it.
             inode: the root inode of any one node.
-            spoil: marks a client's write as incomplete at a node.
+            spoil: marks a client's write as incomplete at a node, and returns whether the node has refused that write.
             devices: each node's device, if it has one.
             successors: the known replacements of media.
             evidence: what the disks proved when they were opened.
@@ -170,8 +170,9 @@ class Failures:
 
     def chain_failed(self, client: Hashable, chain: Chain) -> None:
         """Report a chain that failed a client and left the cluster. Its node stays active (L1388-1393)."""
-        self._spoil(client, own(chain).volume.hmp)
-        self._cannot_read(chain)
+        has_refused = self._spoil(client, own(chain).volume.hmp)
+        if chain.error or not has_refused:  # lacking an abandoned write is no damage
+            self._cannot_read(chain)
 
     def _cannot_read(self, chain: Chain) -> None:
         self.cannot_be_read(own(chain).volume.hmp, point_above(chain))
