@@ -64,7 +64,7 @@ def test_every_repair_has_a_stored_list_of_affected_properties() -> None:
             assert protocol_rows()[number]["sentence"].rpartition(": ")[2] in kept["fail"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("number", ["F31", "P22", "P26"])
 def test_the_stored_affected_properties_are_reproduced(number: str) -> None:
     assert needs.search_needs(number) == stored_needs()[number]
@@ -91,7 +91,7 @@ def test_every_finding_has_a_stored_search_effort() -> None:
     assert list(efforts()) == list(described()), f"python tools/findings.py --measure writes {EFFORT}"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("number", ["F05", "F20", "P08", "P16", "P24", "V05"])
 def test_the_search_reproduces_the_stored_effort(number: str) -> None:
     kept = dict(efforts()[number])

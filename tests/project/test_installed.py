@@ -156,6 +156,7 @@ def test_without_the_optional_packages_a_command_works_or_names_the_missing_one(
         )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("line", [*COMPILED, "vectors --out v"])
 def test_the_other_commands_work_without_a_cache(python, line):
     done = python(f"-m hammer2_oracle {line}")

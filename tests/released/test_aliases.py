@@ -42,7 +42,7 @@ def test_an_old_path_runs_as_a_script(old, offered):
     assert offered in subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_our_own_code_uses_no_old_path():
     old = re.compile(rf"({'|'.join(map(re.escape, ALIASES))})\b")
     files = [path for path in every_source() if path.suffix == ".py"]

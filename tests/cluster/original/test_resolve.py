@@ -43,7 +43,7 @@ def test_original_and_its_specification_match_every_recorded_call() -> None:
     assert set(outcomes) == {"ok", "kkassert:L510", "kkassert:L520"}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_implementation_matches_specification_for_any_repairs() -> None:
     met: Counter[str] = Counter()
 
@@ -66,7 +66,7 @@ def test_implementation_matches_specification_for_any_repairs() -> None:
     assert {name: met[name] for name in wanted if not met[name]} == {}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_property_holds_when_repaired() -> None:
     met: Counter[str] = Counter()
 

@@ -123,7 +123,7 @@ def test_any_answer_is_accepted_where_the_original_is_undefined() -> None:
     assert found["undefined"] > 10
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "message"),
     [
@@ -289,7 +289,7 @@ def test_skipping_and_failing_are_counted_with_their_reasons(fault: str, result:
         assert found["divergences"][0]["detail"] == "out of memory"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_failure_found_by_random_cases_is_shrunk() -> None:
     found = json_report("repaired", "repaired", "high-tids", options=["--seed", "3", "--examples", "300"])
     [divergence] = found["divergences"]

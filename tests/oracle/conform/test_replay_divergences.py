@@ -55,7 +55,7 @@ def replay_report(place: Path | str, *fake: str) -> dict[str, Any]:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_divergence_matches_the_published_schema() -> None:
     files = saved_divergences("repaired", "seed")
     assert len(files) == 7
@@ -78,7 +78,7 @@ def test_the_same_divergence_is_saved_once() -> None:
     assert file_name(msgspec.structs.replace(divergence, semantics="repaired")) != files[0].name
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_replay_draws_remaining_failures_and_reports_fixed_ones() -> None:
     files = saved_divergences("repaired", "seed")
     again = invoke("replay", "divergences")

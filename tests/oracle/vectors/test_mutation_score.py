@@ -85,7 +85,7 @@ def test_a_looping_mutant_is_inconclusive(monkeypatch: pytest.MonkeyPatch) -> No
     assert found.summary == "0 of 1 mutants of the specification killed, 0 survive, 1 timed out, 0 crashed"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_command_writes_the_score_beside_the_vectors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from click.testing import CliRunner
 

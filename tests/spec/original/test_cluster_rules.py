@@ -20,6 +20,8 @@ RULES: dict[str, Callable[[Cluster], bool]] = {
 LOCKED, INODE, ACCESS = ClusterFlag.LOCKED, ClusterFlag.INODE, ClusterFlag.RDHARD | ClusterFlag.WRHARD
 NO_DATA, UNMODIFIED, UNLOCKED, SHARED = {"data": None}, {"flags": 0}, {"locks": 0}, {"refs": 2}
 
+LOST_FOCUS = {"flags": 0, "focus": None, "lost focus": Chain(4, Blockref(BrefType.INODE))}
+
 State = Mapping[str, Any]
 VIOLATIONS: dict[str, tuple[State, State]] = {
     # Overrides for a locked cluster of two chains with one reference, before and after the violation.
@@ -47,7 +49,8 @@ VIOLATIONS: dict[str, tuple[State, State]] = {
     "the_focus_can_be_written": ({}, {"first": NO_DATA}),
     "members_agree_on_what_they_found": ({}, {"second": {"bytes": 2048}}),
     "access_needs_a_focus": ({"error": Error.IO, "first": UNMODIFIED}, {"error": Error.IO, "focus": None}),
-    "has_members": ({"flags": ACCESS, "focus": None}, {"flags": ACCESS, "focus": None, "empty": True}),
+    "has_members": (LOST_FOCUS, {**LOST_FOCUS, "empty": True}),
+    "has_or_has_lost_members": ({**LOST_FOCUS, "empty": True}, {**LOST_FOCUS, "empty": True, "lost focus": None}),
 }
 
 
@@ -67,6 +70,7 @@ def a_cluster(state: State) -> Cluster:
         cluster.array[2].chain = a_chain(2)
     focus = state.get("focus", "the first")
     cluster.focus = {"the first": cluster.array[0].chain, "a stranger": a_chain(3), None: None}[focus]
+    cluster.lost_focus = state.get("lost focus")
     return cluster
 
 

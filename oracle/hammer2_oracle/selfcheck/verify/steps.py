@@ -200,7 +200,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "late-nodes",
         _module("original.operations.lateness"),
-        110,
+        100,
         about="Repaired operations cope with late nodes; a heuristic search",
         subject=Subject.ORIGINAL,
     ),

@@ -96,7 +96,7 @@ class Case:
         """Run one script. Return the client, the script with its questions, and the violation, if any."""
         script = Script(picks)
         if self.late is not None:
-            released = import_module(f"{__package__}._released")
+            released = import_module("hammer2_proofs.original.operations._released")
             return cast("tuple[Client, Script, Violation | None]", released.run_late(self, semantics, script))
         client = Client(self.world.specs, self.world.nmasters, semantics, script)
         try:

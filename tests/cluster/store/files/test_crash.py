@@ -90,7 +90,7 @@ def losses_of(exposed: Sequence[Write], seed: int) -> Iterator[Loss]:
     yield from random_losses(exposed, seed, RANDOM_LOSSES)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2] if THOROUGH else [1])
 def test_crash_recovers_the_last_flush_or_the_one_in_progress(seed: int) -> None:
     workload = work(seed, flushes=64 if THOROUGH else 16)

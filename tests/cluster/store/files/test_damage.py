@@ -63,7 +63,7 @@ def read_every_file(device: MemoryDevice, labels: dict[bytes, Files]) -> dict[tu
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_corrupt_block_gives_the_right_data_or_an_error_that_names_it() -> None:
     """Corrupt each used block in turn, and read every file."""
     devices, files, then = small_cluster(1)

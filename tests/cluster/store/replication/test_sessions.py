@@ -1061,7 +1061,7 @@ def test_alternating_writers_do_not_evict_slow_nodes() -> None:
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.claims("C06", "C87")
 @pytest.mark.parametrize("seed", range(30))
 def test_media_of_idle_nodes_match_the_control_state(seed: int) -> None:

@@ -348,7 +348,7 @@ def test_late_member_with_a_different_result_is_removed_and_reported(what: str) 
     assert not world.leaked()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("one", "other"), [(climb, climb), (climb, scan), (scan, lock_and_modify)])
 def test_clients_that_ascend_and_descend_never_deadlock(one: Program, other: Program) -> None:
     for seed in range(150):

@@ -76,7 +76,7 @@ def different_value(field: str, row: dict[str, Json], rng: random.Random) -> Jso
     return rng.choice([one for one in candidates[field] if one != now])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_recorded_calls_agree_with_the_original() -> None:
     result = run(GOLDEN)
     assert result.exit_code == Status.AGREE

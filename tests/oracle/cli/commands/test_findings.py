@@ -239,7 +239,7 @@ def test_reproduce_requires_a_finding_number() -> None:
     assert "--reproduce needs the number of a finding, such as F01" in result.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("finding", LITERAL_FINDINGS.values(), ids=lambda finding: finding.title)
 def test_a_defect_in_the_comments_is_shown_with_its_claims_and_lines(finding: LiteralFinding) -> None:
     number = next(number for number in PROTOCOL_NUMBERS if printed(number).startswith(f"{number}  {finding.title}\n"))

@@ -80,7 +80,7 @@ def test_the_types_and_constants_of_the_header_count(change):
     assert prove(EXAMPLE, *CHECK, header=edited(HEADER, *change)).exit_code == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_large_sizes_are_sampled_before_their_proof(monkeypatch):
     monkeypatch.setattr(proof, "SAMPLED_FROM", 1)
     result = prove(edited(EXAMPLE, "if (!is_voter(pmp", "if (i == 1 || !is_voter(pmp"), *CHECK, "--slots", "2")
@@ -654,15 +654,15 @@ def test_a_file_with_only_the_other_function_gets_the_right_option():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("flags", "status"),
-    [
+    first_in_ci(
+        ("-O2 -funsigned-char", 3),
         ("-O2 -g -Wall -Werror -fPIC -MD -D_FORTIFY_SOURCE=2", 0),
         ("-std=c99 -I . -DOTHER -funsigned-char -fsigned-char", 0),
-        ("-O2 -funsigned-char", 3),
         ("-m32", 3),
         ("-fshort-enums", 3),
         ("-include other.h", 3),
         ("-D'", 3),
-    ],
+    ),
 )
 def test_flags_of_the_environment_are_not_omitted(flags, status, monkeypatch):
     needs("a C compiler")

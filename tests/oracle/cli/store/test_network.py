@@ -150,7 +150,7 @@ def test_a_damaged_node_file_costs_only_its_node(store):
     assert run("put", store, "-", "a").exit_code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["run-nodes-on-the-network.md", "work-offline.md"])
 def test_how_to_matches_the_output_of_the_commands(tmp_path, name):
     page = (ROOT / "docs" / "how-to" / name).read_text().partition("## Use several")[0]

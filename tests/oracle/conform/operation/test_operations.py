@@ -87,7 +87,7 @@ def test_a_correct_port_passes(semantics: str) -> None:
     assert all(report.tally.campaigns[name] for name in list(report.tally.campaigns)[1:3])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "field"),
     [

@@ -92,6 +92,7 @@ def test_deliberate_differences_pass_by_the_properties():
     assert report["properties"]["a_failure_is_recorded"] == "holds"
 
 
+@pytest.mark.long
 def test_a_baseline_admits_only_known_violations():
     build(WAITS)
     assert conform("--baseline", "known.json", "--update-baseline")["status"] == 0

@@ -272,7 +272,7 @@ def test_the_shortest_turn_has_one_full_program_and_the_summary_counts_it(monkey
     assert (len(totals), all(totals)) == (1, True)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_shortest_campaign_runs_every_machine_with_contracts_on():
     code = (
         "import atexit, hammer2_oracle.cli as c; atexit.register(lambda: print(__import__('icontract').SLOW)); c.main()"

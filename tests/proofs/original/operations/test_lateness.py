@@ -22,7 +22,7 @@ def run(program, world, *options):
     return CliRunner().invoke(main, ["--world", world, "--program", program, *options])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", BUGS)
 def test_a_bug_violates_its_rule(name):
     """`make verify` shows that these searches pass without the bug."""
