@@ -78,14 +78,15 @@ def is_decided(on: Runner, cluster: Cluster, ballots: Mapping[int, Hashable], la
 
 def is_quorum_known(on: Runner, cluster: Cluster, without: Collection[int] = ()) -> bool:
     """Return whether the vote on the members' tids is decided. without: members that have failed."""
-    ballots: dict[int, int | None] = {}
-    late = []
-    for i, item in enumerate(cluster.array):  # beyond nchains too, which a creation sets only at its end
-        if item.owes:
-            late.append(i)
-        elif item.chain is not None:
-            ballots[i] = None if item.chain.error or i in without else tid_of(on, item.chain)
-    return not late or is_decided(on, cluster, ballots, late)
+    late = cluster.late()
+    if not late:
+        return True
+    ballots = {
+        i: None if item.chain.error or i in without else tid_of(on, item.chain)
+        for i, item in enumerate(cluster.array)  # beyond nchains too, which a creation sets only at its end
+        if item.chain is not None and not item.owes
+    }
+    return is_decided(on, cluster, ballots, late)
 
 
 def _usable(on: Runner, cluster: Cluster, types: Collection[int]) -> list[int]:

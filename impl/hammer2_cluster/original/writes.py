@@ -41,7 +41,9 @@ async def begin_write(on: Runner, cluster: Cluster, *parents: Cluster) -> Write:
 
 async def begin_write_under(on: Runner, cparent: Cluster, cluster: Cluster) -> Write:
     """Begin a write that also needs a writable parent on each node."""
-    return _only_under(on, cparent, await begin_write(on, cluster, cparent))
+    await on.known(cluster, cparent)
+    slots = writable(on, cluster, under=cparent)
+    return Write(cluster, write_access(cluster, cparent), slots, left_out(on, cluster, slots))
 
 
 async def begin_creation(on: Runner, cparent: Cluster, cluster: Cluster, supplied: Cluster | None) -> Write:
@@ -64,15 +66,9 @@ async def begin_copy(on: Runner, cluster: Cluster, source: Chain) -> Write:
 
 async def begin_snapshot(on: Runner, super_root: Cluster | None, cluster: Cluster, granted: int) -> Write:
     """Begin a write under the super-roots, if they are locked. They have no common vote to wait for."""
-    write = await begin_write(on, cluster)
-    if super_root is not None:
-        write = _only_under(on, super_root, write)
-    return write._replace(granted=granted)
-
-
-def _only_under(on: Runner, cparent: Cluster, write: Write) -> Write:
-    slots = writable(on, write.cluster, under=cparent)
-    return Write(write.cluster, write_access(write.cluster, cparent), slots, left_out(on, write.cluster, slots))
+    await on.known(cluster)
+    slots = writable(on, cluster, under=super_root)
+    return Write(cluster, granted, slots, left_out(on, cluster, slots))
 
 
 def left_out(on: Runner, cluster: Cluster, slots: Sequence[int]) -> list[int]:

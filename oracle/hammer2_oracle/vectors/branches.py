@@ -56,7 +56,6 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ("modifying", "if edited.extent():", False): "a block that was edited is not empty",
     },
     (("locked_superroot", True),): {
-        ("writes", "if super_root is not None:", False): "locked_superroot: the super-root is always locked",
         (
             "snapshot",
             "if on.semantics.locked_superroot and not takes_writes(deref(super_root).array[i].chain):",

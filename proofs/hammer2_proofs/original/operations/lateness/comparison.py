@@ -8,6 +8,7 @@ from collections.abc import Collection
 from typing import Final
 
 from hammer2_cluster.original.data import rdata
+from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.snapshot import CLID, FSID
 from hammer2_proofs.original.operations.caller import EDIT, FAILED
 from hammer2_proofs.original.operations.judge import ALONE
@@ -38,9 +39,6 @@ class SequentialRuns:
         self.semantics: Final = semantics
         self.reference: Final = SequentialRun(program, world, semantics)
         self._records: Final[dict[frozenset[Answer], list[Record]]] = {frozenset(): self.reference.records}
-
-    def __len__(self) -> int:
-        return len(self._records)
 
     def records_with(self, answers: Collection[Answer]) -> list[Record]:
         """Return the calls of the run with these bad answers, or none if that run does not ask their questions."""
@@ -117,9 +115,9 @@ class Comparison:
     def check_nodes(self, run: LateRun) -> None:
         """Check what the nodes store and which of them are trusted, once all have caught up."""
         number = len(run.calls) - 1
-        trusted = [trusted_nodes(run, cluster) for cluster in run.held]
         if self._soft & run.lost:
             return
+        trusted = [trusted_nodes(run, cluster) for cluster in run.held]
         self._check_failed_members(run, trusted)
         if self._matching < number:
             return
@@ -128,8 +126,8 @@ class Comparison:
             self._check_all_or_nothing(run, facts)
         if self._matching == number:
             return
-        if run.calls[number].written is not None:
-            self._check_write(run, facts)
+        if (written := run.calls[number].written) is not None:
+            self._check_write(run, written, facts)
         if self._must_match(run):
             self._check_sound_nodes(run, facts, trusted)
 
@@ -154,9 +152,7 @@ class Comparison:
         changes = zip(self._facts_before(number), self._reference[number].facts, strict=True)
         return {node for node, (before, after) in enumerate(changes) if after - before <= facts[node]}
 
-    def _check_write(self, run: LateRun, facts: list[frozenset[Fact]]) -> None:
-        written = run.calls[-1].written
-        assert written is not None  # noqa: S101 - the caller has tested it
+    def _check_write(self, run: LateRun, written: Cluster, facts: list[frozenset[Fact]]) -> None:
         record = self._reference[len(run.calls) - 1]
         expected = record.trusted[run.held.index(written)]
         holders = self._holders(run, facts) & expected

@@ -10,6 +10,7 @@ from enum import Enum
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.objects import Cluster
@@ -224,8 +225,7 @@ class LateRun(Caller):
 
     def _take_step(self, node: int) -> None:
         queue = self._simulation.nodes[node]
-        errand = queue.next_errand()
-        assert errand is not None  # noqa: S101 - each sender has a step
+        errand = deref(queue.next_errand())
         self._sender, self.model.running_node = self._senders[node].popleft(), node
         queue.carry_on()
         self._sender = self.model.running_node = None
