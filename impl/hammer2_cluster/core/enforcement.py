@@ -1,18 +1,18 @@
 """Check the contracts that icontract has stored on a function.
 
 icontract's own wrapper matches arguments to conditions at every call, which costs more than most of our functions. It
-also skips the contracts of a coroutine while another call of it is suspended. ``enforced`` replaces that wrapper.
+also skips the contracts of a coroutine while another call of it is suspended, and importing CrossHair switches it off.
+``enforced`` replaces that wrapper. A contract that a program adds with icontract is checked here too, or is refused.
 """
 
 import copy
 import functools
 import inspect
-import sys
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from enum import Enum
 from itertools import takewhile
-from types import SimpleNamespace
+from types import CoroutineType, SimpleNamespace
 from typing import Any, Final, NamedTuple, cast
 
 import icontract
@@ -24,6 +24,8 @@ Values = dict[str, Any]
 """The arguments of a call by name, and later also ``OLD`` and ``result``."""
 
 _NO_NEEDS: Final = frozenset[object]()
+_OF_ICONTRACT: Final = ("_ARGS", "_KWARGS")
+"""Further names that icontract's own wrapper gives to a condition."""
 
 
 class Kind(Enum):
@@ -79,29 +81,38 @@ class Contracts:
         met = self._scope.met_by(values) if self._scope else _NO_NEEDS
         groups, postconditions = self._checker.__preconditions__, self._checker.__postconditions__
         preconditions = groups[0] if groups else ()  # only icontract's base class makes further groups
-        key = met, len(preconditions) + len(postconditions)  # a program may add contracts with icontract at any time
+        snapshots = self._checker.__postcondition_snapshots__
+        key = met, len(preconditions) + len(snapshots) + len(postconditions)  # a program may add more at any time
         checks = self._checks.get(key)
         if checks is None:
             checks = self._checks[key] = Checks(
-                self._select(preconditions, "condition", met),
-                self._select(self._checker.__postcondition_snapshots__, "capture", met),
-                self._select(postconditions, "condition", met),
+                self._select(preconditions, "condition", met, self._names),
+                self._select(snapshots, "capture", met, self._names),
+                self._select(postconditions, "condition", met, [*self._names, "OLD", "result"]),
             )
         return checks
 
-    def _select(self, declarations: Collection[Any], attribute: str, met: frozenset[object]) -> list[Check]:
+    def _select(
+        self, declarations: Collection[Any], attribute: str, met: frozenset[object], offered: Collection[str]
+    ) -> list[Check]:
         checks = []
         for declared in declarations:
             condition = getattr(declared, attribute)
             if needs_of(condition) <= met:
                 condition = getattr(condition, "unguarded", condition)
-                checks.append(Check(declared, condition, self._names_for(condition)))
+                checks.append(Check(declared, condition, self._names_for(condition, offered)))
         return checks
 
-    def _names_for(self, condition: Condition) -> tuple[str, ...]:
+    def _names_for(self, condition: Condition, offered: Collection[str]) -> tuple[str, ...]:
         parameters = inspect.signature(condition).parameters
-        offered = {*self._names, "OLD", "result"}
-        return tuple(takewhile(lambda name: name in offered or parameters[name].default is None, parameters))
+        names = tuple(takewhile(lambda name: name in offered or parameters[name].default is None, parameters))
+        for name in [*parameters][len(names) :]:
+            if name in offered or name in _OF_ICONTRACT:
+                raise TypeError(
+                    f"a contract of {self.function.__qualname__} cannot get {name}: name the function's own arguments, "
+                    "and put any others after them"
+                )
+        return names
 
     def enter(self, arguments: tuple[object, ...], keywords: Values) -> tuple[Checks, Values]:
         """Check the preconditions of a call, and take its snapshots."""
@@ -113,21 +124,30 @@ class Contracts:
                 self._signature.bind(*arguments, **keywords)  # raises the TypeError
         checks = self.checks_of(values)
         for declared, condition, names in checks.preconditions:
-            if not condition(*map(values.get, names)):
+            answer = condition(*map(values.get, names))
+            if answer is not True and not self._finished(answer):
                 raise self._violation(Kind.PRECONDITION, declared, names, values)
         if checks.snapshots:
             old = values["OLD"] = SimpleNamespace()
             for declared, capture, names in checks.snapshots:
-                setattr(old, declared.name, capture(*map(values.get, names)))
+                setattr(old, declared.name, self._finished(capture(*map(values.get, names))))
         return checks, values
 
     def leave(self, checks: Checks, values: Values, result: object) -> object:
         """Check the postconditions of a call, and return its result."""
         values["result"] = result
         for declared, condition, names in checks.postconditions:
-            if not condition(*map(values.get, names)):
+            answer = condition(*map(values.get, names))
+            if answer is not True and not self._finished(answer):
                 raise self._violation(Kind.POSTCONDITION, declared, names, values)
         return result
+
+    def _finished(self, answer: object) -> object:
+        """Return the value of a condition or snapshot. Refuse a coroutine, which is true although it has not run."""
+        if isinstance(answer, CoroutineType):
+            answer.close()
+            raise TypeError(f"a contract of {self.function.__qualname__} is a coroutine: make it a plain function")
+        return answer
 
     def _violation(self, kind: Kind, declared: Contract, names: tuple[str, ...], values: Values) -> BaseException:
         headline = f"{self.function.__qualname__} {kind.value} {declared.description or ''}".rstrip(": ")
@@ -142,8 +162,11 @@ class Contracts:
 
 
 def enforced(decorated: Callable[..., Any]) -> Callable[..., Any]:
-    """Return a function that checks the same contracts as one that icontract has decorated."""
-    if "crosshair.core_and_libs" in sys.modules:  # it switches icontract's checks off, to make them itself
+    """Return a function that checks the same contracts as one that icontract has decorated.
+
+    It takes the place of icontract's wrapper, so icontract's decorators add their contracts to it, and return it.
+    """
+    if "contracts" in vars(find_checker(decorated)):
         return decorated
     contracts = Contracts(decorated)
 
@@ -158,7 +181,7 @@ def enforced(decorated: Callable[..., Any]) -> Callable[..., Any]:
 
     wrapper = checked_coroutine if inspect.iscoroutinefunction(contracts.function) else checked
     functools.update_wrapper(wrapper, decorated)
-    vars(wrapper)["contracts"] = contracts
+    vars(wrapper).update(contracts=contracts, __wrapped__=contracts.function)
     return wrapper
 
 

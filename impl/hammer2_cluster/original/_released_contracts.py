@@ -2,13 +2,13 @@
 
 import inspect
 from collections.abc import Callable, Collection
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import icontract
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.contracts import Function as Operation
-from hammer2_cluster.core.enforcement import Condition
+from hammer2_cluster.core.enforcement import Condition, enforced
 from hammer2_cluster.original.contracts import RUNNERS_SCOPE
 from hammer2_spec.original.cluster_rules import ClusterView
 from hammer2_spec.original.effects.writing import the_result_is_0_without_repairs
@@ -69,7 +69,8 @@ returns_zero_without_repairs = void_in_the_seed = ensure(
 
 def always(condition: Condition, sentence: str) -> Callable[[Operation], Operation]:
     """Ensure a condition under all semantics."""
-    return icontract.ensure(condition, sentence, enabled=True)
+    declare = icontract.ensure(condition, sentence, enabled=True)
+    return lambda function: cast("Operation", enforced(declare(function)))
 
 
 def before(name: str, value: Condition) -> Callable[[Operation], Operation]:

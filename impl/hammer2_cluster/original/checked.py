@@ -41,7 +41,8 @@ def decide(configuration: Configuration, semantics: Semantics = REPAIRED) -> Ver
     Raises:
         ValueError: a field is outside the range of the original's type.
     """
-    return kernel.resolve(*configuration, semantics)
+    slots, pfs_nmasters, prior, flags = configuration
+    return kernel.resolve(tuple(slots), pfs_nmasters, prior, flags, semantics)  # the proofs pass a tuple
 
 
 def resolve(configuration: Configuration, semantics: Semantics = REPAIRED) -> Verdict:

@@ -1,5 +1,8 @@
 """The decorators check what icontract would."""
 
+import subprocess
+import sys
+
 import icontract
 import pytest
 
@@ -69,3 +72,72 @@ def test_a_wrong_call_is_a_type_error(arguments, keywords):
 
     with pytest.raises(TypeError):
         identity(*arguments, **keywords)
+
+
+async def never(number):
+    return number is None
+
+
+@pytest.mark.parametrize("condition", [never, lambda number: never(number)])  # noqa: PLW0108 - no coroutine function
+@pytest.mark.parametrize("declare", [icontract.require, icontract.ensure, icontract.snapshot])
+def test_an_added_contract_that_would_have_to_be_awaited_is_refused(declare, condition):
+    @contracts.ensure(is_positive)
+    async def identity(number):
+        return number
+
+    assert at_once(identity(1)) == 1
+    declare(condition)(identity)
+    with pytest.raises(TypeError, match="coroutine"):
+        at_once(identity(1))
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        lambda least=5, number=9: number >= least,
+        lambda _ARGS=(): not _ARGS,  # noqa: N803 - icontract's name
+        lambda result: result is None,
+        lambda OLD: OLD is None,
+    ],
+    ids=["after another default", "all arguments", "result", "OLD"],
+)
+def test_an_added_precondition_that_would_not_get_its_values_is_refused(condition):
+    identity = contracts.ensure(is_positive)(lambda number: number)
+    icontract.require(condition)(identity)
+    with pytest.raises(TypeError):
+        identity(1)
+
+
+AFTER_AN_IMPORT = """
+import {module}
+import icontract, pytest
+from hammer2_cluster import ReferenceCluster
+from hammer2_cluster.original.checked import decide
+from hammer2_cluster.original._released_contracts import always
+from hammer2_spec.original.decision.configuration import Configuration
+
+with pytest.raises(ValueError, match="pfs_nmasters is -7"):
+    decide(Configuration((), -7, None, 0))
+
+def has_masters(configuration):
+    return configuration.pfs_nmasters > 0
+
+with pytest.raises(icontract.ViolationError):
+    icontract.require(has_masters)(decide)(Configuration((), 0, None, 0))
+with pytest.raises(icontract.ViolationError):
+    always(has_masters, "it has masters")(lambda configuration: 0)(Configuration((), 0, None, 0))
+
+with ReferenceCluster(masters=3) as cluster:
+    with cluster.lock() as file:
+        pass
+    with pytest.raises(icontract.ViolationError, match="^modify requires a locked cluster"):
+        file.modify(b"late")
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("module", ["crosshair.core_and_libs", "hammer2_proofs.original.contracts.check"])
+def test_no_import_switches_contracts_off(module):
+    command = [sys.executable, "-c", AFTER_AN_IMPORT.format(module=module)]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr

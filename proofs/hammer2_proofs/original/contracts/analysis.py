@@ -63,7 +63,7 @@ class _Calls(EnforcedConditions):  # type: ignore[no-untyped-call] # CrossHair's
 
 
 def _is_checker(function: object) -> bool:
-    """Return whether this is icontract's wrapper of a function. Further decorators copy its attributes."""
+    """Return whether this is the wrapper that checks a function's contracts. Further decorators copy its attributes."""
     if type(function) is not FunctionType or "__preconditions__" not in vars(function):
         return False
     return icontract._checkers.find_checker(function) is function  # noqa: SLF001 - icontract documents it for tools
