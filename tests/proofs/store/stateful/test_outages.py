@@ -6,6 +6,8 @@ import pytest
 
 from hammer2_cluster.store.api.calls.download import Download
 from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_proofs.engines.mutation.injection import Edit, injected
+from hammer2_proofs.store.stateful.model import Violation
 from hammer2_proofs.store.stateful.rules.outages import PATIENT_SECONDS
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.system import System
@@ -47,3 +49,24 @@ def test_change_in_doubt_is_settled_when_the_quorum_returns(monkeypatch, kind):
         system.outage(0, kind, "aa", 8, node=0, how="write", after=6, seconds=3, timeout=PATIENT_SECONDS)
         system.read()
     assert max(seconds_in_doubt) > 2
+
+
+@pytest.mark.slow
+def test_an_unknown_outcome_is_a_failure_if_no_other_client_has_written():
+    never_settles = Edit(f"{Connection.__module__}:Connection._has_taken_effect", "recovered <= tid", "False")
+    with (
+        injected(never_settles),
+        closing(System(3, 0, 0)) as system,
+        pytest.raises(Violation, match="UnknownOutcomeError"),
+    ):
+        system.outage(0, "write", "aa", 8, node=0, how="write", after=6, seconds=3, timeout=PATIENT_SECONDS)
+
+
+@pytest.mark.slow
+def test_only_an_unknown_outcome_is_permitted_after_another_client_has_merged():
+    times_out = Edit(f"{Connection.__module__}:Connection._has_taken_effect", "UnknownOutcomeError", "TimedOutError")
+    with injected(times_out), closing(System(1, 1, 18808, "network", "laptop")) as system:
+        system.soft_write(client=1, which=0, size=700)
+        system.change("put", "aa", 700, client=1)
+        with pytest.raises(Violation, match="TimedOutError"):
+            system.outage(1, "write", "aa", 65536, 0, "requests", after=18, seconds=15, timeout=PATIENT_SECONDS)

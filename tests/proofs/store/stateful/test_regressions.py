@@ -566,6 +566,14 @@ REGRESSIONS = {
     "a download calls its callback just before its timeout": Program(
         Setup(5, 0, 22399, "network", "slow"), (("outage", (0, "get", "aa", 513, 0, "away", 9, 0.3, 2)),)
     ),
+    "another client's healer merges a soft write before a change that waits for a quorum is settled": Program(
+        Setup(1, 1, 18808, "network", "laptop", 0, "tolerated"),
+        (
+            ("soft_write", (1, 0, 700)),
+            ("change", ("put", "aa", 700, 1, "bytes")),
+            ("outage", (1, "write", "aa", 65536, 0, "requests", 18, 15, 200)),
+        ),
+    ),
     "a checkpoint is due at a last block that has no good copy": Program(
         Setup(3, 0, 24931, "local", "equal"),
         (

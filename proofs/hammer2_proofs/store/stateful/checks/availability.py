@@ -5,8 +5,8 @@ Whether a read may find no copy depends on the version that it reads, so the mod
 
 The fault history gives three sets of nodes for a call. A *faulty* node had a fault that may have failed the call. An
 *impaired* node was faulty or merely slow. A node is *in doubt* if it was impaired, or if it is served over the network
-and a request from before the call may yet fail there. A *rival* is an overlapping change or replacement by another
-client. A file's ``key`` is the label of its snapshot, or "" for a live file, and its name.
+and a request from before the call may yet fail there. A *rival* is any overlapping write by another client, also one in
+the background. A file's ``key`` is the label of its snapshot, or "" for a live file, and its name.
 """
 
 import math
@@ -122,7 +122,7 @@ class Availability:
 
     def _has_rival(self, call: Call) -> bool:
         writers = (other for other in call.overlaps if _is_change(other) or other.replaces is not None)
-        return any(other.client != call.client for other in writers)
+        return call.has_foreign_write or any(other.client != call.client for other in writers)
 
     def _is_irreplaceable(self, call: Call, node: int) -> bool:
         must_answer = node in self._world.site.served or node == self._world.soft_node

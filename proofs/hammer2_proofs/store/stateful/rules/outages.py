@@ -11,13 +11,17 @@ from typing import Final
 
 import hammer2_cluster
 from hammer2_cluster.store.api.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
+from hammer2_proofs.store.stateful.checks.availability import Limit
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.rules.faults import Faults, unless_restored
 from hammer2_proofs.store.stateful.rules.reads import Read
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import AFTERMATH_SECONDS
+from hammer2_proofs.store.stateful.simulator.world import Call
 
-PROMISE: Final = Promise("a call that waits for a quorum gets its answer once a healthy majority is back")
+PROMISE: Final = Promise(
+    "a call that waits for a quorum gets its answer once a healthy majority is back, unless another client writes first"
+)
 OUTAGES: Final = ("write", "away", "power", "requests", "replies")
 """The masters fail writes or are switched off, or their links lose messages. With "power", the other nodes restart too,
 so that no view survives. Local images can only fail writes."""
@@ -75,9 +79,14 @@ class Outages(Faults):
                 if has_waited:
                     world.events.met(Rare.OUTLASTED_OUTAGE)
             elif timeout >= PATIENT_SECONDS:
-                rest_of_call = replace(call, began=calm_from)
-                PROMISE.require(not self.checks.answers.must_succeed(rest_of_call), f"{call} ended with {outcome!r}")
+                PROMISE.require(self._may_end_with(outcome, call, calm_from), f"{call} ended with {outcome!r}")
         self.reopen(client, kill=False)
+
+    def _may_end_with(self, error: hammer2_cluster.ClusterError, call: Call, calm_from: float) -> bool:
+        """Waiting overcomes the limits that end with the outage. It cannot undo another client's write during it."""
+        if Limit.OVERTAKEN in self.checks.availability.limits(call) and isinstance(error, Limit.OVERTAKEN.errors):
+            return True
+        return not self.checks.answers.must_succeed(replace(call, began=calm_from))
 
     def _reopen_to_wait(self, client: int) -> None:
         """Open the store anew, and begin a session, so that the outage can strike the commit itself."""

@@ -17,6 +17,7 @@ from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.errors import ClusterError
+from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_proofs.store.stateful.model import Change, Model, require
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version, newest_on
@@ -28,6 +29,8 @@ from hammer2_proofs.store.stateful.simulator.thresholds import applied, draw_thr
 from hammer2_spec.vocabulary import PfsType
 
 Result = TypeVar("Result")
+
+_FIRST_ACTIONS_OF_A_WRITE: Final = (Action.BEGIN, Action.BEGIN_AGAIN, Action.BEGIN_REPLACEMENT)
 
 DISKS: Final = {
     "equal": (SIZE,),
@@ -72,6 +75,8 @@ class Call:
     left_out: frozenset[int] = frozenset()
     """The nodes that its client has warned of, before it or after it."""
     has_failing_stream: bool = False
+    has_foreign_write: bool = False
+    """Whether another process has begun a write meanwhile. That needs no call: its healer merges soft writes."""
 
     def __str__(self) -> str:
         if self.request is not None:
@@ -134,7 +139,10 @@ class World:
 
         def reporting(control: Control, action: str, *indices: int, when: Callable[[], bool] = lambda: True) -> bool:
             is_taken = attempt(control, action, *indices, when=when)
-            if is_taken and isinstance(host.current(), Process):
+            if is_taken and isinstance(process := host.current(), Process):
+                if action in _FIRST_ACTIONS_OF_A_WRITE:
+                    for call in self.calls:
+                        call.has_foreign_write |= call.process is not process
                 self.events.acted(control, action, indices)
             return is_taken
 
