@@ -8,11 +8,12 @@ ARGS ?=
 WITH_BYTECODE = PYTHONDONTWRITEBYTECODE=
 PY = $(WITH_BYTECODE) .venv/bin/python
 HAMMER2_CLUSTER = $(WITH_BYTECODE) .venv/bin/hammer2-cluster
+FUZZ = minutes="$(MINUTES)"; $(HAMMER2_CLUSTER) fuzz $${minutes:+--minutes "$$minutes"}
 INSTALL = $(WITH_BYTECODE) sh tools/environment.sh
 # Arguments may select any step or test, so they need everything.
 SCOPE_OF_ARGS = set -- $(ARGS); scope=$${1+development}
 
-.PHONY: help environment verify verify-all verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz bench lock clean
+.PHONY: help environment verify verify-all verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz fuzz-all bench lock clean
 
 help:
 	@sed -n 's/^## \{0,1\}//p' Makefile
@@ -83,10 +84,15 @@ docs: environment
 	@NO_MKDOCS_2_WARNING=1 $(PY) -m mkdocs build $(ARGS)
 	@echo "To read and search it: .venv/bin/python -m http.server --bind 127.0.0.1 --directory build/site"
 
-## make fuzz             random testing for 10 minutes, starting with earlier failures
+## make fuzz             random testing of the 2015 code for 10 minutes, starting with all earlier failures
 fuzz:
 	@$(SCOPE_OF_ARGS); $(INSTALL) $${scope:-commands} $(PYTHON)
-	@minutes="$(MINUTES)"; $(HAMMER2_CLUSTER) fuzz $${minutes:+--minutes "$$minutes"} $(ARGS)
+	@$(FUZZ) --original-by-default $(ARGS)
+
+## make fuzz-all         also upstream and the store
+fuzz-all:
+	@$(SCOPE_OF_ARGS); $(INSTALL) $${scope:-commands} $(PYTHON)
+	@$(FUZZ) $(ARGS)
 
 ## make bench            run the benchmarks
 bench: environment

@@ -37,4 +37,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: make verify-all
-      - run: make fuzz ARGS='--rounds=2 --seed=20150330 --kept=/dev/null'
+      - run: make fuzz-all ARGS='--rounds=2 --seed=20150330 --kept=/dev/null'

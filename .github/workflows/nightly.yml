@@ -83,9 +83,9 @@ jobs:
           path: .hypothesis
           key: fuzz-${{ github.run_id }}
           restore-keys: fuzz-
-      - run: make fuzz MINUTES=40
+      - run: make fuzz-all MINUTES=40
       - if: ${{ !cancelled() }} # a failure of the machines must not keep the tests from running
-        run: make fuzz MINUTES=180 ARGS=tests # undecided unless a whole round fits
+        run: make fuzz-all MINUTES=180 ARGS=tests # undecided unless a whole round fits
       - if: always()
         uses: actions/cache/save@v4
         with:

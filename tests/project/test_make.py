@@ -17,7 +17,20 @@ from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
 Make = Callable[..., subprocess.CompletedProcess[str]]
-TARGETS = ["verify", "verify-all", "verify-deep", "test", "lint", "format", "pages", "docs", "fuzz", "bench", "lock"]
+TARGETS = [
+    "verify",
+    "verify-all",
+    "verify-deep",
+    "test",
+    "lint",
+    "format",
+    "pages",
+    "docs",
+    "fuzz",
+    "fuzz-all",
+    "bench",
+    "lock",
+]
 
 
 @pytest.fixture
@@ -83,8 +96,9 @@ def test_make_enables_bytecode_caching_despite_the_environment(
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        (["fuzz", "MINUTES=3"], "<fuzz><--minutes><3>"),
-        (["fuzz", "ARGS=--rounds=2"], "<fuzz><--rounds=2>"),
+        (["fuzz", "MINUTES=3"], "<fuzz><--minutes><3><--original-by-default>"),
+        (["fuzz", "ARGS=--rounds=2"], "<fuzz><--original-by-default><--rounds=2>"),
+        (["fuzz-all", "MINUTES=3", "ARGS=--seed=2"], "<fuzz><--minutes><3><--seed=2>"),
         (["verify", 'ARGS=--json "a b"'], "<verify><--json><a b>"),
         (["verify"], "<verify><original>"),
         (["verify-all"], "<verify>"),
@@ -199,6 +213,7 @@ def test_a_dependency_change_updates_the_environment(commands: list[str], clone:
         (["verify", "ARGS=--deep"], "development"),
         (["verify-all"], "commands"),
         (["fuzz"], "commands"),
+        (["fuzz-all"], "commands"),
         (["fuzz", "ARGS=tests"], "development"),
         (["test"], "development"),
     ],
@@ -291,10 +306,10 @@ def test_ci_runs_lint_and_verify_and_test_and_stops_at_the_first_failure(tmp_pat
     shutil.copy(ROOT / ".ci" / "run", tmp_path / ".ci" / "run")
     bin_directory = script(tmp_path / "bin" / "make", 'echo "$1"; test "$1" != "$BAD"').parent
     for bad, expected in {
-        "": ["lint", "verify-all", "fuzz", "test"],
+        "": ["lint", "verify-all", "fuzz-all", "test"],
         "lint": ["lint"],
         "verify-all": ["lint", "verify-all"],
-        "test": ["lint", "verify-all", "fuzz", "test"],
+        "test": ["lint", "verify-all", "fuzz-all", "test"],
     }.items():
         finished = subprocess.run(
             [tmp_path / ".ci" / "run"],

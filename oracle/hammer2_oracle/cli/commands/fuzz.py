@@ -14,7 +14,7 @@ from pathlib import Path
 
 import click
 
-from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, OF_THE_ORIGINAL
 from hammer2_oracle.terminal.files import require_writable
 from hammer2_oracle.terminal.options import FiniteRange, given_options, json_option
 from hammer2_oracle.terminal.restrictions import Gap, accept_option
@@ -40,6 +40,9 @@ from hammer2_proofs.support.options import scheduler_option, seed_option, usable
 )
 @seed_option(None, least=0)
 @click.option("--machine", "names", type=click.Choice([*MACHINES]), multiple=True, help="Run only this machine.")
+@click.option(
+    "--original-by-default", is_flag=True, hidden=True, help="For `make fuzz`: unless told otherwise, the 2015 code."
+)
 @click.option(
     "--replay", metavar="EXAMPLE", help="Take the steps of one failure of --machine again, as its report prints them."
 )
@@ -69,6 +72,7 @@ def fuzz(  # noqa: PLR0913 - one for each option
     jobs: int | None = None,
     rounds: int | None = None,
     accept: tuple[str, ...] = (),
+    original_by_default: bool = False,
 ) -> ExitStatus:
     """Run the state machines in turn, with contracts on, for a time or for a number of rounds.
 
@@ -85,6 +89,8 @@ def fuzz(  # noqa: PLR0913 - one for each option
         )
     if replay is not None and (len(names) != 1 or as_json):
         raise click.UsageError("--replay needs exactly one --machine, and no --json")
+    if original_by_default and not (names or arguments):
+        names = OF_THE_ORIGINAL
     os.environ["ICONTRACT_SLOW"] = "1"  # the decorators read it when they are first imported
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with it ignored
     import msgspec

@@ -27,7 +27,7 @@ from hammer2_oracle.selfcheck.fuzz.record import (
     UNFINISHED,
     Campaign,
 )
-from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, OF_THE_ORIGINAL
 from hammer2_oracle.selfcheck.fuzz.schedule import TURN_SECONDS, Schedule
 from hammer2_oracle.selfcheck.fuzz.tally import Tally
 from hammer2_oracle.terminal.restrictions import (
@@ -101,6 +101,9 @@ def _restrictions(campaign: Campaign, names: Sequence[str], accepted: Collection
     elif len(names) < len(MACHINES):
         options = " ".join(f"--machine {name}" for name in names)
         yield Restriction(f"only {len(names)} of {len(MACHINES)} machines", options)
+        if {*names} == {*OF_THE_ORIGINAL}:
+            others = ", ".join(name for name in MACHINES if name not in names)
+            yield Restriction(f"upstream and the store were left out ({others}), which `make fuzz-all` runs too")
 
 
 def _conclude(campaign: Campaign, restrictions: Sequence[Restriction]) -> ExitStatus:

@@ -10,6 +10,8 @@ MACHINES: Final = {
     "interleavings": "hammer2_proofs.original.interleavings:InterleavingMachine",
     "cluster": "hammer2_proofs.store.stateful.machine:ClusterMachine",
 }
+OF_THE_ORIGINAL: Final = ("resolve", "operations", "interleavings")
+"""The machines of the 2015 code, which ``make fuzz`` runs."""
 PLAYERS: Final = {
     "interleavings": "hammer2_oracle.selfcheck.fuzz.interleavings_player:InterleavingsPlayer",
     "cluster": "hammer2_oracle.selfcheck.fuzz.cluster_player:ClusterPlayer",

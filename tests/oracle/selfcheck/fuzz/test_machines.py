@@ -24,7 +24,7 @@ from hypothesis.stateful import RuleBasedStateMachine, rule, run_state_machine_a
 from hammer2_oracle.cli import main
 from hammer2_oracle.selfcheck.fuzz import failed_runs, job, machines, record, remote, shrinking
 from hammer2_oracle.selfcheck.fuzz.examples import example_in
-from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, PLAYERS, RUNS
 from hammer2_oracle.selfcheck.fuzz.schedule import Round
 from hammer2_oracle.terminal.status import ExitStatus
 
@@ -124,6 +124,52 @@ def test_a_choice_of_machines_is_named_in_the_last_line_and_in_json(monkeypatch)
     assert fuzz().stdout.endswith(f"only 1 of {len(MACHINES)} machines (--machine resolve)\n")
     [restriction] = record.read_campaigns(KEPT)[0].restrictions
     assert restriction["option"] == "--machine resolve"
+
+
+@pytest.fixture
+def sound_machines(monkeypatch):
+    for name in MACHINES:
+        monkeypatch.setitem(MACHINES, name, f"{__name__}:SoundCounter")
+        monkeypatch.setitem(RUNS, name, 2)
+        monkeypatch.delitem(PLAYERS, name, raising=False)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("sound_machines")
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ([], {*MACHINES}),
+        (["--original-by-default"], {"resolve", "operations", "interleavings"}),
+        (["--original-by-default", "--machine=cluster"], {"cluster"}),
+    ],
+)
+def test_make_fuzz_runs_the_2015_code_unless_a_machine_is_named(options, expected):
+    assert campaign_of("--rounds=1", *options)["runs"].keys() == expected
+
+
+@pytest.mark.usefixtures("sound_machines")
+def test_make_fuzz_leaves_pytest_arguments_their_meaning(monkeypatch):
+    selections = []
+    monkeypatch.setattr(
+        "hammer2_oracle.selfcheck.fuzz.pytest_rounds.run_round",
+        lambda _seed, campaign, _seconds: selections.append(campaign.arguments),
+    )
+    assert campaign_of("--original-by-default", "--minutes=1e-9", "tests")["runs"] == {}
+    assert selections == [["tests"]]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("sound_machines")
+def test_make_fuzz_names_the_machines_that_it_left_out_and_still_replays_their_failures(monkeypatch):
+    passed = CliRunner().invoke(main, ["fuzz", "--original-by-default", "--rounds=1", "--jobs=1"])
+    assert passed.exit_code == 0
+    assert all(word in passed.stdout.splitlines()[-1] for word in ("vote", "sync", "cluster", "make fuzz-all"))
+    monkeypatch.setitem(MACHINES, "cluster", f"{__name__}:Counter")
+    monkeypatch.setitem(RUNS, "cluster", 25)
+    [command] = campaign_of("--machine=cluster", "--rounds=1")["failing"]
+    later = campaign_of("--original-by-default", "--rounds=1")
+    assert (later["status"], later["failing"]) == (1, [command])
 
 
 def test_the_default_number_of_jobs_follows_the_cpu_affinity(monkeypatch):
