@@ -116,6 +116,8 @@ class _Symbolic:
         self._function = function
         self._timeout = timeout
         self._known: dict[tuple[object, ...], tuple[object, Lifted]] = {}
+        self._defined: set[tuple[object, ...]] = set()
+        """The keys of the calls that are proved to raise nothing."""
         self.case, self.other, domain = inputs
         self.variables: Variables = {name: _any_value(name, type) for name, type in function.variables.items()}
         self.variables = {**self.variables, **function.settings}
@@ -127,7 +129,11 @@ class _Symbolic:
         return {name: read(value) for name, value in self.variables.items()}
 
     def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
-        value, _ = self._lifted(function, arguments)
+        value, raises = self._lifted(function, arguments)
+        if raises is not False and (key := (function, *map(id, arguments))) not in self._defined:
+            if self.refute(negation(raises)):
+                raise _Undecided(f"the reference's {function.__name__} can raise an exception")
+            self._defined.add(key)
         return value
 
     def _lifted(self, function: Callable[..., object], arguments: tuple[object, ...]) -> Lifted:

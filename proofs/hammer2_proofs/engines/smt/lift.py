@@ -3,6 +3,7 @@
     lifter = Lifter()
     verdict = lifter.lift(resolve, slots, pfs_nmasters, prior, flags, SEED)  # any argument may be symbolic
     lifter.demanded  # the conditions under which CPython would raise
+    lifter.defined  # the condition that none of them holds
 
 It follows all paths and merges them at join points. It never approximates: a construct that it cannot translate exactly
 raises ``Refused`` with its location. A lifted value is meaningful only where no condition in ``demanded`` holds.
@@ -15,7 +16,7 @@ import ast
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import FunctionType
-from typing import NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.engines.smt.expressions import BINARY, Demanded, Expressions, Here, Names, Partial, Provided
 from hammer2_proofs.engines.smt.source import Place, Refused, Source, class_with_own_operators, source_of
@@ -38,6 +39,8 @@ __all__ = ["Demanded", "Flow", "Lifter", "Place", "Refused", "loops"]
 
 Stand: TypeAlias = Callable[..., Value | Provided]
 """A stub: Python code that builds the value of a call instead of lifting the function."""
+DECLINED: Final[Any] = object()
+"""A stub's result for arguments that it does not cover. The function is then lifted."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -92,6 +95,17 @@ class Lifter(Expressions):
             raise source.refuse(source.tree, f"an argument holds a {kind.__name__}, which is no plain int or tuple")
         return self._run(source, given)
 
+    @property
+    def defined(self) -> Truth:
+        """The condition that nothing lifted so far raises."""
+        return conjunction(*(negation(demanded.when) for demanded in self.demanded))
+
+    def lift_partial(self, function: Callable[..., object], *arguments: Value | FunctionType) -> tuple[Any, Truth]:
+        """Return the value of a call, and the condition that this call raises nothing."""
+        earlier = len(self.demanded)
+        value = self.lift(function, *arguments)
+        return value, conjunction(*(negation(demanded.when) for demanded in self.demanded[earlier:]))
+
     def statements(
         self, function: Callable[..., object], body: Sequence[ast.stmt], names: Names, path: Truth = True
     ) -> Flow:
@@ -103,8 +117,8 @@ class Lifter(Expressions):
     def _follow(
         self, function: FunctionType, arguments: Mapping[str, Value | FunctionType], here: Here
     ) -> Value | Provided:
-        if function in self._stubs:
-            return self._stubs[function](**arguments)
+        if function in self._stubs and (result := self._stubs[function](**arguments)) is not DECLINED:
+            return result
         if function in self._call_stack:
             raise Unliftable(f"recursion: {function.__name__} calls itself")
         if self._source(function).function is not function:

@@ -4,6 +4,7 @@ Any other node or field is refused; see ``syntax_fields``.
 """
 
 import ast
+import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -78,9 +79,40 @@ def outside_dialect(definition: ast.FunctionDef) -> Iterator[tuple[ast.AST, str]
         for node in ast.walk(statement):
             if reason := _refused_form(node):
                 yield node, reason
+    for node in _sequences_used_as_tuples(definition):
+        yield node, f"{node.id!r} may be a list, which differs from a tuple here: use tuple({node.id})"
     for node, construct in unhandled(definition, {**TRANSLATED, **dict.fromkeys(TOKENS, ())}):
         field = construct.partition(".")[2]
         yield node, REASONS.get(construct, f"its {field} is not in the dialect" if field else "not in the dialect")
+
+
+def _sequences_used_as_tuples(definition: ast.FunctionDef) -> Iterator[ast.Name]:
+    """Yield each use of a Sequence parameter that may tell a list from the tuple that a proof passes."""
+    sequences = {
+        parameter.arg
+        for parameter in definition.args.args
+        if parameter.annotation and re.match(r"['\"]?[\w.]*Sequence\b", ast.unparse(parameter.annotation))
+    }
+    nodes = list(ast.walk(definition)) if sequences else []
+    harmless: set[ast.AST] = set()
+    for node in nodes:  # a parent comes before its children
+        match node:
+            case ast.Subscript(slice=ast.Slice()) if node not in harmless:
+                pass  # a slice of a list is a list
+            case (
+                ast.Subscript(value=used)
+                | ast.Starred(value=used)
+                | ast.keyword(value=used)
+                | ast.For(iter=used)
+                | ast.comprehension(iter=used)
+                | ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=[used])
+                | ast.Compare(left=used, ops=[ast.Is() | ast.IsNot()])
+            ):
+                harmless.add(used)
+            case ast.Call(args=arguments):
+                harmless.update(arguments)
+            case ast.Name(id=name) if name in sequences and node not in harmless:
+                yield node
 
 
 def _refused_form(node: ast.AST) -> str | None:

@@ -22,7 +22,7 @@ from hammer2_proofs.original.decision.matrix import with_repairs
 from hammer2_proofs.original.decision.property_proofs import Question, cases, question
 from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
 from hammer2_spec.original.decision.properties import PROPERTIES, PairProperty
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS
+from hammer2_spec.original.semantics import Semantics
 
 Instance: TypeAlias = tuple[int, Example]
 """The index of a property, and an input for it."""
@@ -42,7 +42,9 @@ def _failure(index: int, slots: int, case: int) -> tuple[Question, z3.BoolRef]:
 
 
 def _under(condition: z3.BoolRef, switches: Switches) -> z3.BoolRef:
-    return z3.substitute(condition, *((z3.Bool(repair), z3.BoolVal(repair in switches)) for repair in RESOLVE_REPAIRS))
+    return z3.substitute(
+        condition, *((z3.Bool(repair), z3.BoolVal(repair in switches)) for repair in Semantics._fields)
+    )
 
 
 def pair_slots(most_slots: int) -> int:

@@ -46,8 +46,10 @@ def obligations(
 
 
 def _condition(lifter: Lifter, prop: Property, configuration: Configuration, verdict: Verdict) -> Truth:
-    given, holds = (lifter.lift(part, configuration, verdict) for part in (prop.given, prop.holds))
-    return implies(cast("Truth", given), cast("Truth", holds))
+    """State a property. It excludes no verdict on which it raises."""
+    given, given_is_defined = lifter.lift_partial(prop.given, configuration, verdict)
+    holds, holds_is_defined = lifter.lift_partial(prop.holds, configuration, verdict)
+    return implies(conjunction(given_is_defined, given, holds_is_defined), holds)
 
 
 def same(configuration: Configuration, one: Verdict, other: Verdict) -> Truth:

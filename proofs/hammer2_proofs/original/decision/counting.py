@@ -10,8 +10,19 @@ from typing import NamedTuple
 
 import z3
 
+from hammer2_proofs.engines.smt.lift import DECLINED
 from hammer2_proofs.engines.smt.obligations import Obligation
-from hammer2_proofs.engines.smt.values import Members, Number, Truth, conjunction, count, disjunction, equal, negation
+from hammer2_proofs.engines.smt.values import (
+    Members,
+    Number,
+    Truth,
+    conjunction,
+    count,
+    disjunction,
+    equal,
+    is_number,
+    negation,
+)
 from hammer2_spec.original.decision.configuration import Slot
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
@@ -91,7 +102,9 @@ class Counts:
         self._tallies: list[Tally] = []
 
     def votes_at(self, slots: Sequence[Slot], voters: Members, tid: Number) -> Number:
-        """Return the abstract count of the voters at a tid."""
+        """Return the abstract count of the voters at a tid, unless a voter has no slot or the tid is no number."""
+        if not (isinstance(voters, Members) and voters.holds.keys() <= {*range(len(slots))} and is_number(tid)):
+            return DECLINED
         known = [tally for tally in self._tallies if tally.is_of(slots, voters)]
         if not known:
             size = z3.Function(f"votes{len(self._tallies)}", z3.IntSort(), z3.IntSort())

@@ -12,7 +12,7 @@ import z3
 
 from hammer2_proofs.engines.smt.values import Bits, Number, Optional, Truth, conjunction, disjunction, equal
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Quorum, Slot, Verdict
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import NMASTERS_MAX, TID_MAX
 
 FLAG_BITS = 32
@@ -60,10 +60,5 @@ def any_verdict(name: str) -> Verdict:
 
 
 def any_semantics(least: Collection[str] = ()) -> Semantics:
-    """Return symbolic repairs of the decision that include ``least``. Repairs of the operations are off."""
-    return SEED._replace(**{name: name in least or z3.Bool(name) for name in RESOLVE_REPAIRS})
-
-
-def any_switches() -> Semantics:
-    """Return symbolic values for every switch that the decision reads, including counted_masters."""
-    return any_semantics()._replace(counted_masters=z3.Bool("counted_masters"))
+    """Return semantics in which the repairs in ``least`` are on, and every other switch is a variable."""
+    return Semantics._make(name in least or z3.Bool(name) for name in Semantics._fields)

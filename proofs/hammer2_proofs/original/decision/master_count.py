@@ -10,7 +10,6 @@ count is, two clients that may write share a master, and two clients at one mome
 """
 
 from collections.abc import Iterator
-from typing import cast
 
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Obligation, Wanted
@@ -18,7 +17,6 @@ from hammer2_proofs.engines.smt.values import Optional, conjunction, equal, opti
 from hammer2_proofs.original.decision import property_proofs
 from hammer2_proofs.original.decision.counting import Counts
 from hammer2_proofs.original.decision.inputs import any_configuration
-from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
 from hammer2_spec.original.decision.resolve import resolve, votes_at
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2
@@ -32,11 +30,12 @@ def obligations(wanted: Wanted) -> Iterator[Obligation]:
             configuration, domain = any_configuration(count)
             # Sums make the proof slow, so Counts replaces the counting of votes by an uninterpreted function.
             lifter = Lifter({votes_at: Counts().votes_at})
-            raised = cast("Configuration", lifter.lift(with_raised_count, configuration))
+            raised, is_defined = lifter.lift_partial(with_raised_count, configuration)
             # Counts recognises the voters by their terms, so both sides need the same term for "no PFS".
             nmasters = Optional(optional(configuration.pfs_nmasters).none, optional(raised.pfs_nmasters).value)
+            # ``equivalence`` proves that resolve raises nothing.
             expected = lifter.lift(resolve, raised.slots, nmasters, raised.prior, raised.flags, REPAIRED)
             same = equal(lifter.lift(resolve, *configuration, REPAIRED_2), expected)
-            yield Obligation(name, domain, conjunction(equal(nmasters, raised.pfs_nmasters), same))
+            yield Obligation(name, domain, conjunction(is_defined, equal(nmasters, raised.pfs_nmasters), same))
     for prop in INTERSECTION:
         yield from property_proofs.obligations(prop, REPAIRED_2, wanted)

@@ -108,7 +108,9 @@ def enough_repairs(prop: AnyProperty, examples: list[Example]) -> tuple[list[lis
             if found is True:
                 proved_sets.append(candidate)
                 continue
-            example = found and (Search(prop, found).smallest(FEW) or Search(prop, found).smallest())
+            # A row names only repairs of the decision, so one that another switch refutes stays undecided.
+            search = found and Search(prop, with_repairs([name for name in RESOLVE_REPAIRS if getattr(found, name)]))
+            example = search and (search.smallest(FEW) or search.smallest())
             if not example:
                 return proved_sets, [candidate]
             examples.append(example)

@@ -20,7 +20,7 @@ import z3
 from hammer2_cluster.original import resolve as original
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
-from hammer2_proofs.original.decision.inputs import Inputs, any_configuration, any_quorum, any_switches
+from hammer2_proofs.original.decision.inputs import Inputs, any_configuration, any_quorum, any_semantics
 from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Quorum, Slot, Verdict
 from hammer2_spec.original.decision.resolve import members
 from hammer2_spec.original.semantics import Semantics
@@ -89,7 +89,7 @@ class Calls:
         answer = get_type_hints(getattr(original, name))["return"]
 
         def value(**arguments: Value) -> Value:
-            result = _result(name, answer, [term for argument in arguments.values() for term in _terms(argument)])
+            result = _result(name, answer, [term for key in sorted(arguments) for term in _terms(arguments[key])])
             if name in LEMMAS:
                 self.known.append(_condition(LEMMAS[name], {**arguments, "result": result}))
             return result
@@ -104,8 +104,8 @@ def _terms(x: Value) -> list[z3.ExprRef]:
             return [z3.BoolVal(True), z3.IntVal(0)]
         case Optional(none=none, value=value):
             return [*_terms(none), *_terms(value)]
-        case Bits(bit=bit):
-            return [z3.IntVal(sum(2**k for k in bit)), *(term for _, c in sorted(bit.items()) for term in _terms(c))]
+        case Bits(bit=bit, sign=sign):
+            return _terms((sum(2**k for k in bit), sign, *(bit[k] for k in sorted(bit))))
         case tuple():
             return [term for y in x for term in _terms(y)]
         case bool():
@@ -150,7 +150,7 @@ def _lifted(
     lifter = Lifter(calls.standing_in(module, cut.get(name, ())))
     parameters = inspect.signature(getattr(original, name)).parameters
     value = lifter.lift(getattr(module, name), *(named[parameter] for parameter in parameters))
-    return value, conjunction(*(negation(demanded.when) for demanded in lifter.demanded))
+    return value, lifter.defined
 
 
 def _arguments(inputs: Inputs) -> dict[str, Value]:
@@ -159,7 +159,7 @@ def _arguments(inputs: Inputs) -> dict[str, Value]:
     tid, error = z3.Ints("tid error")
     return {
         **inputs.configuration._asdict(),
-        "semantics": any_switches(),
+        "semantics": any_semantics(),
         "agreed": any_quorum(),
         "slot": one,
         "tid": tid,
@@ -262,11 +262,10 @@ def difference(module: ModuleType, most: int) -> tuple[Configuration, Semantics]
         inputs = any_configuration(count)
         named = _arguments(inputs)
         arguments = [named[name] for name in inspect.signature(original.resolve).parameters]
-        verdict = Lifter().lift(original.resolve, *arguments)
         lifter = Lifter()
+        verdict = lifter.lift(original.resolve, *arguments)
         other = lifter.lift(module.resolve, *arguments)
-        defined = conjunction(*(negation(demanded.when) for demanded in lifter.demanded))
-        model = counterexample(conjunction(defined, equal(verdict, other)), inputs.domain)
+        model = counterexample(conjunction(lifter.defined, equal(verdict, other)), inputs.domain)
         if model is not None:
             *fields, semantics = (_read(argument, model) for argument in arguments)
             if isinstance(semantics, Semantics):

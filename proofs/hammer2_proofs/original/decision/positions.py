@@ -10,7 +10,7 @@ from typing import Any
 
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Obligation, Status, discharge
-from hammer2_proofs.engines.smt.values import conjunction, equal, negation
+from hammer2_proofs.engines.smt.values import conjunction, equal
 from hammer2_proofs.original.decision import symmetry
 from hammer2_proofs.original.decision.counting import implies
 from hammer2_proofs.original.decision.inputs import any_configuration, any_verdict
@@ -58,7 +58,8 @@ def _exchange(prop: PairProperty, case: int) -> Obligation:
         implies(lift(prop.given, *here), lift(prop.given, *there)),
         implies(lift(prop.holds, *there), lift(prop.holds, *here)),
     ]
-    goals += [negation(failure.when) for failure in lifter.demanded]
     return Obligation(
-        f"{prop.name}: case {case} is like case {case - 1}", (*domain, *other_domain), conjunction(*goals)
+        f"{prop.name}: case {case} is like case {case - 1}",
+        (*domain, *other_domain),
+        conjunction(*goals, lifter.defined),
     )

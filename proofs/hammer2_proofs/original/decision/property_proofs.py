@@ -109,32 +109,31 @@ def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, cou
         configurations.append(second)
         arguments += [second, second_verdict]
 
-    if semantics.counted_masters and prop not in INTERSECTION:
+    conditions = []
+    if semantics.counted_masters is not False and prop not in INTERSECTION:
         # Assume that pfs_nmasters is at least the number of masters. ``master_count`` reduces lower counts to these.
         for configuration in configurations:
-            assumptions.append(equal(property_lifter.lift(with_raised_count, configuration), configuration))
-
-    hypothesis = _truth(property_lifter.lift(prop.given, *arguments))
+            is_raised = equal(property_lifter.lift(with_raised_count, configuration), configuration)
+            conditions.append(counting.implies(semantics.counted_masters, is_raised))
+    conditions.append(_truth(property_lifter.lift(prop.given, *arguments)))
+    # Where the code raises, its values mean nothing. Such an input must reach the goal, which it refutes.
+    is_defined = conjunction(property_lifter.defined, bool(counts) or decision_lifter.defined)
+    hypothesis = counting.implies(is_defined, conjunction(*conditions))
     goals = [_truth(property_lifter.lift(prop.holds, *arguments))]
 
     if counts:
         assumptions += counts.facts()  # the laws of finite sets, which ``counting`` proves
         # ``equivalence`` proves that the specification equals the implementation and never raises. That covers only
         # valid configurations, so the previous focus of c2 must be shown to be valid.
-        assumptions += _never_raises(decision_lifter)
+        assumptions.append(decision_lifter.defined)
         if isinstance(prop, PairProperty):
             goals.append(_truth(property_lifter.lift(a_past_of_these_members, *arguments)))
     else:
-        goals += _never_raises(decision_lifter)
+        goals.append(decision_lifter.defined)
 
     assumptions.append(hypothesis)
-    goals += _never_raises(property_lifter)
+    goals.append(property_lifter.defined)
     return Question(inputs, other, given=tuple(assumptions), holds=conjunction(*goals))
-
-
-def _never_raises(lifter: Lifter) -> list[Truth]:
-    """Return the conditions that the code lifted so far raises no exception."""
-    return [negation(failure.when) for failure in lifter.demanded]
 
 
 def _record(value: Value) -> tuple[Value, ...]:
@@ -196,7 +195,7 @@ def _obligations(
 ) -> Iterator[Obligation]:
     if prop.holds is the_order_of_slots_decides_only_between_equals:
         try:
-            exchanged = list(symmetry.obligations(semantics))
+            exchanged = symmetry.obligations(semantics)
         except symmetry.NotAFold:
             pass  # an assertion can end a loop early, so check each size and position instead
         else:

@@ -1,7 +1,7 @@
 """Proof that checking a property for 8 slots and for none covers all sizes.
 
-Appending an absent slot does not change a property's value, for any verdicts. That it does not change the decision
-follows from ``equivalence`` and ``symmetry``.
+Appending an absent slot changes neither a property's value nor whether it raises, for any verdicts. That it does not
+change the decision follows from ``equivalence`` and ``symmetry``.
 """
 
 from collections.abc import Iterator
@@ -44,12 +44,10 @@ def _question(prop: AnyProperty, count: int) -> tuple[tuple[Truth, ...], Truth]:
     goals: list[Truth] = []
     for case in prop.cases:
         if case < count:
-            second = Configuration(
-                *cast("Configuration", lifter.lift(prop.second, inputs.configuration, verdicts[0], other, case))
-            )
-            wider = lifter.lift(prop.second, wide(inputs.configuration), verdicts[0], wide(other), case)
+            second, is_defined = lifter.lift_partial(prop.second, inputs.configuration, verdicts[0], other, case)
+            wider = lifter.lift_partial(prop.second, wide(inputs.configuration), verdicts[0], wide(other), case)
             goals += [
-                equal(cast("Value", wide(second)), wider),
+                equal((cast("Value", wide(second)), is_defined), wider),
                 _same_truth_value(lifter, prop, [inputs.configuration, second], verdicts),
             ]
     return known, conjunction(*goals)
@@ -77,7 +75,7 @@ def _same_truth_value(
     wider = [part for configuration, verdict in pairs for part in (wide(configuration), verdict)]
     return conjunction(
         *(
-            equal(lifter.lift(predicate, *narrow), lifter.lift(predicate, *wider))
+            equal(lifter.lift_partial(predicate, *narrow), lifter.lift_partial(predicate, *wider))
             for predicate in (prop.given, prop.holds)
         )
     )

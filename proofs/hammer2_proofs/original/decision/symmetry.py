@@ -1,9 +1,12 @@
 """Proof that slot order matters only between equal members, for any number of slots.
 
-Each loop of the decision is a fold over the slots. Adjacent swaps generate every order, so three facts suffice: folding
-two neighbours in either order gives equivalent states, folding a slot preserves equivalence, and the code after the
-loop treats equivalent states alike. Each is proved of the lifted loop bodies, for arbitrary slots and states,
-at any position. No other code may look at the slots, except to count them.
+Each loop of the decision is a fold over the slots. Adjacent swaps generate every order, so these facts suffice: the
+code before the loops gives equivalent states, folding two neighbours in either order gives equivalent states, folding a
+slot preserves equivalence, and the code after the loops treats equivalent states alike. Each is proved of the lifted
+code, for arbitrary slots and states, at any position, together with the fact that nothing raises.
+
+Every statement is lifted. The sequence of slots is opaque, so the lifter refuses any other look at it. Only ``resolve``
+itself may ask whether it is empty.
 
 States are equivalent ("alike") if all variables but the focus are equal, and the focuses are both absent or on members
 of equal type, tid and error. Ghost state tracks the focused member.
@@ -11,38 +14,54 @@ of equal type, tid and error. Ghost state tracks the focused member.
 
 import ast
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import takewhile
-from typing import Final, NamedTuple
+from types import FunctionType
+from typing import Any, Final, NamedTuple, TypeAlias
 
 import z3
 
 from hammer2_cluster.original import resolve
-from hammer2_proofs.engines.smt.expressions import Names
-from hammer2_proofs.engines.smt.lift import Lifter, loops
+from hammer2_proofs.engines.smt.expressions import Names, Partial
+from hammer2_proofs.engines.smt.lift import Lifter, Refused, Stand, loops
 from hammer2_proofs.engines.smt.obligations import Obligation
 from hammer2_proofs.engines.smt.source import source_of
+from hammer2_proofs.engines.smt.stubs import has_shape, only_for
 from hammer2_proofs.engines.smt.values import (
     Bits,
     Number,
     Optional,
     Truth,
+    Undefined,
     Value,
+    bits,
     choose,
     conjunction,
     disjunction,
     equal,
+    is_number,
+    less_or_equal,
     negation,
+    number,
     optional,
 )
 from hammer2_proofs.original.decision.counting import implies
-from hammer2_proofs.original.decision.inputs import any_quorum, within
-from hammer2_spec.original.decision.configuration import ABSENT, Slot
+from hammer2_proofs.original.decision.induction.slots import Slots, SlotsLifter
+from hammer2_proofs.original.decision.induction.specification import unneeded
+from hammer2_proofs.original.decision.inputs import any_configuration, any_quorum, any_verdict
+from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
 from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, NMASTERS_MAX, PfsType
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
 
 ACCESS_BITS: Final = [k for k in range(16) if (CLUSTER_RDOK | CLUSTER_WROK) >> k & 1]
 POSITION: Final = z3.Int("position")
 """The index of the first of two neighbours."""
+INPUTS: Final = any_configuration(0)
+"""They give pfs_nmasters and the flags."""
+SLOTS: Final = Slots(z3.Int("length"))
+PRIORS: Final = tuple(Optional(z3.Bool("no_prior"), z3.Int(f"{name}.prior")) for name in ("one", "other"))
+"""The previous focus in each of the two orders. It is the same member, at any index."""
+SAME_FIELDS: Final = ("outcome", "error", "flags")
+
+Function: TypeAlias = Callable[..., object]
 
 
 class Focused(NamedTuple):
@@ -67,37 +86,39 @@ class NotAFold(Exception):
 class Fold(NamedTuple):
     """One loop over the slots."""
 
-    function: Callable[..., object]
-    number: int
-    """The loop's index in the function."""
+    function: Function
+    loop: ast.For
     fixed: Names
-    """The variables that the loop does not change."""
+    """The variables that no loop changes."""
     variables: Sequence[str]
-    standing_in: Mapping[Callable[..., object], Callable[..., Value]]
+    stubs: Mapping[Function, Stand]
 
-    def after(self, state: State, i: Number, slot: Slot) -> State:
-        """Return the state after folding one slot. Raises NotAFold."""
-        node = loops(self.function)[self.number]
-        lifter = Lifter(self.standing_in)
-        item: Value = slot if isinstance(node.iter, ast.Name) else (i, slot)
-        bound = lifter.bind(node.target, item, source_of(self.function))
-        flow = lifter.statements(self.function, node.body, {**self.fixed, **state.names, **bound})
-        if flow.returns:
-            raise NotAFold(f"{self.function.__name__} returns from loop {self.number + 1}")
+    def after(self, state: State, i: Number, slot: Slot) -> tuple[State, Truth]:
+        """Return the state after folding one slot, and the condition that nothing raises. Raises NotAFold."""
+        lifter = Lifter(self.stubs)
+        item: Value = slot if isinstance(self.loop.iter, ast.Name) else (i, slot)
+        bound = lifter.bind(self.loop.target, item, source_of(self.function))
+        flow = lifter.statements(self.function, self.loop.body, {**self.fixed, **state.names, **bound})
         arriving = [*flow.continues, *([] if flow.onward is False else [(flow.onward, flow.names)])]
-        *others, (_, last) = arriving
-        after = {name: last[name] for name in self.variables}
+        if flow.returns or not arriving:
+            raise NotAFold(f"{self.function.__name__} returns from loop {self.number}, or always raises in it")
+        *others, (_, last) = [(when, _variables_in(names, self.variables)) for when, names in arriving]
         for when, names in reversed(others):
-            after = {name: choose(when, names[name], x) for name, x in after.items()}
+            last = {name: choose(when, names[name], x) for name, x in last.items()}
         if state.focused is None:
-            return State(after, None)
-        taken = _is_on(after["focus"], i)
-        return State(after, choose(taken, self.member(slot), state.focused))  # type: ignore[arg-type]  # records of values are values
+            return State(last, None), lifter.defined
+        focused: Any = choose(_is_on(last["focus"], i), self.member(slot), state.focused)
+        return State(last, focused), lifter.defined
+
+    @property
+    def number(self) -> int:
+        """The loop's place in its function, from 1."""
+        return loops(self.function).index(self.loop) + 1
 
     def member(self, slot: Slot) -> Focused:
         """Return the ghost state for a focus on this slot."""
-        part = Lifter().lift(resolve.pfs_type, slot, self.fixed["pfs_nmasters"])
-        return Focused(part, slot.tid, slot.error)
+        no_pfs = optional(INPUTS.configuration.pfs_nmasters).none
+        return Focused(choose(no_pfs, PfsType.SUPROOT, slot.type), slot.tid, slot.error)
 
     def any_state(self, name: str) -> State:
         """Return an unconstrained symbolic state."""
@@ -115,6 +136,23 @@ class Fold(NamedTuple):
                 for i, slot in enumerate(slots)
             )
         )
+
+
+def _variables_in(names: Mapping[str, Any], variables: Sequence[str]) -> dict[str, Value]:
+    """Return a fold's variables. Raises NotAFold if one has a value that ``_any`` does not cover."""
+    for name in variables:
+        value = names[name]
+        if name == "focus":
+            is_covered = value is None or is_number(optional(value).value)
+        elif name == "nflags":
+            word = bits(value)
+            is_covered = word is not None and word.sign is False
+            is_covered &= all(k in ACCESS_BITS or bit is False for k, bit in (word.bit if word else {}).items())
+        else:
+            is_covered = is_number(value)
+        if not is_covered:
+            raise NotAFold(f"{name} has a value of an unexpected kind")
+    return {name: names[name] for name in variables}
 
 
 def _any(name: str) -> Value:
@@ -140,137 +178,203 @@ def alike(one: State, other: State) -> Truth:
     return conjunction(*same)
 
 
-def typed(state: State) -> Truth:
-    """State the invariant of choose's loops that focus_type is NONE without a focus."""
-    if state.focused is None:
-        return True
-    return implies(optional(state.names["focus"]).none, equal(state.names["focus_type"], PfsType.NONE))
+def invariant(state: State) -> Truth:
+    """State that no total is negative, and that focus_type is NONE without a focus."""
+    names: Mapping[str, Any] = state.names
+    parts = [less_or_equal(0, total, unneeded) for name, total in names.items() if name.startswith("ttl")]
+    if "focus" in names and "focus_type" in names:
+        parts.append(implies(optional(names["focus"]).none, equal(names["focus_type"], PfsType.NONE)))
+    return conjunction(*parts)
 
 
-def obligations(semantics: Semantics) -> Iterator[Obligation]:
-    """Yield the obligations for these semantics. Raises NotAFold, for example if an assertion can end a loop."""
-    slots = [
-        Slot._make([z3.Bool(f"{name}.present"), *z3.Ints(f"{name}.type {name}.tid {name}.error")]) for name in "xy"
-    ]
-    nmasters = z3.Int("pfs_nmasters")
-    pfs_nmasters = Optional(z3.Bool("no_pfs"), nmasters)
-    view = {"slots": (), "pfs_nmasters": pfs_nmasters, "semantics": semantics}
+def obligations(semantics: Semantics) -> list[Obligation]:
+    """Return the obligations for these semantics. Raises NotAFold, for example if an assertion can end a loop."""
+    configuration, domain = INPUTS
     agreed = any_quorum()
-    count = z3.Function("votes", z3.IntSort(), z3.IntSort())
-    configured = z3.Int("configured")
-    domain = [
-        POSITION >= 0,
-        configured >= 0,
-        within(nmasters, 0, NMASTERS_MAX),
-        *(count(slot.tid) >= 0 for slot in slots),
-    ]
-
-    def votes_for(tid: Value, **_: object) -> Value:
-        votes: Value = count(tid)
-        return votes
-
-    counts: dict[Callable[..., object], Callable[..., Value]] = {
-        resolve.votes_for: votes_for,
-        resolve.configured_masters: lambda **_: configured,
+    view = {"slots": SLOTS, "pfs_nmasters": configuration.pfs_nmasters, "semantics": semantics}
+    every = {**view, "flags": configuration.flags}
+    votes = z3.Function("votes", z3.IntSort(), z3.IntSort())
+    counts: dict[Function, Stand] = {
+        resolve.votes_for: only_for(lambda tid, **_: votes(number(tid, unneeded)), same=view, like={"tid": agreed.tid}),
+        resolve.configured_masters: only_for(lambda **_: z3.Int("configured"), same=view, like={}),
     }
-    before = Lifter(counts).statements(resolve.quorum, _prelude(resolve.quorum), view).names
-    numbers = ("quorum_tid", "nmasters", "ttlmasters")
-    choice = ("focus", "focus_type", "focus_tid", "error", "nflags", "ttlslaves", "nslaves")
-    chosen_by = {**view, "prior": None, "flags": _any("before.nflags"), "agreed": agreed}
-    folds = [
-        Fold(resolve.configured_masters, 0, {}, ("count",), {}),
-        Fold(resolve.votes_for, 0, {**view, "tid": agreed.tid}, ("nmasters",), {}),
-        Fold(
-            resolve.quorum,
-            0,
-            {k: x for k, x in before.items() if k not in numbers},
-            numbers,
-            counts,
-        ),
-        Fold(resolve.choose, 0, chosen_by, choice, {}),
-        Fold(resolve.choose, 1, chosen_by, choice, {}),
-    ]
-    _require_only_folds(folds)
+    known = (*domain, POSITION >= 0)
+    try:
+        return [
+            *_of_a_count(resolve.configured_masters, {"slots": SLOTS}, {}, 0, known),
+            *_of_a_count(resolve.votes_for, {**view, "tid": agreed.tid}, {}, 0, known),
+            *_of_a_count(resolve.quorum, view, counts, agreed, known),
+            *_of_choose({**every, "agreed": agreed}, known),
+            _of_resolve(every, known),
+        ]
+    except (Refused, Undefined) as reason:
+        raise NotAFold(str(reason) or "the decision always raises") from None
+
+
+def _of_a_count(
+    function: Function,
+    arguments: Mapping[str, Any],
+    stubs: Mapping[Function, Stand],
+    like: Value,
+    known: Sequence[Truth],
+) -> Iterator[Obligation]:
+    """Yield the obligations that a function without a focus has one result for all orders, of the shape ``like``."""
+    lifter = Lifter(stubs)
+    folds, start = _entered(lifter, function, arguments, stubs)
+    if "focus" in start.names:
+        raise NotAFold(f"{function.__name__} has a focus")
+    starts_well = conjunction(lifter.defined, invariant(start))
     for fold in folds:
-        name = f"{fold.function.__name__}, loop {fold.number + 1}"
-        x, y = slots
-        one, other = fold.any_state("one"), fold.any_state("other")
-        counted = [z3.Int(f"one.{variable}") >= 0 for variable in fold.variables if variable.startswith("ttl")]
-        start = [*domain, alike(one, other), typed(one), *counted]
-        forth = fold.after(fold.after(one, POSITION, x), POSITION + 1, y)
-        back = fold.after(fold.after(other, POSITION, y), POSITION + 1, x)
-        ready = [fold.seen_by(one, x, y), fold.seen_by(other, y, x)]
-        yield Obligation(f"{name}: neighbours may change places", (*start, *ready), alike(forth, back))
-        ready = [fold.seen_by(one, x), fold.seen_by(other, x)]
-        onward = alike(fold.after(one, POSITION, x), fold.after(other, POSITION, x))
-        yield Obligation(f"{name}: what is alike stays alike", (*start, *ready), onward)
-        elsewhere = negation(_is_on(one.names["focus"], POSITION)) if one.focused is not None else True
-        absent = fold.after(one, POSITION, ABSENT)
-        yield Obligation(f"{name}: an absent slot changes nothing", (*start, elsewhere), alike(absent, one))
-        if one.focused is not None:
-            yield Obligation(f"{name}: no focus has a type", tuple(start), typed(fold.after(one, POSITION, x)))
-    yield from _behind(folds[-1], domain)
+        yield from _of_a_loop(fold, known)
+    end = folds[-1].any_state("one")
+    result, is_defined = _result(folds[-1], end)
+    if not has_shape(result, like):
+        raise NotAFold(f"{function.__name__} has a result of an unexpected kind")
+    goal = conjunction(starts_well, implies(invariant(end), is_defined))
+    yield Obligation(f"{function.__name__}, around the loops: the invariant holds, and nothing raises", (*known,), goal)
 
 
-def _require_only_folds(folds: Sequence[Fold]) -> None:
-    """Raise NotAFold unless these folds are the decision's only way to tell the slots apart."""
-    folded = {fold.function.__name__ for fold in folds}
-    for function in {resolve.resolve, *(fold.function for fold in folds)}:
-        if redefined := {"enumerate", "len"} & {*function.__globals__, *source_of(function).locals}:
-            raise NotAFold(f"{min(redefined)} is not the builtin in {function.__name__}")
-        known_loops = [loops(function)[fold.number] for fold in folds if fold.function is function]
-        nodes = list(ast.walk(source_of(function).tree))
-        harmless: list[ast.AST] = []
-        for node in nodes:
-            match node:
-                case ast.For(iter=ast.Call(ast.Name("enumerate"), [sequence], []) | sequence) if node in known_loops:
-                    harmless.append(sequence)
-                case ast.Call(ast.Name(callee), arguments) if callee in folded or (
-                    callee == "len" and function is resolve.resolve
-                ):
-                    harmless += arguments
-        for node in nodes:
-            if isinstance(node, ast.Name) and node.id == "slots" and node not in harmless:
-                raise NotAFold(f"{function.__name__} uses the slots outside a fold, in line {node.lineno}")
+def _of_choose(arguments: Mapping[str, Any], known: Sequence[Truth]) -> Iterator[Obligation]:
+    """Yield the obligations that choose gives the same verdict for all orders, but for the index of the focus."""
+    lifter = Lifter()
+    (folds, start), (other_folds, other_start) = (
+        _entered(lifter, resolve.choose, {**arguments, "prior": prior}, {}) for prior in PRIORS
+    )
+    if "focus" not in start.names:
+        raise NotAFold("choose has no focus")
+    mine, its = ({**entered[0].fixed, **state.names} for entered, state in ((folds, start), (other_folds, other_start)))
+    if mine.keys() != its.keys() or any(isinstance(x, Partial | FunctionType) for x in (*mine.values(), *its.values())):
+        raise NotAFold("choose has a variable without a value before its loops")
+    starts_alike = conjunction(
+        *(x is its[name] or equal(x, its[name]) for name, x in mine.items() if name != "focus"),
+        _are_alike_focuses((mine["focus"], its["focus"]), PRIORS),
+        invariant(start),
+        lifter.defined,
+    )
+    yield Obligation("before the loops: the states are alike", (*known,), starts_alike)
     for fold in folds:
-        _require_whole_state(fold)
+        yield from _of_a_loop(fold, known)
+
+    one, other = folds[-1].any_state("one"), folds[-1].any_state("other")
+    (verdict, is_defined), (other_verdict, _) = (_result(folds[-1], state) for state in (one, other))
+    _require_verdicts(verdict, other_verdict)
+    given = (*known, alike(one, other))
+    for field in SAME_FIELDS:
+        same = equal(getattr(verdict, field), getattr(other_verdict, field))
+        yield Obligation(f"behind the loops: {field} is the same", given, same)
+    stays = conjunction(is_defined, equal(verdict.focus, one.names["focus"]))
+    yield Obligation("behind the loops: the focus stays", given, stays)
 
 
-def _require_whole_state(fold: Fold) -> None:
-    """Raise NotAFold unless a loop passes on only the fold's variables, and to a next loop unchanged."""
-    body = source_of(fold.function).tree.body
-    all_loops = loops(fold.function)
-    outside = [statement for statement in body if statement not in all_loops]
-    assigned = {name.id for name in _names_in([all_loops[fold.number]]) if isinstance(name.ctx, ast.Store)}
-    lasting = {*fold.fixed, *(name.id for name in _names_in(outside))}
-    if unknown := (assigned & lasting).difference(fold.variables):
-        raise NotAFold(f"loop {fold.number + 1} of {fold.function.__name__} also passes on {min(unknown)}")
-    if body[len(_prelude(fold.function)) + fold.number] is not all_loops[fold.number]:
-        raise NotAFold(f"{fold.function.__name__} has statements between its loops")
-
-
-def _names_in(statements: Sequence[ast.stmt]) -> list[ast.Name]:
-    return [node for statement in statements for node in ast.walk(statement) if isinstance(node, ast.Name)]
-
-
-def _prelude(function: Callable[..., object]) -> list[ast.stmt]:
-    """Return the statements before the first loop."""
-    return list(takewhile(lambda node: not isinstance(node, ast.For), source_of(function).tree.body))
-
-
-def _behind(fold: Fold, domain: Sequence[Truth]) -> Iterator[Obligation]:
-    """Yield the obligations that the code after the last loop treats equivalent states alike."""
-    body = source_of(fold.function).tree.body
-    rest = body[body.index(loops(fold.function)[-1]) + 1 :]
-    one, other = fold.any_state("one"), fold.any_state("other")
-    verdicts = [
-        Lifter().statements(fold.function, rest, {**fold.fixed, **state.names}).returns for state in (one, other)
-    ]
-    [[(_, mine)], [(_, its)]] = verdicts
-    known = (*domain, alike(one, other))
-    for field in ("outcome", "error", "flags"):
-        yield Obligation(
-            f"behind the loops: {field} is the same", known, equal(getattr(mine, field), getattr(its, field))
+def _of_resolve(arguments: Mapping[str, Any], known: Sequence[Truth]) -> Obligation:
+    """Return the obligation that resolve adds no dependence on the order, or on absent slots, to that of its passes."""
+    agreed = any_quorum()
+    chosen = any_verdict("chosen.")
+    focuses = [Optional(optional(chosen.focus).none, z3.Int(f"{name}.focus")) for name in ("one", "other")]
+    lengths = z3.Ints("one.length other.length")
+    verdicts: list[Any] = []
+    goals = []
+    for length, prior, focus in zip(lengths, PRIORS, focuses, strict=True):
+        given = {**arguments, "slots": Slots(length), "prior": prior}
+        passes = {resolve.quorum: agreed, resolve.choose: chosen._replace(focus=focus)}
+        lifter = SlotsLifter(
+            {
+                function: only_for(lambda result=result, **_: result, same={**given, "agreed": agreed}, like={})
+                for function, result in passes.items()
+            }
         )
-    stays = equal(mine.focus, one.names["focus"])  # type: ignore[union-attr]  # choose returns a Verdict
-    yield Obligation("behind the loops: the focus stays", known, stays)
+        verdicts.append(lifter.lift(resolve.resolve, **given))
+        goals.append(lifter.defined)
+    _require_verdicts(*verdicts)
+    one, other = verdicts
+    goals += [equal(getattr(one, field), getattr(other, field)) for field in SAME_FIELDS]
+    goals.append(_are_alike_focuses((one.focus, other.focus), PRIORS, focuses))
+    are_both_empty_or_not = (lengths[0] >= 0, lengths[1] >= 0, (lengths[0] == 0) == (lengths[1] == 0))
+    return Obligation("resolve: the verdicts are alike", (*known, *are_both_empty_or_not), conjunction(*goals))
+
+
+def _require_verdicts(*results: object) -> None:
+    if not all(isinstance(result, Verdict) for result in results):
+        raise NotAFold("the decision does not always return a Verdict")
+
+
+def _are_alike_focuses(focuses: Sequence[Any], *alike_pairs: Sequence[Value]) -> Truth:
+    """State that two focuses are both absent, or are one of the pairs that are known to be alike."""
+    return disjunction(*(conjunction(*map(equal, focuses, pair)) for pair in ((None, None), *alike_pairs)))
+
+
+def _entered(
+    lifter: Lifter, function: Function, arguments: Mapping[str, Any], stubs: Mapping[Function, Stand]
+) -> tuple[list[Fold], State]:
+    """Lift the statements before a function's loops. Return the folds, and the state in which the first starts."""
+    source = source_of(function)
+    body = source.tree.body
+    all_loops = loops(function)
+    first = body.index(all_loops[0]) if all_loops else 0
+    if not all_loops or body[first : first + len(all_loops)] != all_loops:
+        raise NotAFold(f"{function.__name__} has no loop, or has statements between its loops")
+    if arguments.keys() != {*source.parameters}:
+        raise NotAFold(f"{function.__name__} has other parameters than {', '.join(arguments)}")
+    flow = lifter.statements(function, body[:first], arguments)
+    if flow.returns or flow.onward is False:
+        raise NotAFold(f"{function.__name__} ends before its loops")
+    assigned = {
+        node.id
+        for loop in all_loops
+        for node in ast.walk(loop)
+        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)
+    }
+    variables = [name for name in flow.names if name in assigned]
+    # The index of the previous focus differs between the orders, so later code may not read it.
+    fixed = {name: x for name, x in flow.names.items() if name not in assigned and name != "prior"}
+    for loop in all_loops:
+        match loop.iter:
+            case ast.Call(ast.Name() as name, [sequence], []) if source.constant(name) is enumerate:
+                pass
+            case sequence:
+                pass
+        if not (isinstance(sequence, ast.Name) and isinstance(fixed.get(sequence.id), Slots)):
+            raise NotAFold(f"{function.__name__} loops over something else than the slots, in line {loop.lineno}")
+    folds = [Fold(function, loop, fixed, variables, stubs) for loop in all_loops]
+    return folds, State(_variables_in(flow.names, variables), None)
+
+
+def _of_a_loop(fold: Fold, known: Sequence[Truth]) -> Iterator[Obligation]:
+    name = f"{fold.function.__name__}, loop {fold.number}"
+    x, y = (Slot._make([z3.Bool(f"{slot}.present"), *z3.Ints(f"{slot}.type {slot}.tid {slot}.error")]) for slot in "xy")
+    one, other = fold.any_state("one"), fold.any_state("other")
+    start = (*known, alike(one, other), invariant(one))
+
+    def after(state: State, *slots: Slot) -> State:
+        """The last obligation shows that no step from a state with the invariant raises."""
+        for offset, slot in enumerate(slots):
+            state, _ = fold.after(state, POSITION + offset, slot)
+        return state
+
+    stepped, is_defined = fold.after(one, POSITION, x)
+    exchanged = alike(fold.after(stepped, POSITION + 1, y)[0], after(other, y, x))
+    ready = (fold.seen_by(one, x, y), fold.seen_by(other, y, x))
+    yield Obligation(f"{name}: neighbours may change places", (*start, *ready), exchanged)
+    ready = (fold.seen_by(one, x), fold.seen_by(other, x))
+    yield Obligation(f"{name}: what is alike stays alike", (*start, *ready), alike(stepped, after(other, x)))
+    elsewhere = negation(_is_on(one.names["focus"], POSITION)) if one.focused is not None else True
+    yield Obligation(f"{name}: an absent slot changes nothing", (*start, elsewhere), alike(after(one, ABSENT), one))
+    if one.focused is not None:
+        yield Obligation(f"{name}: no focus has a type", start, invariant(stepped))
+        focus = stepped.names["focus"]
+        is_tracked = disjunction(optional(focus).none, equal(focus, one.names["focus"]), _is_on(focus, POSITION))
+        yield Obligation(f"{name}: the focus moves only to this slot", start, is_tracked)
+    yield Obligation(
+        f"{name}: the invariant holds, and nothing raises", start, conjunction(is_defined, invariant(stepped))
+    )
+
+
+def _result(fold: Fold, state: State) -> tuple[Any, Truth]:
+    """Lift the statements behind the last loop. Return the result, and the condition that nothing raises."""
+    body = source_of(fold.function).tree.body
+    lifter = Lifter(fold.stubs)
+    flow = lifter.statements(fold.function, body[body.index(fold.loop) + 1 :], {**fold.fixed, **state.names})
+    if flow.onward is not False or len(flow.returns) != 1:
+        raise NotAFold(f"{fold.function.__name__} does not end in one return")
+    [(_, result)] = flow.returns
+    return result, lifter.defined

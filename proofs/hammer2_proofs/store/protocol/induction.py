@@ -165,9 +165,8 @@ class Induction:
     state: State = field(default_factory=any_state)
 
     def holds(self, judged: Callable[..., bool], *states: Any) -> Truth:  # noqa: ANN401  # symbolic
-        """Lift an invariant to SMT."""
-        result: Any = Lifter().lift(judged, self.setup, *states)
-        return result
+        """State that an invariant raises nothing, and is true."""
+        return conjunction(*Lifter().lift_partial(judged, self.setup, *states))
 
     @cached_property
     def before(self) -> tuple[Truth, ...]:

@@ -31,15 +31,14 @@ def obligations(masters: int) -> Iterator[Obligation]:
     )
     for assumptions, claims in parts:
         lifter = Lifter()
-        hypotheses = (in_range, *(lifter.lift(assumption, situation) for assumption in assumptions))
+        lifted = [lifter.lift_partial(assumption, situation) for assumption in assumptions]
+        # An assumption that raises excludes nothing, and refutes the goal.
+        hypotheses = (in_range, *(disjunction(negation(is_defined), assumed) for assumed, is_defined in lifted))
         for claim in claims:
             holds = lifter.lift(claim, situation, node)
-            raises = disjunction(*(demand.when for demand in lifter.demanded))
             name = f"recovery, {masters} master{'s' * (masters > 1)}: {in_words(claim)}"
             reproduce = partial(_reproduced, assumptions, claim, (situation, node))
-            yield Obligation(
-                name, hypotheses, conjunction(holds, negation(raises)), reproduce, z3_options=MOSTLY_BOOLEAN
-            )
+            yield Obligation(name, hypotheses, conjunction(holds, lifter.defined), reproduce, z3_options=MOSTLY_BOOLEAN)
 
 
 def _reproduced(assumptions: Sequence[Condition], claim: Condition, arguments: Sequence[Any], read: Read) -> str:

@@ -118,12 +118,14 @@ class Link:
 
     def _lift(self, function: Function, *arguments: Any) -> tuple[Any, Truth]:  # noqa: ANN401 - symbolic
         """Return the value of a call, and the condition that it raises nothing."""
-        self._lifter.demanded = []
-        value = self._lifter.lift(function, *arguments)
-        return value, negation(disjunction(*(demanded.when for demanded in self._lifter.demanded)))
+        return self._lifter.lift_partial(function, *arguments)
 
     def _value(self, function: Function, *arguments: Any) -> Any:  # noqa: ANN401 - symbolic
-        return self._lift(function, *arguments)[0]
+        """Return the value of a call that cannot raise. Raises ValueError if it may."""
+        value, is_defined = self._lift(function, *arguments)
+        if is_defined is not True:
+            raise ValueError(f"{function.__name__} may raise")
+        return value
 
     def _related(self, state: State, abstract_state: abstract.State) -> Truth:
         return conjunction(
@@ -306,7 +308,9 @@ class Link:
     def obligations(self) -> Iterator[Obligation]:
         """Yield the axiom of majorities, the base case, and an obligation for each action of the store."""
         left, right = (any_like(f"{name}.votes", frozenset(), self.masters) for name in ("one", "two"))
-        first, second = (self._value(abstract.is_majority, self.page, masters) for masters in (left, right))
+        later = any_like("later", self._initial_states[1], self.masters)  # votes are counted in different states
+        first = self._value(abstract.is_majority, self.page, left)
+        second = self._value(abstract.is_majority, later, right)
         meet = values.truth(values.bit_and(left, right, _defined))
         yield Obligation(f"{self._size}: two majorities intersect", (first, second), meet)
         within = values.less_or_equal(left, right, _defined)

@@ -13,7 +13,7 @@ import z3
 
 from hammer2_proofs.engines.smt import unbounded, values
 from hammer2_proofs.engines.smt.unbounded import Domain, Element, Subset, Table, UnboundedLifter, exists, for_all
-from hammer2_proofs.engines.smt.values import Bits, Truth, Value, conjunction
+from hammer2_proofs.engines.smt.values import Bits, Truth, Unliftable, Value, conjunction
 from hammer2_proofs.store.survival.history import ClientHistory, MasterHistory
 from hammer2_spec.store import survival as abstract
 from hammer2_spec.transition_system import replaced
@@ -59,10 +59,16 @@ def axioms() -> tuple[Truth, ...]:
     )
 
 
-def _is_majority(s: Value, masters: Value) -> Truth:  # noqa: ARG001 - the signature of is_majority
+def _is_majority(s: Value, masters: Value) -> Truth:
     """Stand in for ``is_majority``: a set is a majority if it contains one. ``link`` checks that two intersect."""
+    if not (isinstance(s, abstract.State) and _has_all(s.masters, MASTER) and _has_all(s.clients, CLIENT)):
+        raise Unliftable("is_majority of a state that lacks some masters or clients")
     majority = MAJORITY.fresh()
     return exists([majority], members(majority).operate("<=", members(majority), masters))
+
+
+def _has_all(records: object, domain: Domain) -> bool:
+    return isinstance(records, Table) and records.domain is domain
 
 
 def lifter() -> UnboundedLifter:

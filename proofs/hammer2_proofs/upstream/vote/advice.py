@@ -49,18 +49,20 @@ def _violated(case: Case, switches: Switches) -> set[str]:
 
 
 def _holding(call: Call, repairs: Repairs) -> list[Truth]:
-    lift: Any = Lifter().lift
+    lifter = Lifter()
+    lift: Any = lifter.lift
     result = lift(check, call, repairs)
     others = [lift(check, other, repairs) for other in of_check.reorderings(call)]
     in_any_order = conjunction(*(lift(of_check.slot_order_is_irrelevant, result, other) for other in others))
-    return [*(lift(holds, call, result) for holds in of_check.PROPERTIES), in_any_order]
+    return [*(lift(holds, call, result) for holds in of_check.PROPERTIES), in_any_order, lifter.defined]
 
 
 def worse_calls(before: Repairs, after: Repairs) -> Iterator[Call]:
     """Ask z3 for a call of each size on which a property stops holding."""
     for size in SIZES:
         call, domain = any_call(size)
-        given = conjunction(*domain, cast("Truth", Lifter().lift(of_check.assumed, call)))
+        assumed, is_defined = Lifter().lift_partial(of_check.assumed, call)
+        given = conjunction(*domain, disjunction(negation(is_defined), assumed))
         pairs = zip(_holding(call, before), _holding(call, after), strict=True)
         worse = [conjunction(was, negation(now)) for was, now in pairs if not formula(was).eq(formula(now))]
         if read := witness(z3.And(formula(given), formula(disjunction(*worse)))):

@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.smt.values import Number, Truth, conjunction, count, disjunction, negation
+from hammer2_proofs.engines.smt.lift import DECLINED
+from hammer2_proofs.engines.smt.values import Number, Truth, conjunction, count, disjunction, is_truth, negation
 
 
 class Count(NamedTuple):
@@ -23,11 +24,15 @@ class Count(NamedTuple):
 class Counts:
     """A stand-in for the specification's ``count``. The same conditions, in any order, get the same variable."""
 
-    def __init__(self) -> None:
+    def __init__(self, size: int) -> None:
+        """Stand in for the sets of so many slots, of which the laws are proved."""
+        self._size = size
         self.known: dict[tuple[int, ...], Count] = {}
 
     def __call__(self, members: Sequence[Truth]) -> Number:
         """Return the variable for the number of conditions that hold."""
+        if not (isinstance(members, tuple) and len(members) == self._size and all(map(is_truth, members))):
+            return DECLINED
         key = tuple(sorted(-1 - member if isinstance(member, bool) else member.get_id() for member in members))
         return self.known.setdefault(key, Count(members, z3.Int(f"count{len(self.known)}"))).size
 

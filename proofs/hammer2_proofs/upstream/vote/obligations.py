@@ -5,16 +5,17 @@ call whose fields are all variables. Counts of slots become variables too, relat
 their own (see ``counts``). A counterexample is confirmed in CPython, shrunk, and shown as a command.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any, Final, cast
 
 import z3
 
 from hammer2_cluster.upstream.cluster_check import check
+from hammer2_proofs.engines.smt import values
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read, Wanted, anything
-from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, conjunction, negation
+from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, conjunction, equal
 from hammer2_proofs.original.decision.inputs import within
 from hammer2_proofs.upstream.vote.counts import Count, Counts, laws
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, violated
@@ -84,29 +85,26 @@ def obligations(repairs: Repairs, wanted: Wanted = anything) -> Iterator[Obligat
 
 def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligation]:
     call, domain = any_call(size)
-    counts = Counts()
-    raises: list[Truth] = []
-
-    def lift(function: Callable[..., object], *given: object) -> Any:  # noqa: ANN401 - a lifted value
-        lifter = Lifter({count: counts})
-        value = lifter.lift(function, *given)
-        raises.extend(demand.when for demand in lifter.demanded)
-        return value
-
-    result, assumption = lift(check, call, repairs), lift(assumed, call)
+    counts = Counts(size)
+    lifter = Lifter({count: counts})
+    result, assumption = lifter.lift(check, call, repairs), lifter.lift(assumed, call)
+    never_raises = lifter.defined
     of_check = dict(counts.known)
     for name in names:
         # Forget the counts of the previous property, so that each goal gets only its own laws.
         counts.known = dict(of_check)
         if name == COUNTING:
             sets = [tuple(z3.BoolVector(letter, size)) for letter in "ab"]
-            yield Obligation(
-                name_of(name, size), (), laws([Count(members, Lifter().lift(count, members)) for members in sets])
-            )
+            counted, is_defined = Lifter().lift_partial(count, sets[0])
+            is_the_sum = conjunction(is_defined, equal(counted, values.count([*sets[0]])))
+            obeyed = laws([Count(members, values.count([*members])) for members in sets])
+            yield Obligation(name_of(name, size), (), conjunction(is_the_sum, obeyed))
         elif name == NEVER_RAISES:
-            yield Obligation(name_of(name, size), (*domain,), conjunction(*map(negation, raises)))
+            yield Obligation(name_of(name, size), (*domain,), never_raises)
         else:
             holds = PROPERTIES["check"][name]
+            lifter = Lifter({count: counts})  # the cache of an earlier one would hide its counts
+            lift: Any = lifter.lift
             if holds is slot_order_is_irrelevant:
                 goal = conjunction(*(lift(holds, result, lift(check, other, repairs)) for other in reorderings(call)))
             else:
@@ -119,7 +117,7 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
             yield Obligation(
                 name_of(name, size),
                 hypotheses,
-                goal,
+                conjunction(goal, lifter.defined),
                 reproduce,
                 refinement=() if is_exact else (sums,),
                 z3_options=MOSTLY_BOOLEAN,

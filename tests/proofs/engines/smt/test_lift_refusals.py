@@ -327,3 +327,24 @@ def test_field_of_a_later_python_is_refused_if_it_is_used(kind: type[ast.AST]) -
     assert list(outside_dialect(definition)) == []
     vars(node).update(novelty=ast.Constant(0))
     assert [reason for _, reason in outside_dialect(definition)] == ["its novelty is not in the dialect"]
+
+
+def with_a_sequence(result):
+    text = f"from collections.abc import Sequence\ndef f(xs: Sequence[int]):\n    return {result}\n"
+    return load(text, f"<dialect {next(NUMBER)}>")["f"]
+
+
+@pytest.mark.parametrize(
+    "result", ["xs != ()", "xs[:1] == (1,)", "len(xs + (1,))", "xs in ((1, 2),)", "(xs, 0) == ((1, 2), 0)", "xs"]
+)
+def test_a_use_of_a_sequence_that_tells_a_list_from_a_tuple_is_refused(result):
+    with pytest.raises(Refused, match="may be a list"):
+        Lifter().lift(with_a_sequence(result), (1, 2))
+
+
+@pytest.mark.parametrize(
+    "result", ["tuple(xs) != ()", "len(xs[1:])", "xs[:1][0]", "1 in xs", "xs is None", "(*xs, 3)", "sum(x for x in xs)"]
+)
+def test_any_other_use_of_a_sequence_is_lifted_as_it_runs_on_a_list(result):
+    function = with_a_sequence(result)
+    assert Lifter().lift(function, (1, 2)) == function([1, 2])

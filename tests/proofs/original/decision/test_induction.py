@@ -28,7 +28,7 @@ from hammer2_proofs.original.decision.induction import (
 from hammer2_proofs.original.decision.induction.instance import few_slots
 from hammer2_proofs.original.decision.induction.invariants import in_choose
 from hammer2_proofs.original.decision.induction.rule import Claim, by_induction, written_out
-from hammer2_proofs.original.decision.inputs import any_switches
+from hammer2_proofs.original.decision.inputs import any_semantics
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
 
 both = pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=describe)
@@ -51,7 +51,7 @@ def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluste
 
 @pytest.mark.long
 def test_decision_is_right_for_any_number_of_slots_and_any_repairs() -> None:
-    assert not_proved(any_number_of_slots(any_switches())) == {}
+    assert not_proved(any_number_of_slots(any_semantics())) == {}
 
 
 @pytest.mark.slow
@@ -125,17 +125,17 @@ def changed(path: Path, before: str, after: str) -> ModuleType:
             id="start",
         ),
         pytest.param(
-            any_switches(), "count += 1", "count += 2", "configured_masters: loop 1, step: count", id="masters"
+            any_semantics(), "count += 1", "count += 2", "configured_masters: loop 1, step: count", id="masters"
         ),
         pytest.param(
-            any_switches(),
+            any_semantics(),
             "(slots) // 2 + 1",
             "(slots) // 2",
             "quorum: return: reached",
             id="half of the counted masters",
         ),
         pytest.param(
-            any_switches(),
+            any_semantics(),
             "not semantics.sound_votes",
             "not semantics.fresh_focus",
             "votes_for: loop 1, step: nmasters",
@@ -176,7 +176,7 @@ def test_none_used_as_a_number_is_refuted(tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("function", ["configured_masters", "votes_for", "quorum", "choose"])
 def test_every_part_of_an_invariant_is_needed(function: str) -> None:
-    claim = of(function, any_switches())
+    claim = of(function, any_semantics())
     steps = [x.name.split(", step: ") for x in by_induction(claim) if ", step: " in x.name]
     parts = [(int(loop.removeprefix("loop ")) - 1, part) for loop, part in steps if "no other flag" not in part]
     assert parts

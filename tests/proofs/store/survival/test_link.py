@@ -44,6 +44,13 @@ def test_half_of_the_masters_is_refuted_as_a_majority():
         assert discharge(next(Link(4).obligations())).status is Status.REFUTED
 
 
+def test_majorities_must_intersect_although_they_are_counted_in_different_states():
+    """In each single state these majorities intersect: the first master decides alone, or the second does."""
+    moving = "(0 if s.masters[0].blank else 1) in masters"
+    with injected(Edit(f"{page.__name__}:is_majority", "2 * len(masters) > len(s.masters)", moving)):
+        assert discharge(next(Link(3).obligations())).status is Status.REFUTED
+
+
 def test_every_mechanism_whose_removal_breaks_an_invariant_is_ablated():
     alone = [row for row in load() if len(row["without"]) == 1 and not row["instead"] and row.get("steps")]
     progress = {"disabled_is_evidence", "exclusive_pass", "replacement_first"}

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from hammer2_proofs.engines.mutation.injection import Bug, Edit, injected
 from hammer2_proofs.engines.smt import values
 from hammer2_proofs.engines.smt.obligations import Status, discharge, find_model
+from hammer2_proofs.engines.smt.source import Refused
 from hammer2_proofs.store.survival import __main__ as step
 from hammer2_proofs.store.survival import ablations, induction, invariants, logic
 from hammer2_proofs.store.survival.small import Reader, Small
@@ -137,3 +138,10 @@ def test_ablation_that_breaks_nothing_fails_the_step(monkeypatch):
     monkeypatch.setattr(ablations, "variants", lambda: [(page.flush, Bug("flush is as it was", ()))])
     result = CliRunner().invoke(step.main, ["ablations"])
     assert (result.exit_code, result.output.splitlines()[-1]) == (1, "no invariant fails if flush is as it was")
+
+
+@pytest.mark.parametrize("field", ["masters", "clients"])
+def test_a_majority_is_counted_only_in_a_whole_state(field):
+    wrong = f"is_majority(s._replace({field}=()), client.votes)"
+    with injected(Edit(f"{page.__name__}:commit", "is_majority(s, client.votes)", wrong)), pytest.raises(Refused):
+        list(induction.Induction().of_action(page.commit))
