@@ -70,7 +70,7 @@ returns_zero_without_repairs = void_in_the_seed = ensure(
 def always(condition: Condition, sentence: str) -> Callable[[Operation], Operation]:
     """Ensure a condition under all semantics."""
     declare = icontract.ensure(condition, sentence, enabled=True)
-    return lambda function: cast("Operation", enforced(declare(function)))
+    return lambda function: cast("Any", enforced(declare(function)))
 
 
 def before(name: str, value: Condition) -> Callable[[Operation], Operation]:

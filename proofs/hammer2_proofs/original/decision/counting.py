@@ -103,7 +103,7 @@ class Counts:
 
     def votes_at(self, slots: Sequence[Slot], voters: Members, tid: Number) -> Number:
         """Return the abstract count of the voters at a tid, unless a voter has no slot or the tid is no number."""
-        if not (isinstance(voters, Members) and voters.holds.keys() <= {*range(len(slots))} and is_number(tid)):
+        if not (voters.holds.keys() <= {*range(len(slots))} and is_number(tid)):
             return DECLINED
         known = [tally for tally in self._tallies if tally.is_of(slots, voters)]
         if not known:

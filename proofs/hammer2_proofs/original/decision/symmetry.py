@@ -269,14 +269,14 @@ def _of_choose(arguments: Mapping[str, Any], known: Sequence[Truth]) -> Iterator
 def _of_resolve(arguments: Mapping[str, Any], known: Sequence[Truth]) -> Obligation:
     """Return the obligation that resolve adds no dependence on the order, or on absent slots, to that of its passes."""
     agreed = any_quorum()
-    chosen = any_verdict("chosen.")
+    chosen: Any = any_verdict("chosen.")
     focuses = [Optional(optional(chosen.focus).none, z3.Int(f"{name}.focus")) for name in ("one", "other")]
     lengths = z3.Ints("one.length other.length")
     verdicts: list[Any] = []
     goals = []
     for length, prior, focus in zip(lengths, PRIORS, focuses, strict=True):
         given = {**arguments, "slots": Slots(length), "prior": prior}
-        passes = {resolve.quorum: agreed, resolve.choose: chosen._replace(focus=focus)}
+        passes: dict[Function, Value] = {resolve.quorum: agreed, resolve.choose: chosen._replace(focus=focus)}
         lifter = SlotsLifter(
             {
                 function: only_for(lambda result=result, **_: result, same={**given, "agreed": agreed}, like={})

@@ -1,4 +1,4 @@
-"""The proofs about resolve fix no switch, use a stub only for the calls that it covers, and drop no path that raises."""
+"""The proofs about resolve fix no switch, use a stub only for the calls that it covers, and drop no raising path."""
 
 from dataclasses import replace
 
