@@ -148,6 +148,9 @@ RENAMED = {
     "original.decision.examples": {
         "Judged": "Evaluation",
     },
+    "original.decision.inputs": {
+        "any_switches": "any_semantics",
+    },
     "original.decision.matrix": {
         "of_the_seed": "check_original",
         "sentence": "summary_line",

@@ -87,21 +87,26 @@ class Fold(NamedTuple):
     """One loop over the slots."""
 
     function: Function
-    loop: ast.For
+    number: int
+    """The loop's index in the function."""
     fixed: Names
     """The variables that no loop changes."""
     variables: Sequence[str]
-    stubs: Mapping[Function, Stand]
+    standing_in: Mapping[Function, Stand]
 
-    def after(self, state: State, i: Number, slot: Slot) -> tuple[State, Truth]:
+    def after(self, state: State, i: Number, slot: Slot) -> State:
+        """Return the state after folding one slot. A separate obligation must show that the step raises nothing."""
+        return self.step(state, i, slot)[0]
+
+    def step(self, state: State, i: Number, slot: Slot) -> tuple[State, Truth]:
         """Return the state after folding one slot, and the condition that nothing raises. Raises NotAFold."""
-        lifter = Lifter(self.stubs)
+        lifter = Lifter(self.standing_in)
         item: Value = slot if isinstance(self.loop.iter, ast.Name) else (i, slot)
         bound = lifter.bind(self.loop.target, item, source_of(self.function))
         flow = lifter.statements(self.function, self.loop.body, {**self.fixed, **state.names, **bound})
         arriving = [*flow.continues, *([] if flow.onward is False else [(flow.onward, flow.names)])]
         if flow.returns or not arriving:
-            raise NotAFold(f"{self.function.__name__} returns from loop {self.number}, or always raises in it")
+            raise NotAFold(f"{self.function.__name__} returns from loop {self.number + 1}, or always raises in it")
         *others, (_, last) = [(when, _variables_in(names, self.variables)) for when, names in arriving]
         for when, names in reversed(others):
             last = {name: choose(when, names[name], x) for name, x in last.items()}
@@ -111,9 +116,9 @@ class Fold(NamedTuple):
         return State(last, focused), lifter.defined
 
     @property
-    def number(self) -> int:
-        """The loop's place in its function, from 1."""
-        return loops(self.function).index(self.loop) + 1
+    def loop(self) -> ast.For:
+        """The loop's statement."""
+        return loops(self.function)[self.number]
 
     def member(self, slot: Slot) -> Focused:
         """Return the ghost state for a focus on this slot."""
@@ -178,13 +183,17 @@ def alike(one: State, other: State) -> Truth:
     return conjunction(*same)
 
 
+def typed(state: State) -> Truth:
+    """State that focus_type is NONE without a focus."""
+    if not {"focus", "focus_type"} <= state.names.keys():
+        return True
+    return implies(optional(state.names["focus"]).none, equal(state.names["focus_type"], PfsType.NONE))
+
+
 def invariant(state: State) -> Truth:
-    """State that no total is negative, and that focus_type is NONE without a focus."""
-    names: Mapping[str, Any] = state.names
-    parts = [less_or_equal(0, total, unneeded) for name, total in names.items() if name.startswith("ttl")]
-    if "focus" in names and "focus_type" in names:
-        parts.append(implies(optional(names["focus"]).none, equal(names["focus_type"], PfsType.NONE)))
-    return conjunction(*parts)
+    """State the invariant of all loops: the state is ``typed``, and no total is negative."""
+    totals = (total for name, total in state.names.items() if name.startswith("ttl"))
+    return conjunction(typed(state), *(less_or_equal(0, total, unneeded) for total in totals))
 
 
 def obligations(semantics: Semantics) -> list[Obligation]:
@@ -335,32 +344,28 @@ def _entered(
                 pass
         if not (isinstance(sequence, ast.Name) and isinstance(fixed.get(sequence.id), Slots)):
             raise NotAFold(f"{function.__name__} loops over something else than the slots, in line {loop.lineno}")
-    folds = [Fold(function, loop, fixed, variables, stubs) for loop in all_loops]
+    folds = [Fold(function, index, fixed, variables, stubs) for index in range(len(all_loops))]
     return folds, State(_variables_in(flow.names, variables), None)
 
 
 def _of_a_loop(fold: Fold, known: Sequence[Truth]) -> Iterator[Obligation]:
-    name = f"{fold.function.__name__}, loop {fold.number}"
+    name = f"{fold.function.__name__}, loop {fold.number + 1}"
     x, y = (Slot._make([z3.Bool(f"{slot}.present"), *z3.Ints(f"{slot}.type {slot}.tid {slot}.error")]) for slot in "xy")
     one, other = fold.any_state("one"), fold.any_state("other")
     start = (*known, alike(one, other), invariant(one))
-
-    def after(state: State, *slots: Slot) -> State:
-        """The last obligation shows that no step from a state with the invariant raises."""
-        for offset, slot in enumerate(slots):
-            state, _ = fold.after(state, POSITION + offset, slot)
-        return state
-
-    stepped, is_defined = fold.after(one, POSITION, x)
-    exchanged = alike(fold.after(stepped, POSITION + 1, y)[0], after(other, y, x))
+    stepped, is_defined = fold.step(one, POSITION, x)
+    forth = fold.after(stepped, POSITION + 1, y)
+    back = fold.after(fold.after(other, POSITION, y), POSITION + 1, x)
     ready = (fold.seen_by(one, x, y), fold.seen_by(other, y, x))
-    yield Obligation(f"{name}: neighbours may change places", (*start, *ready), exchanged)
+    yield Obligation(f"{name}: neighbours may change places", (*start, *ready), alike(forth, back))
     ready = (fold.seen_by(one, x), fold.seen_by(other, x))
-    yield Obligation(f"{name}: what is alike stays alike", (*start, *ready), alike(stepped, after(other, x)))
+    onward = alike(stepped, fold.after(other, POSITION, x))
+    yield Obligation(f"{name}: what is alike stays alike", (*start, *ready), onward)
     elsewhere = negation(_is_on(one.names["focus"], POSITION)) if one.focused is not None else True
-    yield Obligation(f"{name}: an absent slot changes nothing", (*start, elsewhere), alike(after(one, ABSENT), one))
+    absent = fold.after(one, POSITION, ABSENT)
+    yield Obligation(f"{name}: an absent slot changes nothing", (*start, elsewhere), alike(absent, one))
     if one.focused is not None:
-        yield Obligation(f"{name}: no focus has a type", start, invariant(stepped))
+        yield Obligation(f"{name}: no focus has a type", start, typed(stepped))
         focus = stepped.names["focus"]
         is_tracked = disjunction(optional(focus).none, equal(focus, one.names["focus"]), _is_on(focus, POSITION))
         yield Obligation(f"{name}: the focus moves only to this slot", start, is_tracked)
@@ -372,7 +377,7 @@ def _of_a_loop(fold: Fold, known: Sequence[Truth]) -> Iterator[Obligation]:
 def _result(fold: Fold, state: State) -> tuple[Any, Truth]:
     """Lift the statements behind the last loop. Return the result, and the condition that nothing raises."""
     body = source_of(fold.function).tree.body
-    lifter = Lifter(fold.stubs)
+    lifter = Lifter(fold.standing_in)
     flow = lifter.statements(fold.function, body[body.index(fold.loop) + 1 :], {**fold.fixed, **state.names})
     if flow.onward is not False or len(flow.returns) != 1:
         raise NotAFold(f"{fold.function.__name__} does not end in one return")

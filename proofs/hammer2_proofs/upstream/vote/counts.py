@@ -12,6 +12,7 @@ import z3
 
 from hammer2_proofs.engines.smt.lift import DECLINED
 from hammer2_proofs.engines.smt.values import Number, Truth, conjunction, count, disjunction, is_truth, negation
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 
 class Count(NamedTuple):
@@ -24,7 +25,7 @@ class Count(NamedTuple):
 class Counts:
     """A stand-in for the specification's ``count``. The same conditions, in any order, get the same variable."""
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int = MAXCLUSTER) -> None:
         """Stand in for the sets of so many slots, of which the laws are proved."""
         self._size = size
         self.known: dict[tuple[int, ...], Count] = {}
