@@ -14,9 +14,10 @@ The 33 operations, in the order of the C file:
 The parts that they share:
 
     resolve       the vote as a pure function, which z3 proves; ``checked`` is its public entry
-    membership    the members that may be read or written
+    votes         all other decisions, as pure functions that z3 proves too
+    membership    applies them to the members of a cluster
     writes        the loop of a write, with its failed and late members
-    searches      the same for lookups; ``matching`` counts their votes, and ``ascent`` keeps their lock order
+    searches      the same for lookups; ``matching`` collects their answers, and ``ascent`` keeps their lock order
     as_of         reads from one validated member
     objects       chains and clusters
     chain_layer   the interface of the layer below

@@ -11,7 +11,7 @@ from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import SEQUENTIAL, operation
 from hammer2_cluster.original.locking import focus_of
-from hammer2_cluster.original.membership import writable
+from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original import cluster_rules as rules
@@ -214,4 +214,4 @@ def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> Non
         kkassert(chain.flags & ChainFlag.MODIFIED, "L233")
         chain.bref.methods = chain.bref.methods & ~enc_check(-1) | enc_check(check_algo)
 
-    _change_chains(cluster, writable(on, cluster), change)
+    _change_chains(cluster, writable_at_once(on, cluster), change)

@@ -4,16 +4,16 @@ from collections.abc import Callable
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original import accessors
+from hammer2_cluster.original import accessors, votes
 from hammer2_cluster.original.contracts import ALL_REPAIRS, operation
-from hammer2_cluster.original.locking import focus_of, tid_of, type_of
-from hammer2_cluster.original.membership import SOFT_TYPES, validated
+from hammer2_cluster.original.locking import focus_of
+from hammer2_cluster.original.membership import view_of
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import data as effects
 from hammer2_spec.original.effects import entry
-from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, Error
+from hammer2_spec.vocabulary import ChainFlag, Error
 
 
 @ensure(effects.the_result_is_the_focus)
@@ -58,19 +58,14 @@ def is_resolved(on: Runner, chain: Chain) -> bool:
 def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
     """Return the members to load from, in order of preference.
 
-    The original tries one: the first member with data, or else slot 0 (L1300-1311). When repaired, all trusted members
-    are tried, those with data first. Until a flush assigns the new tid, written masters have the same tid as unwritten
-    slaves, so if any member is MODIFIED only those are used. A soft focus may be ahead of all members but its equals.
+    The original tries one: the first member with data, or else slot 0 (L1300-1311). When repaired, all members with
+    valid data are tried, those that have it in memory first.
     """
     if on.semantics.valid_data:
-        chains = {i: deref(cluster.array[i].chain) for i in validated(on, cluster)}
-        if cluster.focus is not None and cluster.flags & ClusterFlag.RDSOFT:
-            tid = tid_of(on, cluster.focus)
-            chains = {
-                i: each for i, each in chains.items() if type_of(cluster, i) in SOFT_TYPES and tid_of(on, each) == tid
-            }
-        written = [i for i, chain in chains.items() if chain.flags & ChainFlag.MODIFIED]
-        return sorted(written or chains, key=lambda i: not is_resolved(on, chains[i]))
+        chains = dict(cluster.members())
+        modified = {i for i, chain in chains.items() if chain.flags & ChainFlag.MODIFIED}
+        valid = votes.sources(view_of(on, cluster), modified, on.semantics)
+        return sorted(valid, key=lambda i: (not is_resolved(on, chains[i]), i))
     return [next((i for i, chain in cluster.members() if chain.data is not None), 0)]
 
 

@@ -56,14 +56,18 @@ def nmasters_of(on: Runner, cluster: Cluster) -> int | None:
     return cluster.pmp.pfs_nmasters
 
 
-def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
-    """Convert the cluster to the input of the decision."""
-    return [
-        Slot(True, type_of(cluster, i), tid_of(on, item.chain), item.chain.error)
-        if item.chain is not None and not item.owes
-        else ABSENT
-        for i, item in enumerate(cluster.array[: cluster.nchains])
+def slot_for(on: Runner, cluster: Cluster, i: int, chain: Chain) -> Slot:
+    """Convert a chain on the node of member i to the input of the decisions."""
+    return Slot(True, type_of(cluster, i), tid_of(on, chain), chain.error)
+
+
+def slots_of(on: Runner, cluster: Cluster, count: int | None = None) -> tuple[Slot, ...]:
+    """Convert the cluster to the input of the decisions. count: the number of slots, if not ``nchains``."""
+    slots = [
+        slot_for(on, cluster, i, item.chain) if item.chain is not None and not item.owes else ABSENT
+        for i, item in enumerate(cluster.array[: cluster.nchains if count is None else count])
     ]
+    return tuple(slots)
 
 
 @ensure(effects.the_verdict_is_the_specified_one, needs=IDEAL, costly=True)

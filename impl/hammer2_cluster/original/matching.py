@@ -1,18 +1,16 @@
-"""Combining the answers of the members to a lookup: the original asserts that they agree, and the repair votes."""
+"""Comparing the elements that the members hold: the original asserts that they agree, and the repair votes."""
 
-from collections import Counter
-from collections.abc import Collection, Hashable, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
+from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.locking import inode_of, nmasters_of, tid_of, type_of
-from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, follow_moved_parent, is_decided
+from hammer2_cluster.original import votes
+from hammer2_cluster.original.locking import inode_of, slot_for, type_of
+from hammer2_cluster.original.membership import follow_moved_parent, release, roster_of, view_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.vocabulary import KEY_MAX, BrefFlag, BrefType, PfsType
-
-Ballot = TypeVar("Ballot")
+from hammer2_spec.original.decision.configuration import ABSENT, Slot
+from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, BrefFlag, BrefType, ChainFlag, ClusterFlag, PfsType
 
 
 class Element(NamedTuple):
@@ -39,14 +37,28 @@ def identity_of(chain: Chain) -> Element | None:
     return None if inode.bref.flags & BrefFlag.PFSROOT else element(inode)
 
 
-def winning_answers(
-    on: Runner, cluster: Cluster, answers: Mapping[int, Ballot], focus_slot: int | None
-) -> list[Ballot]:
-    """Return a list of the masters' majority answer, if any. A soft or super-root focus decides alone."""
-    if focus_slot is not None and type_of(cluster, focus_slot) in SOFT_AND_SUPROOT:
-        return [answers[focus_slot]] if focus_slot in answers else []
-    votes = Counter(answer for i, answer in answers.items() if type_of(cluster, i) == PfsType.MASTER)
-    return [answer for answer, count in votes.items() if count >= majority(nmasters_of(on, cluster))]
+def by_slot(answers: Mapping[int, Hashable]) -> tuple[Hashable, ...]:
+    """Convert the answers of some members to the input of the decisions."""
+    return tuple(map(answers.get, range(MAXCLUSTER)))
+
+
+def comparison(on: Runner, cluster: Cluster) -> Callable[[int], None]:
+    """Return the step by which a member leaves, on its node, unless it is in sync with the vote just taken."""
+    view = view_of(on, cluster)
+    states = by_slot({i: _state_of(chain) for i, chain in cluster.members()})
+    refs = cluster.refs
+
+    def compare(i: int) -> None:
+        chain = deref(cluster.array[i].chain)
+        if not votes.is_in_sync(view, states, slot_for(on, cluster, i, chain), _state_of(chain)):
+            release(on, cluster.array[i], view.flags & ClusterFlag.LOCKED != 0, refs)
+
+    return compare
+
+
+def _state_of(chain: Chain) -> Hashable:
+    """Return a chain's identity, and the flags of the writes that no flush has given a tid yet."""
+    return identity_of(chain), chain.flags & (ChainFlag.DELETED | ChainFlag.MODIFIED)
 
 
 class Answer(NamedTuple):
@@ -126,11 +138,13 @@ class Match:
     def outvoted(self) -> Sequence[int] | None:
         """Discard the answers that lost the vote and return their slots, or None if no answer won."""
         found = self._found_there()
-        winners = winning_answers(self._on, self._cparent, found, self.focus_slot)
+        winners = votes.winners(roster_of(self._on, self._cparent), set(found), by_slot(found), self.focus_slot)
         if not winners:
             return None
-        winner = self.winner = winners.pop()
-        outvoted = [i for i, answer in found.items() if answer != winner]
+        # Without counted_masters, a pfs_nmasters that is too low lets several answers win. The last one is taken.
+        deciders = [i for i in found if i in winners and type_of(self._cparent, i) != PfsType.SLAVE]
+        *_, self.winner = dict.fromkeys(found[i] for i in deciders)
+        outvoted = [i for i, answer in found.items() if answer != self.winner]
         for i in outvoted:
             self._found[i] = None
         return outvoted + self._unread
@@ -144,11 +158,11 @@ class Match:
 
     def decided(self, _answered: Collection[int]) -> bool:
         """Return whether a quorum of masters has found the same element, or no longer can."""
-        ballots: dict[int, Hashable] = {}
-        for i, found in self._found_there().items():
+        late = set(self._cluster.late())
+        found = self._found_there()
+        slots = [ABSENT] * self._cparent.nchains
+        for i in found:
             chain = self._cluster.array[i].chain
-            if chain is None:
-                ballots[i] = "nothing"
-            else:
-                ballots[i] = None if chain.error else (found, tid_of(self._on, chain))
-        return is_decided(self._on, self._cparent, ballots, self._cluster.late())
+            nothing = Slot(True, type_of(self._cparent, i), 0, 0)
+            slots[i] = nothing if chain is None else slot_for(self._on, self._cparent, i, chain)
+        return votes.is_decided(roster_of(self._on, self._cparent), tuple(slots), by_slot(found), late)

@@ -1,79 +1,40 @@
-"""Which members of a cluster are trusted, readable and writable, and how a failed one is removed."""
+"""Applying the decisions of ``votes`` to a cluster's members, and removing a failed one."""
 
-from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid_of, type_of
+from hammer2_cluster.original import votes
+from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid_of
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
-from hammer2_cluster.original.resolve import quorum
 from hammer2_cluster.original.runner import Runner, reach
-from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.vocabulary import CLUSTER_WROK, ClusterFlag, Error, PfsType
+from hammer2_spec.original.votes.situation import Roster
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, MAXCLUSTER, ClusterFlag, Error, PfsType
 
-QUORUM_TYPES = frozenset({PfsType.MASTER, PfsType.SLAVE})
+QUORUM_TYPES = frozenset(votes.AT_THE_QUORUM)
 WRITABLE_TYPES = frozenset({PfsType.MASTER, PfsType.SOFT_MASTER, PfsType.SUPROOT})
-SOFT_TYPES = frozenset({PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE})
+SOFT_TYPES = frozenset(votes.SOFT)
 HARD_TYPES = QUORUM_TYPES | {PfsType.SUPROOT}
-SOFT_AND_SUPROOT = SOFT_TYPES | {PfsType.SUPROOT}
+SOFT_AND_SUPROOT = frozenset(votes.DECIDING_ALONE)
+
+_SUPER_ROOTS = Roster((PfsType.SUPROOT,) * MAXCLUSTER, None)
+_NO_ANSWERS = (None,) * MAXCLUSTER
+
+
+def roster_of(on: Runner, cluster: Cluster) -> Roster:
+    """Convert the cluster's PFS to the input of the decisions."""
+    return _SUPER_ROOTS if cluster.pmp is None else Roster(tuple(cluster.pmp.pfs_types), nmasters_of(on, cluster))
+
+
+def view_of(on: Runner, cluster: Cluster) -> votes.View:
+    """Convert the cluster to the input of the decisions."""
+    focus = cluster.focus or cluster.lost_focus
+    tid = None if focus is None else tid_of(on, focus)
+    return votes.View(roster_of(on, cluster), slots_of(on, cluster), set(cluster.late()), cluster.flags, tid)
 
 
 def believed(on: Runner, cluster: Cluster) -> list[int]:
     """Return the trusted slots: those without an error and, for masters and slaves, at the quorum's tid."""
-    slots = slots_of(on, cluster)
-    agreed = quorum(slots, nmasters_of(on, cluster), on.semantics)
-    return [
-        i
-        for i, slot in enumerate(slots)
-        if slot.present
-        and not slot.error
-        and (slot.type in SOFT_AND_SUPROOT or (slot.type in QUORUM_TYPES and agreed.reached and slot.tid == agreed.tid))
-    ]
-
-
-def validated(on: Runner, cluster: Cluster) -> list[int]:
-    """Return the trusted slots, for a call that cannot wait.
-
-    After a disconnect, the quorum may need late members. Until they answer, the rest of the last quorum stays trusted.
-    """
-    trusted = believed(on, cluster)
-    if cluster.late() and not trusted and cluster.flags & ClusterFlag.RDHARD:
-        return _rest_of_the_last_quorum(on, cluster)
-    return trusted
-
-
-def _rest_of_the_last_quorum(on: Runner, cluster: Cluster) -> list[int]:
-    """Return the sound members at the tid of the last vote, or none if the late ones cannot restore its quorum."""
-    focus = cluster.focus or cluster.lost_focus
-    if focus is None:
-        return []
-    sound = [i for i, chain in cluster.members() if not chain.error and tid_of(on, chain) == tid_of(on, focus)]
-    masters = [i for i in sound + cluster.late() if type_of(cluster, i) == PfsType.MASTER]
-    if len(masters) < majority(nmasters_of(on, cluster)):
-        return []
-    return [i for i in sound if type_of(cluster, i) in QUORUM_TYPES]
-
-
-def is_decided(on: Runner, cluster: Cluster, ballots: Mapping[int, Hashable], late: Collection[int]) -> bool:
-    """Return whether the late members can no longer change a vote. Every operation stops waiting by this rule.
-
-    A soft master decides alone, and so does a soft slave without one, and every super-root. Otherwise a majority of the
-    masters must have given the same answer, or be out of reach.
-
-    ballots: the answer of each member that has given one. None counts for nothing.
-    """
-    if cluster.pmp is None or PfsType.SUPROOT in cluster.pmp.pfs_types:
-        return not late
-    types = cluster.pmp.pfs_types
-    late_types = [types[i] for i in late]
-    for soft in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
-        if soft in late_types:
-            return False
-        if soft in types and any(types[i] == soft for i in ballots):
-            return True
-    votes = [ballot for i, ballot in ballots.items() if ballot is not None and types[i] == PfsType.MASTER]
-    top_votes = max(map(votes.count, votes), default=0)
-    needed = majority(nmasters_of(on, cluster))
-    return top_votes >= needed or top_votes + late_types.count(PfsType.MASTER) < needed
+    return sorted(votes.trusted(slots_of(on, cluster), nmasters_of(on, cluster), on.semantics))
 
 
 def is_quorum_known(on: Runner, cluster: Cluster, without: Collection[int] = ()) -> bool:
@@ -81,38 +42,23 @@ def is_quorum_known(on: Runner, cluster: Cluster, without: Collection[int] = ())
     late = cluster.late()
     if not late:
         return True
-    ballots = {
-        i: None if item.chain.error or i in without else tid_of(on, item.chain)
-        for i, item in enumerate(cluster.array)  # beyond nchains too, which a creation sets only at its end
-        if item.chain is not None and not item.owes
-    }
-    return is_decided(on, cluster, ballots, late)
+    slots = slots_of(on, cluster, cluster.nchains or MAXCLUSTER)  # a creation sets nchains only at its end
+    if without:
+        slots = tuple(slot._replace(error=Error.IO) if i in without else slot for i, slot in enumerate(slots))
+    return votes.is_decided(roster_of(on, cluster), slots, _NO_ANSWERS, set(late))
 
 
-def _usable(on: Runner, cluster: Cluster, types: Collection[int]) -> list[int]:
-    """Return the trusted members of these types, and beside them the late ones.
-
-    A late member's step queues behind the outstanding one. If it turns out to be out of sync, it leaves before that.
-    """
-    trusted = [i for i in validated(on, cluster) if type_of(cluster, i) in types]
-    if trusted and cluster.late():
-        return sorted(trusted + [i for i in cluster.late() if type_of(cluster, i) in types])
-    return trusted
-
-
-def _types(flags: int, hard: ClusterFlag, soft: ClusterFlag) -> set[int]:
-    """Return the PfsTypes that a cluster's hard and soft access flags allow to be used."""
-    return {
-        *(HARD_TYPES if flags & hard else ()),
-        *(SOFT_TYPES if flags & soft else ()),
-    }
+def _usable(on: Runner, cluster: Cluster, access: int) -> set[int]:
+    roster = roster_of(on, cluster)
+    trusted = votes.trusted(slots_of(on, cluster), roster.nmasters, on.semantics)
+    return votes.usable(roster, trusted, set(cluster.late()), cluster.flags & access)
 
 
 def readable(on: Runner, cluster: Cluster) -> Sequence[int]:
     """Return the slots that a lookup asks: all in the original, the trusted and readable ones when repaired."""
     if not on.semantics.believed_lookups:
         return range(cluster.nchains)
-    return _usable(on, cluster, _types(cluster.flags, ClusterFlag.RDHARD, ClusterFlag.RDSOFT))
+    return sorted(_usable(on, cluster, CLUSTER_RDOK))
 
 
 def writable(
@@ -125,9 +71,16 @@ def writable(
     """
     if not on.semantics.believed_writes:
         return range(cluster.nchains)
-    types = _types(cluster.flags & granted, ClusterFlag.WRHARD, ClusterFlag.WRSOFT) & WRITABLE_TYPES
-    slots = _usable(on, cluster, types)
-    return slots if under is None else sorted({*slots} & {*writable(on, under)})
+    slots = _usable(on, cluster, granted)
+    return sorted(slots if under is None else slots.intersection(writable(on, under)))
+
+
+def writable_at_once(on: Runner, cluster: Cluster) -> Sequence[int]:
+    """Return the slots that a change goes to if it cannot wait for late members, and so relies on the last vote."""
+    if not cluster.late() or not on.semantics.believed_writes:
+        return writable(on, cluster)
+    view = view_of(on, cluster)
+    return sorted(votes.usable(view.roster, votes.validated(view, on.semantics), view.late, view.flags & CLUSTER_WROK))
 
 
 def write_access(cluster: Cluster, under: Cluster | None = None) -> int:
@@ -191,7 +144,7 @@ def remove_late(on: Runner, cluster: Cluster, has_failed: Callable[[int], bool])
 
 def refusal(cluster: Cluster, granted: int) -> int:
     """Return 0 if the cluster still has the granted write access, or else an Error."""
-    return 0 if cluster.flags & granted else cluster.error or Error.INCOMPLETE
+    return votes.write_error(cluster.flags, cluster.error, granted)
 
 
 async def settle_write(on: Runner, failed: Sequence[int], granted: int, *clusters: Cluster) -> int:
@@ -227,9 +180,8 @@ def follow(on: Runner, cluster: Cluster, i: int | None) -> None:
     """Move the focus to member i if that is as good as the member that resolve chose."""
     if not on.semantics.followed_focus or i is None or cluster.array[i].chain is cluster.focus:
         return
-    if i not in believed(on, cluster):
-        return
-    if type_of(cluster, i) == type_of(cluster, deref(cluster.slot_of(cluster.focus))):
+    chosen = cluster.slot_of(cluster.focus)
+    if votes.followed(slots_of(on, cluster), nmasters_of(on, cluster), chosen, i, on.semantics) == i:
         cluster.focus = cluster.array[i].chain
 
 

@@ -1,12 +1,13 @@
 """The loops of lookup, next and parent over the members, with all that the C's loops lack: a vote, and late nodes."""
 
-from collections.abc import Collection, Hashable
+from collections.abc import Collection
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original import votes
 from hammer2_cluster.original.life_cycle import drop
-from hammer2_cluster.original.locking import resolve, tid_of
-from hammer2_cluster.original.matching import Answer, Element, Match, element, identity_of, winning_answers
-from hammer2_cluster.original.membership import carry, decide_anew, follow, is_decided, readable, remove, remove_late
+from hammer2_cluster.original.locking import resolve, slots_of
+from hammer2_cluster.original.matching import Answer, Element, Match, by_slot, element, identity_of
+from hammer2_cluster.original.membership import carry, decide_anew, follow, readable, remove, remove_late, roster_of
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner, Step, Until
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag, Error
@@ -111,11 +112,12 @@ def enough_parents(on: Runner, cparent: Cluster) -> Until:
     """Return the condition on which ``parent`` stops waiting: the votes on the directory and its tid are decided."""
 
     def is_enough(_answered: Collection[int]) -> bool:
-        ballots: dict[int, Hashable] = {}
-        for i, above in cparent.members():
-            tid = tid_of(on, above) if above.pmp is cparent.pmp else None  # super-roots have no common tid
-            ballots[i] = None if above.error else (identity_of(above), tid)
-        return is_decided(on, cparent, ballots, cparent.late())
+        late = set(cparent.late())
+        slots = slots_of(on, cparent)
+        if _is_above_its_pfs(cparent):  # super-roots have no common tid
+            slots = tuple(slot._replace(tid=0) for slot in slots)
+        directories = by_slot({i: identity_of(above) for i, above in cparent.members()})
+        return votes.is_decided(roster_of(on, cparent), slots, directories, late)
 
     return is_enough
 
@@ -137,19 +139,21 @@ async def resolve_parent(on: Runner, cparent: Cluster, child: Cluster) -> None:
 async def _remove_moved_members(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
     """Remove members whose directory differs from the majority's from both clusters. Return False without one."""
     directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
-    winners = winning_answers(on, child, directories, focus_slot)
+    winners = votes.winners(roster_of(on, child), set(directories), by_slot(directories), focus_slot)
+    if not winners:
+        return False
+    agreed = {directories[i] for i in winners}
 
     def has_moved(i: int) -> bool:
         above = cparent.array[i].chain
-        return above is not None and not above.error and identity_of(above) not in winners
+        return above is not None and not above.error and identity_of(above) not in agreed
 
-    if winners:
-        remove_late(on, child, has_moved)
-        remove_late(on, cparent, has_moved)
-    for i in [i for i, directory in directories.items() if winners and directory not in winners]:
+    remove_late(on, child, has_moved)
+    remove_late(on, cparent, has_moved)
+    for i in sorted(directories.keys() - winners):
         await remove(on, cparent, i)
         await remove(on, child, i)
-    return bool(winners)
+    return True
 
 
 def _is_above_its_pfs(cparent: Cluster) -> bool:

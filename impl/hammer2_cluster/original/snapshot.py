@@ -22,7 +22,7 @@ from hammer2_cluster.original.modifying import (
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import detach
-from hammer2_cluster.original.writes import Write, begin_snapshot, end_write, write_members
+from hammer2_cluster.original.writes import begin_snapshot, end_write, write_members
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import snapshot as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
@@ -82,8 +82,7 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     granted = write_access(ocluster)
     super_root = await parent(on, ocluster) if on.semantics.locked_superroot else None  # parents are locked first
     if on.semantics.whole_snapshot:
-        write = await begin_snapshot(on, super_root, ocluster, granted)
-        error = await _snapshot_on_every_node(on, write, super_root, name)
+        error = await snapshot_on_every_node(on, super_root, ocluster, granted, name)
     else:
         made: list[Made] = []
         error = await _snapshot_at(on, ocluster, rdata(ocluster), name, made, [])
@@ -151,10 +150,12 @@ async def _release(on: Runner, made: Made) -> None:
 # ---- the repair whole_snapshot
 
 
-async def _snapshot_on_every_node(on: Runner, write: Write, super_root: Cluster | None, name: str) -> int:
-    """Create the snapshot on each node, with the ids of the first. Without a quorum, take all back."""
+async def snapshot_on_every_node(
+    on: Runner, super_root: Cluster | None, cluster: Cluster, granted: int, name: str
+) -> int:
+    """Create the snapshot on each writable node, with the ids of the first. Without a quorum, take all back."""
+    write = await begin_snapshot(on, super_root, cluster, granted)
     on_its_node = within_a_step(on)
-    cluster = write.cluster
     ids: list[Ids] = []
     made: dict[int, list[Made]] = {i: [] for i in write.slots}
     asked = Cluster(~cluster.id, cluster.pmp)  # it keeps the nodes that leave the cluster, which must clean up too

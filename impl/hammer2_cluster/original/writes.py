@@ -7,6 +7,7 @@ calls ``end_write``. Without repairs and late nodes, that is ``for (i = 0; i < n
 from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 
+from hammer2_cluster.original import votes
 from hammer2_cluster.original.membership import (
     carry,
     follow_moved_parent,
@@ -33,17 +34,21 @@ class Write(NamedTuple):
     fills_empty_slots: bool = False
 
 
+def _write_to(cluster: Cluster, granted: int, members: Sequence[int], failed: Sequence[int] = ()) -> Write:
+    return Write(cluster, votes.granted_to(set(members), granted), members, list(failed))
+
+
 async def begin_write(on: Runner, cluster: Cluster, *parents: Cluster) -> Write:
     """Wait until the votes of the cluster and of any parent are decided, and select the cluster's writable members."""
     await on.known(cluster, *parents)
-    return Write(cluster, write_access(cluster), writable(on, cluster), [])
+    return _write_to(cluster, write_access(cluster), writable(on, cluster))
 
 
 async def begin_write_under(on: Runner, cparent: Cluster, cluster: Cluster) -> Write:
     """Begin a write that also needs a writable parent on each node."""
     await on.known(cluster, cparent)
     slots = writable(on, cluster, under=cparent)
-    return Write(cluster, write_access(cluster, cparent), slots, left_out(on, cluster, slots))
+    return _write_to(cluster, write_access(cluster, cparent), slots, left_out(on, cluster, slots))
 
 
 async def begin_creation(on: Runner, cparent: Cluster, cluster: Cluster, supplied: Cluster | None) -> Write:
@@ -52,23 +57,24 @@ async def begin_creation(on: Runner, cparent: Cluster, cluster: Cluster, supplie
         return (await begin_write(on, cparent))._replace(cluster=cluster, fills_empty_slots=True)
     await on.known(supplied, cparent)
     slots = writable(on, cparent, under=supplied)
-    return Write(cluster, write_access(cparent, supplied), slots, left_out(on, supplied, slots))
+    return _write_to(cluster, write_access(cparent, supplied), slots, left_out(on, supplied, slots))
 
 
 async def begin_copy(on: Runner, cluster: Cluster, source: Chain) -> Write:
     """Begin a write from one chain to the other members. Masters take no edit of a soft focus that has disconnected."""
     granted = write_access(cluster)
     await on.known(cluster)
-    members = writable(on, cluster, granted=granted)
-    slots = [i for i in members if cluster.array[i].owes or cluster.array[i].chain is not source]
-    return Write(cluster, granted, slots, [])
+    write = _write_to(cluster, granted & write_access(cluster), writable(on, cluster, granted=granted))
+    return write._replace(
+        slots=[i for i in write.slots if cluster.array[i].owes or cluster.array[i].chain is not source]
+    )
 
 
 async def begin_snapshot(on: Runner, super_root: Cluster | None, cluster: Cluster, granted: int) -> Write:
     """Begin a write under the super-roots, if they are locked. They have no common vote to wait for."""
     await on.known(cluster)
     slots = writable(on, cluster, under=super_root)
-    return Write(cluster, granted, slots, left_out(on, cluster, slots))
+    return _write_to(cluster, granted & write_access(cluster), slots, left_out(on, cluster, slots))
 
 
 def left_out(on: Runner, cluster: Cluster, slots: Sequence[int]) -> list[int]:

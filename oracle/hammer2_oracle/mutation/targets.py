@@ -22,6 +22,7 @@ OPERATIONS: Final = "hammer2_oracle.mutation.operations"
 PORT: Final = "hammer2_oracle.mutation.port"
 PROTOCOL: Final = "hammer2_proofs.store.protocol.mutation"
 VOTE: Final = "hammer2_proofs.upstream.vote.mutation"
+VOTES: Final = "hammer2_proofs.original.votes.mutation"
 STORE: Final = "mutate_store"
 CONFORM: Final = "mutate_ports"
 IN_TOOLS: Final = (STORE, CONFORM)
@@ -30,6 +31,7 @@ IN_TOOLS: Final = (STORE, CONFORM)
 TARGETS: Final = {
     "contracts": Target(CONTRACTS, "each function with proved contracts, against CrossHair", 12, 80, "FUNCTION"),
     "operations": Target(OPERATIONS, "the operations, against their contracts", 150, 88),
+    "operation-votes": Target(VOTES, "the operations' decisions in votes.py, against their properties", 40, 80),
     "replay": Target(OPERATIONS, "the operations, against the recorded traces", 300, 89),
     "conform": Target(CONFORM, "resolve and the operations as ports, against the command conform", 60, 75, "SEMANTICS"),
     "vote": Target(VOTE, "upstream's vote, against its properties and the cases of conform", 300, 91),

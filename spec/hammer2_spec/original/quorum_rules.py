@@ -87,7 +87,8 @@ def _a_plain_majority_is_enough(configuration: Configuration, verdict: Verdict) 
 def is_resolved(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> bool:
     """The focus, the error and the flags are those that the specification of resolve gives, with all repairs.
 
-    The focus is in the slot ``follows`` instead, if that member is trusted and has the same type.
+    The focus is in the slot ``follows`` instead, if that member is trusted, and has the same type and tid. The tids of
+    super-roots belong to different devices, and do not count.
     """
     specified = _specified(_members_of(on, cluster), _masters_of(on, cluster), follows)
     return (_focus_of(cluster), cluster.error, cluster.flags & CLUSTER_ZFLAGS) == specified
@@ -118,6 +119,8 @@ def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
     focus = focus_of(cluster)
     if trusted or focus is None or not cluster.flags & ClusterFlag.RDHARD:
         return trusted
+    if any(type_in(cluster, slot) in DECIDING_ALONE for slot in members_of(cluster)):
+        return ()  # it is unreadable, and the next vote will focus it
     sound = slots_at_the_tid_of(on, cluster, focus)
     rest = [slot for slot in sound if type_in(cluster, slot) in (PfsType.MASTER, PfsType.SLAVE)]
     late = [slot for slot, item in enumerate(cluster.array) if item.owes]
@@ -237,12 +240,14 @@ def _specified(members: _Members, masters: int | None, follows: int | None) -> t
     _, focus, error, flags = resolve(*configuration, REPAIRED_2)
     slots = configuration.slots
     if focus is not None and follows in _trusted_slots(members, masters) and slots[follows].type == slots[focus].type:
-        focus = follows
+        is_as_good = slots[follows].type == PfsType.SUPROOT or slots[follows].tid == slots[focus].tid
+        focus = follows if is_as_good else focus
     return focus, error, flags
 
 
 def _configuration(members: _Members, masters: int | None) -> Configuration:
-    return Configuration([ABSENT if member is None else Slot(True, *member) for member in members], masters, None, 0)
+    slots = tuple(ABSENT if member is None else Slot(True, *member) for member in members)
+    return Configuration(slots, masters, None, 0)
 
 
 def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:

@@ -19,24 +19,21 @@ from typing import Any, Final, Generic, TypeVar
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.locking import forget_decision, resolve, tid_of, type_of
-from hammer2_cluster.original.matching import identity_of
-from hammer2_cluster.original.membership import QUORUM_TYPES, is_quorum_known, release
+from hammer2_cluster.original.locking import forget_decision, resolve, type_of
+from hammer2_cluster.original.matching import comparison
+from hammer2_cluster.original.membership import is_quorum_known
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Answer, Step, Until
 from hammer2_cluster.store.runners.node import Errand, Fenced, Suspended, suspended
 from hammer2_cluster.store.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
-from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
+from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
 Result = TypeVar("Result")
 
 LONGEST_PAUSE: Final = 64
 """The most ticks between two attempts of an operation."""
-
-_WRITTEN_FLAGS: Final = ChainFlag.DELETED | ChainFlag.MODIFIED
-"""The flags by which a master shows the writes that no flush has given a tid yet."""
 
 
 @dataclass(slots=True, eq=False)
@@ -150,11 +147,7 @@ class FrontEnd:
 
     def send_behind(self, cluster: Cluster, slot: int, change: Callable[[int], None], fills: Cluster) -> None:
         """See ``Backlog``."""
-
-        async def step(slot: int) -> None:
-            change(slot)
-
-        self._send(cluster, step, [slot], False, (fills,), None)
+        self._send(cluster, partial(_at_once, change), [slot], False, (fills,), None)
 
     def quorum_of(self, cluster: Cluster, without: Collection[int] = ()) -> Until | None:
         """See ``Runner.quorum_of``."""
@@ -180,29 +173,8 @@ class FrontEnd:
             self._send(cluster, partial(self._report_unreadable, cluster), unreadable, False, (), None)
             return
         doubtful = sorted(cluster.late() + unreadable)
-        if not doubtful:
-            return
-        tid = tid_of(self, focus)
-        in_quorum = [chain for _, chain in cluster.members() if not chain.error and tid_of(self, chain) == tid]
-        states = {(identity_of(chain), chain.flags & _WRITTEN_FLAGS) for chain in in_quorum}
-        has_quorum = cluster.flags & ClusterFlag.RDHARD != 0
-        locked = cluster.flags & ClusterFlag.LOCKED != 0
-        refs = cluster.refs
-
-        def is_in_sync(chain: Chain, pfs_type: int) -> bool:
-            if not has_quorum or pfs_type not in QUORUM_TYPES:  # no step depends on its tid
-                return True
-            if pfs_type == PfsType.SLAVE:  # it is never written
-                return tid_of(self, chain) == tid
-            return tid_of(self, chain) == tid and (identity_of(chain), chain.flags & _WRITTEN_FLAGS) in states
-
-        async def compare(slot: int) -> None:
-            item = cluster.array[slot]
-            chain = deref(item.chain)
-            if chain.error or not is_in_sync(chain, type_of(cluster, slot)):
-                release(self, item, locked, refs)
-
-        self._send(cluster, compare, doubtful, False, (cluster,), None)
+        if doubtful:
+            self._send(cluster, partial(_at_once, comparison(self, cluster)), doubtful, False, (cluster,), None)
 
     # ---- whole operations
 
@@ -506,6 +478,11 @@ class FrontEnd:
                         cluster.focus, cluster.lost_focus = None, cluster.focus
                     item.chain = None
                     item.owes = 0
+
+
+async def _at_once(change: Callable[[int], None], slot: int) -> None:
+    """Make a change that never waits, as a step."""
+    change(slot)
 
 
 def _late_nodes(cluster: Cluster) -> list[int]:

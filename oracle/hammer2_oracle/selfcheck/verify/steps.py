@@ -134,6 +134,14 @@ STEPS: tuple[Step, ...] = (
         subject=Subject.ORIGINAL,
     ),
     Step(
+        "votes",
+        _module("original.votes"),
+        45,
+        Kind.PROVED,
+        "Votes and focus of all operations, 8 nodes; call order tested",
+        subject=Subject.ORIGINAL,
+    ),
+    Step(
         "contracts",
         _module("original.contracts.check", "--confirmed"),
         65,
@@ -434,8 +442,8 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     Step(
         "operations-mutation",
-        joined(_mutation("operations"), _mutation("replay")),
-        720,
+        joined(_mutation("operations"), _mutation("replay"), _mutation("operation-votes")),
+        960,
         about="Contracts and traces detect most random bugs in the operations",
         subject=Subject.ORIGINAL,
     ),

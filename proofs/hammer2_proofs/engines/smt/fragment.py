@@ -2,6 +2,7 @@
 
 Draw an edge from the sort of a universally quantified variable to the sort of each function of it, and of each
 existential in its scope. Without a cycle there are finitely many ground terms, so satisfiability is decidable.
+Integers may be the values of functions, because the lifter's arithmetic is linear, but no variable may range over them.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -22,9 +23,9 @@ def outside_fragment(conditions: Iterable[Truth]) -> str:
     for condition in conditions:
         if isinstance(condition, bool):
             continue
-        for source, target in sorted(_edges(_Key(condition))):
+        for source, target in sorted(_edges(TermKey(condition))):
             if not source:
-                return f"it uses the sort {target}"
+                return f"it quantifies over the sort {target}"
             order.add(target, source)
     try:
         order.prepare()
@@ -33,7 +34,7 @@ def outside_fragment(conditions: Iterable[Truth]) -> str:
     return ""
 
 
-class _Key:
+class TermKey:
     """A term as the key of a cache. z3's own == builds a formula."""
 
     def __init__(self, term: z3.ExprRef) -> None:
@@ -44,26 +45,25 @@ class _Key:
         return int(self._id)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, _Key) and self._id == other._id
+        return isinstance(other, TermKey) and self._id == other._id
 
 
 @cache
-def _edges(formula: _Key) -> Edges:
+def _edges(formula: TermKey) -> Edges:
     """Return a formula's edges. After Skolemization all variables are universal, and existentials are functions."""
-    return frozenset().union(*(_below(_Key(part))[1] for part in z3.Tactic("snf")(formula.term)[0]))
+    return frozenset().union(*(_below(TermKey(part))[1] for part in z3.Tactic("snf")(formula.term)[0]))
 
 
 @cache
-def _below(key: _Key) -> tuple[bool, Edges]:
-    """Return whether a term has a variable, and its edges. An interpreted sort is an edge without a source."""
+def _below(key: TermKey) -> tuple[bool, Edges]:
+    """Return whether a term has a variable, and its edges. A variable number is an edge without a source."""
     term = key.term
     if z3.is_quantifier(term):
-        return True, _below(_Key(term.body()))[1]
-    if term.sort_kind() not in (z3.Z3_BOOL_SORT, z3.Z3_UNINTERPRETED_SORT):
-        return False, frozenset({("", str(term.sort()))})
+        return True, _below(TermKey(term.body()))[1]
     if z3.is_var(term):
-        return True, frozenset()
-    children = [(child, *_below(_Key(child))) for child in term.children()]
+        is_interpreted = term.sort_kind() not in (z3.Z3_BOOL_SORT, z3.Z3_UNINTERPRETED_SORT)
+        return True, frozenset({("", str(term.sort()))} if is_interpreted else ())
+    children = [(child, *_below(TermKey(child))) for child in term.children()]
     edges = frozenset().union(*(below for _, _, below in children))
     if not z3.is_bool(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED:
         edges |= {(child.sort().name(), term.sort().name()) for child, has_variable, _ in children if has_variable}
@@ -76,7 +76,7 @@ class Finite:
     def __init__(self, members: Mapping[z3.SortRef, Sequence[z3.ExprRef]]) -> None:
         """Give each sort these members, which need not be distinct."""
         self._members = members
-        self._expanded: dict[_Key, tuple[z3.ExprRef, frozenset[z3.FuncDeclRef]]] = {}
+        self._expanded: dict[TermKey, tuple[z3.ExprRef, frozenset[z3.FuncDeclRef]]] = {}
         self._closed: dict[z3.FuncDeclRef, Truth] = {}
 
     def __call__(self, condition: Truth) -> Truth:
@@ -97,7 +97,7 @@ class Finite:
         return self._closed[function]
 
     def _expand(self, term: z3.ExprRef) -> tuple[z3.ExprRef, frozenset[z3.FuncDeclRef]]:
-        if (key := _Key(term)) not in self._expanded:
+        if (key := TermKey(term)) not in self._expanded:
             self._expanded[key] = self._quantifier(term) if z3.is_quantifier(term) else self._application(term)
         return self._expanded[key]
 

@@ -103,6 +103,8 @@ class Obligation:
     """They tune the search for a counterexample to the goal."""
     illustrate: Callable[[], str] | None = None
     """If it is refuted and has no program to run, looks for a failing run. Returns that, or an empty string."""
+    inconclusive: str = ""
+    """Why a model alone refutes nothing, if that is so. Only a failing run refutes it then."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -130,8 +132,11 @@ def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TI
     Raises NotReproduced. On Ctrl-C, z3 stops at once and cvc5 after its current query.
     """
     result = _in_worker(obligation, solver, timeout)
-    if result.status is Status.REFUTED and obligation.illustrate and (run := obligation.illustrate()):
-        return replace(result, detail=run)
+    is_open = result.status is Status.UNDECIDED and bool(obligation.inconclusive)
+    if (result.status is Status.REFUTED or is_open) and obligation.illustrate and (run := obligation.illustrate()):
+        return replace(result, status=Status.REFUTED, detail=run)
+    if result.status is Status.REFUTED and obligation.inconclusive:
+        return replace(result, status=Status.UNDECIDED, detail=f"no failing run was found; {obligation.inconclusive}")
     return result
 
 

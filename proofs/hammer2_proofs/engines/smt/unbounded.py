@@ -8,6 +8,7 @@ and ``for`` statements over them are refused.
 import ast
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import z3
@@ -127,6 +128,8 @@ class Subset(Unbounded):
 
     def operate(self, operator: str, x: Value, y: Value) -> Value:
         """Test membership, or combine or compare two sets."""
+        if operator == "in" and isinstance(x, values.Optional):
+            return conjunction(negation(x.none), self.operate("in", x.value, y))
         if operator == "in":
             return self.has(Element(self.domain, self.domain.term(x)))
         left = self._predicate(x)
@@ -137,6 +140,8 @@ class Subset(Unbounded):
                 return Subset(self.domain, lambda element: disjunction(left(element), right(element)))
             case "&":
                 return Subset(self.domain, lambda element: conjunction(left(element), right(element)))
+            case "-":
+                return Subset(self.domain, lambda element: conjunction(left(element), negation(right(element))))
             case "<=":
                 return for_all([member], disjunction(negation(left(member)), right(member)))
             case "==":
@@ -200,6 +205,11 @@ def replaced(records: Value, index: Value, record: Value) -> Value | Provided:
     return Provided(disjunction(*is_at), f"an index outside 0..{len(records) - 1}", result)
 
 
+def _substituted(condition: Truth, probe: Element, member: Element) -> Truth:
+    """Return the condition for a member, given that for an arbitrary one. Lifting it again would be much slower."""
+    return condition if isinstance(condition, bool) else z3.substitute(condition, (probe.term, member.term))
+
+
 class UnboundedLifter(Lifter):
     """A lifter whose tuples and sets may be Tables and Subsets.
 
@@ -213,7 +223,12 @@ class UnboundedLifter(Lifter):
         return super()._field(owner, node, here)
 
     def _element(self, sequence: Value, index: Value, demand: values.Demand) -> Value:
-        return sequence.at(index) if isinstance(sequence, Table) else super()._element(sequence, index, demand)
+        if not isinstance(sequence, Table):
+            return super()._element(sequence, index, demand)
+        if isinstance(index, values.Optional):
+            demand(negation(index.none), "None as an index")
+            index = index.value
+        return sequence.at(index)
 
     def _set(self, elements: list[Value]) -> Value:
         if isinstance(elements[0], Element):
@@ -227,9 +242,10 @@ class UnboundedLifter(Lifter):
             generator, *more = node.generators
             domain, enter = self._range(generator, here)
             probe = domain.fresh()
-            if more or self.value(node.elt, enter(probe)[1]) is not probe:
+            is_member, inside = enter(probe)
+            if more or self.value(node.elt, inside) is not probe:
                 raise Unliftable(f"a set of anything but the members of {ast.unparse(generator.iter)}")
-            return Subset(domain, lambda member: enter(member)[0])
+            return Subset(domain, partial(_substituted, is_member, probe))
         return super()._value(node, here)
 
     def _aggregate(self, function: object, argument: ast.expr, here: Here) -> Value:

@@ -361,6 +361,8 @@ def add(x: Value, y: Value, demand: Demand) -> Value:
 
 def subtract(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x - y`` for numbers or sets."""
+    if unbounded := _unbounded(x, y):
+        return unbounded.operate("-", x, y)
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: conjunction(is_member, negation(y.has(k))) for k, is_member in x.holds.items()})
     return number(x, demand) - number(y, demand)

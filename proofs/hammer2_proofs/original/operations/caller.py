@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.original.matching import element, identity_of
-from hammer2_cluster.original.membership import writable
+from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.snapshot import snapshot
@@ -240,7 +240,9 @@ class Caller(Judge):
 
     def set_check(self, cluster: Cluster, check: int) -> None:
         """The operation has no result, so it counts as failed if it has found no member to write."""
-        self.call(accessors.setmethod_check, cluster, check, shows=lambda _: _status(not writable(self.on, cluster)))
+        self.call(
+            accessors.setmethod_check, cluster, check, shows=lambda _: _status(not writable_at_once(self.on, cluster))
+        )
 
     def resize(self, parent: Cluster, cluster: Cluster, nradix: int) -> bool:
         return not self.call(modifying.resize, None, parent, cluster, nradix, 0, writes=cluster)

@@ -17,11 +17,11 @@ from typing import Any, Final, NamedTuple, Protocol, TypeGuard
 
 from icontract import ViolationError
 
-from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.core.outcomes import Fatal, deref
 from hammer2_cluster.original import lookups, matching
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.membership import SOFT_AND_SUPROOT
+from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, SOFT_TYPES
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
@@ -444,6 +444,8 @@ class Judge(ReleasedMethods):
             if follows is not None and self.type_in(cluster, follows) == self.type_in(cluster, chosen):
                 candidate = cluster.array[follows].chain
                 fit = candidate is not None and candidate.error == 0 and self.is_trusted(cluster, candidate)
+                if fit and self.type_in(cluster, follows) in SOFT_TYPES:
+                    fit = deref(candidate).bref.mirror_tid == deref(cluster.array[chosen].chain).bref.mirror_tid
                 if fit:
                     chosen = follows
             self.demand(

@@ -1,13 +1,17 @@
 """The results of rdata, wdata and load_async."""
 
-from typing import Any, Final, Protocol
+from typing import Any, Protocol
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import slots_at_the_tid_of, type_in, validated_slots
-from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
-
-_SOFT: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE)
+from hammer2_spec.original.quorum_rules import (
+    DECIDING_ALONE,
+    readable_slots,
+    slots_at_the_tid_of,
+    type_in,
+    validated_slots,
+)
+from hammer2_spec.vocabulary import ChainFlag, ClusterFlag
 
 
 class LoadingView(ClusterView, Protocol):
@@ -44,12 +48,15 @@ def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
     """Return the members with valid data, and whether each can deliver it without a read.
 
     Until a flush, a slave has the tid of a written master. So if a trusted member is MODIFIED, only such members count.
-    Under a soft focus, only the soft members at its tid do.
+    If the focus decides alone, only members at its tid do, and only those that decide alone and may be read.
     """
     members = members_of(cluster)
     slots = validated_slots(on, cluster)
-    if cluster.focus is not None and cluster.flags & ClusterFlag.RDSOFT:
-        slots = [slot for slot in slots_at_the_tid_of(on, cluster, cluster.focus) if type_in(cluster, slot) in _SOFT]
+    alone = [slot for slot in members if type_in(cluster, slot) in DECIDING_ALONE]
+    focus = focus_of(cluster)
+    if focus is not None and (alone or cluster.flags & ClusterFlag.RDSOFT):
+        readable = readable_slots(on, cluster)
+        slots = [slot for slot in slots_at_the_tid_of(on, cluster, focus) if slot in alone and slot in readable]
     trusted = [members[slot] for slot in slots]
     written = [chain for chain in trusted if chain.flags & ChainFlag.MODIFIED]
     return {chain: chain.data is not None or chain.flags & ChainFlag.INITIAL != 0 for chain in written or trusted}

@@ -37,7 +37,6 @@ N, M, T = NODE.named("n").term, NODE.named("m").term, TID.named("t").term
         "stamps[0]",
         "stamps[t]",
         "stamps == stamps",
-        "some - some",
         "some < some",
         "{stamps[x] for x in some}",
         "tuple(x for x in some)",
@@ -51,6 +50,26 @@ def test_inexact_constructs_are_refused(expression):
     stamps, some = Table(NODE, lambda _: TID.named("u")), Subset(NODE, lambda n: HOLDS(n.term, T))
     with pytest.raises(Refused):
         UnboundedLifter().lift(function, stamps, some, NODE.named("n"), TID.named("t"))
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "return all((n in given - other) == (n in given and n not in other) for n in given | other)",
+        "return given - given == set() and given - set() == given",
+    ],
+)
+def test_difference_of_sets_is_exact(body):
+    given, other = (Subset(NODE, lambda n, t=t: HOLDS(n.term, t)) for t in (T, TID.named("u").term))
+    assert find_model([z3.Not(UnboundedLifter().lift(function_of(body), given, other))]) is None
+
+
+def test_none_is_in_no_set_and_is_no_index():
+    slot = Optional(z3.Bool("none"), NODE.named("n"))
+    lifter = UnboundedLifter()
+    assert find_model([lifter.lift(function_of("return other in given"), EVERY_NODE, slot) == slot.none]) is None
+    lifter.lift(function_of("return given[other]"), STAMPS, slot)
+    assert [str(demanded.when) for demanded in lifter.demanded] == ["none"]
 
 
 def function_of(body):
@@ -105,7 +124,8 @@ WITNESS = z3.ForAll([T], z3.Exists([N], HOLDS(N, T)))
         ([FUNCTION, z3.Bool("p") == WITNESS], "its sorts form a cycle"),
         ([FUNCTION, z3.If(z3.Not(WITNESS), N, M) == N], "its sorts form a cycle"),
         ([z3.ForAll([N], z3.Exists([M], z3.And(N != M, HOLDS(M, T))))], "its sorts form a cycle"),
-        ([z3.Int("k") > 0], "it uses the sort Int"),
+        ([z3.ForAll([N], z3.Function("size", NODE.sort, z3.IntSort())(N) > z3.Int("k"))], ""),
+        ([z3.ForAll([z3.Int("k")], z3.Int("k") > 0)], "it quantifies over the sort Int"),
     ],
 )
 def test_fragment(conditions, reason):

@@ -1,0 +1,82 @@
+"""Prove the votes and the focus of the repaired operations for 1 to 8 members, and test the outlines of that proof.
+
+The first failure ends the run. `hammer2-cluster prove operation-votes` lists and selects the single obligations.
+"""
+
+import sys
+import time
+from collections import Counter
+from typing import Final
+
+import click
+
+from hammer2_cluster.core.program import pasted, python, quoted
+from hammer2_proofs.engines.smt.obligations import Status, discharge
+from hammer2_proofs.original.votes.comparison import first_failure
+from hammer2_proofs.original.votes.obligations import FAMILY, obligations
+from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.status import ExitStatus
+from hammer2_spec.original.votes.properties import PROPERTIES
+from hammer2_spec.vocabulary import MAXCLUSTER
+
+RUNS: Final = 2_000
+QUERY_SECONDS: Final = 60
+"""The CPU time for one query, which is twenty times that of the slowest."""
+
+
+def compare(runs: int, seed: int) -> ExitStatus:
+    """Run the real operations in random situations."""
+    print(f"votes: running the real operations in {runs:,} situations, seed {seed}", file=sys.stderr, flush=True)
+    failure = first_failure(runs, seed)
+    if failure is None:
+        return ExitStatus.AGREE
+    print(failure.rule, failure.run, sep="\n")
+    print(f"votes, repaired-2: violated: {failure.rule}")
+    print(f"Reproduce with: {quoted(python())} -m {__package__} --runs {runs} --seed {seed}")
+    return ExitStatus.DIFFER
+
+
+def prove(proved: Counter[str]) -> ExitStatus:
+    """Discharge the obligations, and count the proved ones by operation."""
+    for obligation in obligations():
+        group = obligation.name.partition(":")[0]
+        if group not in proved:
+            print(f"votes: proving {group}", file=sys.stderr, flush=True)
+        result = discharge(obligation, timeout=QUERY_SECONDS)
+        if result.status is not Status.PROVED:
+            print(result.detail)
+            verdict = f"{result.status.value}: {result.name}"
+            if result.status is Status.REFUTED:
+                verdict = f"violated: {result.detail.splitlines()[0]}"
+            print(f"votes, repaired-2: {verdict}")
+            print(f"Reproduce with: {pasted('prove', f'{FAMILY}: {result.name}')}")
+            return ExitStatus.UNDECIDED if result.status is Status.UNDECIDED else ExitStatus.DIFFER
+        proved[group] += 1
+    return ExitStatus.AGREE
+
+
+@click.command(help=__doc__)
+@click.option(
+    "--runs", type=click.IntRange(1), default=RUNS, show_default=True, help="The number of random situations."
+)
+@seed_option()
+def main(runs: int, seed: int) -> None:
+    """Exit with status 1 if a rule is violated, and 3 if z3 gives up."""
+    proved = Counter[str]()
+    try:
+        status = compare(runs, seed) or prove(proved)
+    except KeyboardInterrupt:
+        print("votes: interrupted")
+        status = ExitStatus.UNDECIDED
+    if status is ExitStatus.AGREE:
+        lemmas = proved.pop("lemma")
+        print(*(f"{count:3} proved of {operation}" for operation, count in proved.items()), sep="\n")
+        print(f"Tested, not proved: the operations do as their outlines do ({runs:,} runs, seed {seed})")
+        counts = f"{len(PROPERTIES)} properties proved for 1 to {MAXCLUSTER} members ({proved.total()} obligations"
+        rest = f"{lemmas} lemmas); outlines tested in {runs:,} runs; {time.process_time():.0f} CPU-seconds"
+        print(f"votes, repaired-2: {counts}, {rest}")
+    sys.exit(status)
+
+
+if __name__ == "__main__":
+    main()

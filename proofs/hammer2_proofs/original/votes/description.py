@@ -1,0 +1,71 @@
+"""Describing a run in a situation."""
+
+from collections.abc import Callable
+
+from hammer2_proofs.original.votes.replay import replay
+from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters, format_slot, type_name
+from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
+from hammer2_spec.original.votes.terms import SEARCHES, WITH_TWO_CLUSTERS
+
+_READS = (Call.LOCK, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT)
+
+
+def described(situation: Situation, run: Callable[[Situation], Result] = replay) -> str:
+    """Describe a situation and, in the last line, the result of the real operation or of an outline."""
+    call = Call(situation.call)
+    focus = format_focus(situation.focus) if situation.lost_tid is None else f"lost at tid {situation.lost_tid}"
+    head = f"{call.name.lower()} with {format_nmasters(situation.roster.nmasters)}, focus {focus}"
+    head += f", flags {format_flags(situation.flags)}"
+    if call in WITH_TWO_CLUSTERS:
+        head += f"; the second cluster has {format_flags(situation.other_flags)}"
+    if call == Call.SNAPSHOT:
+        head += f"; the flags were {format_flags(situation.granted)} at its start"
+    nodes = [
+        f"  node {i}, {type_name(pfs_type)}: {_node(call, node)}"
+        for i, (pfs_type, node) in enumerate(zip(situation.roster.types, situation.nodes, strict=True))
+    ]
+    try:
+        end = _result(run(situation))
+    except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
+        end = f"raises {error!r}"
+    return "\n".join([head, *nodes, f"  {'the real operation' if run is replay else 'its outline'} {end}"])
+
+
+def _member(member: Member) -> str:
+    if not member.held:
+        return "no member"
+    return f"{'late at ' * member.late}tid {member.tid}" + (f", error {member.error}" if member.error else "")
+
+
+def _node(call: Call, node: Node) -> str:
+    parts = [_member(node.member)]
+    if call in WITH_TWO_CLUSTERS:
+        parts.append(f"in the second cluster {_member(node.other)}")
+    if call == Call.COMPARE:
+        parts.append(f"element {node.element}")
+    if call in (Call.LOAD, Call.COMPARE) and node.modified:
+        parts.append("modified")
+    return "; ".join(parts if call == Call.LOAD else [*parts, _behaviour(call, node)])
+
+
+def _behaviour(call: Call, node: Node) -> str:
+    if node.disconnects:
+        return "disconnects"
+    if not node.arrives:
+        return "does not reply"
+    if node.fails and call != Call.COMPARE:
+        return "fails"
+    if node.element is None:
+        return "finds nothing"
+    text = f"finds element {node.element}" if call in _READS and call != Call.LOCK else "replies"
+    text += f" at tid {node.tid}" if call in (*_READS, Call.CREATE) else ""
+    return text + (f" with error {node.error}" if node.error else "")
+
+
+def _result(result: Result) -> str:
+    used = f"uses nodes {', '.join(map(str, sorted(result.used)))}" if result.used else "uses no node"
+    course = used + ("" if result.is_decided else ", waits until its deadline")
+    if result.end != End.SERVED:
+        return f"{course}, and {'refuses' if result.end == End.REFUSED else 'finds nothing'}"
+    members = " ".join(map(format_slot, result.members))
+    return f"{course}, and gives {members}, focus {format_focus(result.focus)}, flags {format_flags(result.flags)}"

@@ -1,0 +1,164 @@
+"""Running the real operations in a situation, to confirm counterexamples and to test the outlines.
+
+The operation's own contracts are off: a situation may break its preconditions, and the others would hide the property.
+"""
+
+from collections.abc import Callable, Sequence
+from inspect import iscoroutine, unwrap
+from typing import Any
+
+from hammer2_cluster.original import data, locking, lookups, modifying, snapshot, topology
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_proofs.original.votes.scripted import INODE_BYTES, Chains, Client
+from hammer2_spec.original.decision.configuration import ABSENT
+from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
+from hammer2_spec.original.votes.terms import ACCESS
+from hammer2_spec.vocabulary import CLUSTER_WROK, ChainFlag, ClusterFlag
+
+
+def replay(situation: Situation) -> Result:
+    """Return the result of the real operation. Raises whatever that raises."""
+    return _Replay(situation).result()
+
+
+def observable(result: Result) -> Result:
+    """Return a result without the parts that have no meaning."""
+    if result.end == End.SERVED:
+        return result
+    return result._replace(members=(ABSENT,) * len(result.members), focus=None, flags=0)
+
+
+class _Replay:
+    """One run, with the two clusters of its situation."""
+
+    def __init__(self, situation: Situation) -> None:
+        self._situation = situation
+        self._chains = Chains(situation)
+        self._on = Client(self._chains)
+        self._given = self._cluster([node.member for node in situation.nodes], situation.flags)
+        self._second = self._cluster([node.other for node in situation.nodes], situation.other_flags)
+        if situation.focus is not None:
+            self._given.focus = self._given.array[situation.focus].chain
+        if situation.lost_tid is not None:
+            self._given.lost_focus = self._chains.chain(0, situation.lost_tid)
+
+    def _cluster(self, members: Sequence[Member], flags: int) -> Cluster:
+        cluster = self._chains.kmalloc()
+        cluster.pmp, cluster.refs, cluster.nchains = self._chains.pfs, 1, len(members)
+        cluster.flags = flags | ClusterFlag.LOCKED
+        for i, member in enumerate(members):
+            if member.held:
+                cluster.array[i].chain = self._chains.chain(i, member.tid, member.error)
+            if member.late:
+                self._on.send_behind(cluster, i, lambda _: None, cluster)
+        return cluster
+
+    def _held(self) -> list[tuple[int, Any]]:
+        """Return the given cluster's chains by slot, also the late ones."""
+        return [(i, item.chain) for i, item in enumerate(self._given.array) if item.chain is not None]
+
+    def _call(self, operation: Callable[..., Any], *arguments: object) -> Any:  # noqa: ANN401 - its result
+        result = unwrap(operation)(self._on, *arguments)
+        return Sequential(self._on.chains).run(result) if iscoroutine(result) else result
+
+    def result(self) -> Result:
+        """Run the situation's call."""
+        match self._situation.call:
+            case Call.LOCK:
+                self._given.flags, self._given.focus = 0, None
+                return self._read(self._given, self._call(locking.lock, self._given, 0))
+            case Call.LOOKUP | Call.NEXT:
+                return self._search()
+            case Call.PARENT | Call.PARENT_OF_A_ROOT:
+                for i, chain in self._held():
+                    chain.parent = self._chains.parent_of(i)
+                above = self._call(lookups.parent, self._given)
+                return self._read(above, above.error)
+            case Call.LOAD:
+                for i, chain in self._held():
+                    chain.flags = ChainFlag.MODIFIED * self._situation.nodes[i].modified
+                self._call(data.load_async, self._given, lambda _: None, None)
+                return self._observed(self._given, End.SERVED if self._chains.used else End.REFUSED, is_decided=True)
+            case Call.COMPARE:
+                return self._comparison()
+        return self._write()
+
+    def _observed(self, cluster: Cluster, end: End, *, is_decided: bool) -> Result:
+        slots = locking.slots_of(self._on, cluster, len(self._situation.nodes))
+        members = tuple(ABSENT if slot.error else slot for slot in slots)
+        focus = cluster.slot_of(cluster.focus)
+        return observable(Result(end, members, focus, cluster.flags & ACCESS, set(self._chains.used), is_decided))
+
+    # ---- reads
+
+    def _read(self, cluster: Cluster, error: int) -> Result:
+        is_decided = self._on.is_in_time and not self._on.has_waited_for_answers
+        return self._observed(cluster, End.REFUSED if error else End.SERVED, is_decided=is_decided)
+
+    def _search(self) -> Result:
+        if self._situation.call == Call.LOOKUP:
+            found, _ = self._call(lookups.lookup, self._given, 0, 0, 0, 0)
+        else:
+            found, _ = self._call(lookups.next, self._given, self._second, 0, 0, 0, 0)
+        if found is not None:
+            return self._read(found, found.error)
+        # After the search's vote has had a winner, the parent's own vote may still give the parent an error.
+        has_winner = not self._given.error or self._given in self._on.resolved
+        return self._read(self._given, error=1)._replace(end=End.NOTHING if has_winner else End.REFUSED)
+
+    def _comparison(self) -> Result:
+        late = self._given.late()
+        for i, chain in self._held():
+            node = self._situation.nodes[i]
+            chain.bref.key, chain.flags = node.element, ChainFlag.MODIFIED * node.modified
+            chain.error = node.error if i in late else chain.error
+        self._call(locking.resolve, self._given)
+        if self._given.error:
+            return self._observed(self._given, End.REFUSED, is_decided=True)
+        result = self._observed(self._given, End.SERVED, is_decided=True)
+        self._on.let_nodes_reply()
+        return result._replace(used={i for i, _ in self._given.members() if i in late})
+
+    # ---- writes
+
+    def _write(self) -> Result:
+        error, cluster = self._written()
+        is_decided = self._on.is_in_time and cluster not in self._on.undecided
+        return self._observed(cluster, End.REFUSED if error else End.SERVED, is_decided=is_decided)
+
+    def _written(self) -> tuple[int, Cluster]:
+        """Return the error of the write, and the written cluster."""
+        situation, given, second = self._situation, self._given, self._second
+        for i, chain in self._held():
+            chain.data = bytearray(INODE_BYTES)
+            is_elsewhere = situation.call == Call.RESIZE and situation.nodes[i].fails
+            chain.parent = None if is_elsewhere else second.array[i].chain
+        match situation.call:
+            case Call.MODIFY:
+                return self._call(modifying.modify, given, 0), given
+            case Call.MODSYNC:
+                return self._modsync(), given
+            case Call.RESIZE:
+                return self._call(modifying.resize, None, second, given, 0, 0), given
+            case Call.RENAME:
+                return self._call(topology.rename, second, given, 0, None), given
+            case Call.DELETE:
+                return self._call(topology.delete, second, given, 0), given
+            case Call.SNAPSHOT:
+                second.pmp = None
+                granted = situation.granted & CLUSTER_WROK
+                return self._call(snapshot.snapshot_on_every_node, second, given, granted, "name"), given
+        supplied = second if situation.call == Call.ATTACH else None
+        error, _ = self._call(topology.create, None, given, supplied, 0, 0, 0, 0, 0)
+        return error, supplied or self._chains.newest
+
+    def _modsync(self) -> int:
+        held = self._held()
+        for i, chain in held:
+            chain.flags = 0 if self._situation.nodes[i].fails else ChainFlag.MODIFIED
+        edited = locking.focus_of(self._given)
+        edited.flags, edited.data = ChainFlag.MODIFIED, bytearray(b"\x01" * INODE_BYTES)
+        error: int = self._call(modifying.modsync, self._given)
+        self._chains.used = {i for i, chain in held if chain.data == edited.data} - self._on.disconnected
+        return error

@@ -1,0 +1,349 @@
+"""The properties of the votes and the focus in the repaired operations. The docstring of each is its statement.
+
+A property relates a situation ``s`` to the result ``r`` of the operation. Some also have a second situation ``t``, with
+its result ``u``. z3 proves them for all situations that meet ``terms.is_counted`` and ``terms.is_possible``.
+"""
+
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from hammer2_spec.original.votes.situation import Call, End, Result, Situation
+from hammer2_spec.original.votes.terms import (
+    ALONE,
+    REPLICAS,
+    SEARCHES,
+    SOFT,
+    WITH_TWO_CLUSTERS,
+    access_through,
+    another_view,
+    given_slots,
+    has_a_focus_that_decides_alone,
+    is_majority,
+    is_plain,
+    precedes,
+    slots_of,
+    sound,
+    tid_of_the_focus,
+    trusted,
+    with_more_replies,
+    with_the_majority,
+    write_access,
+    written_tids,
+)
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, ClusterFlag, PfsType
+
+
+def a_result_has_a_focus_and_its_access(s: Situation, r: Result) -> bool:
+    """No decision raises an exception. A cluster that is served has a focus, and the access that its type gives."""
+    if r.end != End.SERVED or s.call == Call.LOAD:  # a load takes no vote
+        return True
+    return r.focus is not None and r.flags == access_through(r.members[r.focus].type)
+
+
+# ---- the focus
+
+
+def a_majority_agrees_with_the_focus(s: Situation, r: Result) -> bool:
+    """A result has a sound focus. That decides alone, or a sound majority has answered with its element at its tid."""
+    if r.end != End.SERVED:
+        return True
+    if r.focus is None:
+        return False
+    focus, element = r.members[r.focus], s.nodes[r.focus].element
+    alike = {i for i in r.used & sound(r.members) if s.nodes[i].element == element and s.nodes[i].tid == focus.tid}
+    return r.focus in alike and (focus.type in ALONE or is_majority(s.roster, alike))
+
+
+def the_focus_is_the_best_member(s: Situation, r: Result) -> bool:
+    """No trusted member has a better type than the focus, and no soft member of its type has a higher tid."""
+    if r.end != End.SERVED or r.focus is None:
+        return True
+    focus = r.members[r.focus]
+    return not any(
+        precedes(r.members[i].type, focus.type)
+        or (focus.type in SOFT and r.members[i].type == focus.type and r.members[i].tid > focus.tid)
+        for i in trusted(s.roster, r.members)
+    )
+
+
+def the_focus_follows(s: Situation, r: Result) -> bool:
+    """The focus is on the node of the given cluster's focus, if the member there is trusted and as good as any."""
+    if r.end != End.SERVED or r.focus is None or s.focus is None or s.focus not in trusted(s.roster, r.members):
+        return True
+    focus, wanted = r.members[r.focus], r.members[s.focus]
+    return r.focus == s.focus or wanted.type != focus.type or (focus.type in SOFT and wanted.tid < focus.tid)
+
+
+# ---- elements
+
+
+def the_members_are_one_element(s: Situation, r: Result) -> bool:
+    """All sound members of a result are the element of its focus."""
+    if r.end != End.SERVED or r.focus is None:
+        return True
+    return all(s.nodes[i].element == s.nodes[r.focus].element for i in sound(r.members))
+
+
+def the_answer_has_won_a_vote(s: Situation, r: Result) -> bool:
+    """An element or an empty range is the answer of a majority, or of a given focus that decides alone."""
+    if r.end == End.REFUSED:
+        return True
+    answer = None if r.focus is None else s.nodes[r.focus].element
+    voters = {i for i in r.used if s.nodes[i].element == answer}
+    if has_a_focus_that_decides_alone(s) and (s.call in SEARCHES or s.focus in r.used):
+        return s.focus in voters
+    return is_majority(s.roster, voters)
+
+
+def two_clients_get_the_same_answer(s: Situation, r: Result, t: Situation, u: Result) -> bool:
+    """Two clients that reach different nodes never get different answers, unless a given focus decides alone."""
+    if End.REFUSED in (r.end, u.end) or has_a_focus_that_decides_alone(s) or has_a_focus_that_decides_alone(t):
+        return True
+    if r.focus is None or u.focus is None:
+        return r.end == u.end
+    return s.nodes[r.focus].element == t.nodes[u.focus].element
+
+
+def _has_an_agreeing_majority(s: Situation, r: Result) -> bool:
+    finders = {i for i in r.used if s.nodes[i].error == 0 and s.nodes[i].element is not None}
+    is_above = s.call == Call.PARENT_OF_A_ROOT  # super-roots have no common tid
+    answers = tuple((node.element, 0 if is_above else node.tid) for node in s.nodes)
+    return bool(with_the_majority(s.roster, finders, answers))
+
+
+def _is_on_a_majority(s: Situation, r: Result) -> bool:
+    """Return whether a write has hard access, and a majority has it at one tid."""
+    return write_access(s) & ClusterFlag.WRHARD != 0 and bool(with_the_majority(s.roster, r.used, written_tids(s)))
+
+
+def an_agreeing_majority_is_served(s: Situation, r: Result) -> bool:
+    """If a majority answers with one sound element at one tid, and no node decides alone, there is a result."""
+    return r.end == End.SERVED or not (is_plain(s) and _has_an_agreeing_majority(s, r))
+
+
+# ---- waiting
+
+
+def an_agreeing_majority_ends_the_wait(s: Situation, r: Result) -> bool:
+    """Unless a node decides alone, the wait ends once a majority has answered with one sound element at one tid."""
+    return r.is_decided or not (is_plain(s) and _has_an_agreeing_majority(s, r))
+
+
+def an_agreeing_majority_is_awaited(s: Situation, r: Result, t: Situation, u: Result) -> bool:
+    """Unless a node decides alone, the operation waits as long as further replies could make an agreeing majority."""
+    return not (r.is_decided and is_plain(s) and _has_an_agreeing_majority(t, u)) or _has_an_agreeing_majority(s, r)
+
+
+def a_majority_for_a_write_is_awaited(s: Situation, r: Result, t: Situation, u: Result) -> bool:
+    """Unless a node decides alone, a write with hard access waits as long as it could still reach a majority."""
+    return not (r.is_decided and is_plain(s) and _is_on_a_majority(t, u)) or r.end == End.SERVED
+
+
+def a_member_that_decides_alone_is_awaited(s: Situation, r: Result, _t: Situation, u: Result) -> bool:
+    """The operation awaits every soft master and super-root, and every soft slave until a soft master answers."""
+    has_a_soft_master = any(s.roster.types[i] == PfsType.SOFT_MASTER for i in r.used)
+    awaited = {i for i in u.used - r.used if s.roster.types[i] in ALONE}
+    return not r.is_decided or all(has_a_soft_master and s.roster.types[i] == PfsType.SOFT_SLAVE for i in awaited)
+
+
+def waiting_longer_keeps_a_result(s: Situation, r: Result, _t: Situation, u: Result) -> bool:
+    """If the operation stops waiting with a result, further replies would give a focus of the same type and tid.
+
+    For a search or parent, no node may decide alone.
+    """
+    if not r.is_decided or r.end != End.SERVED or r.focus is None or not (s.call == Call.LOCK or is_plain(s)):
+        return True
+    return u.end == End.SERVED and u.focus is not None and u.members[u.focus] == r.members[r.focus]
+
+
+# ---- the members that are used
+
+
+def only_trusted_members_are_used(s: Situation, r: Result) -> bool:
+    """Each node that is asked or written has a trusted or late member. Only the edited focus of modsync need not."""
+    allowed = trusted(s.roster, given_slots(s))
+    return all(i in allowed or s.nodes[i].member.late or (s.call == Call.MODSYNC and i == s.focus) for i in r.used)
+
+
+def every_trusted_master_is_used(s: Situation, r: Result) -> bool:
+    """With hard access and a quorum, a call on one cluster uses each trusted or late master that does its step.
+
+    No node may decide alone, and the focus must not have disconnected.
+    """
+    access = CLUSTER_RDOK if s.call in SEARCHES else CLUSTER_WROK
+    needed = access & access_through(PfsType.MASTER)
+    believed = trusted(s.roster, given_slots(s))
+    if not is_plain(s) or not believed or not s.flags & needed or s.call in WITH_TWO_CLUSTERS or s.lost_tid is not None:
+        return True
+    able = {i for i, node in enumerate(s.nodes) if node.arrives and not (node.disconnects or node.fails or node.error)}
+    masters = {i for i in able if s.roster.types[i] == PfsType.MASTER and (i in believed or s.nodes[i].member.late)}
+    return masters <= r.used
+
+
+# ---- writes
+
+
+def an_accepted_write_is_on_a_majority(s: Situation, r: Result) -> bool:
+    """The focus has an accepted write. So has a majority at its tid, unless the focus decides alone."""
+    if r.end != End.SERVED:
+        return True
+    if r.focus is None or r.focus not in r.used:
+        return False
+    focus = r.members[r.focus]
+    holders = {i for i in r.used & sound(r.members) if r.members[i].tid == focus.tid}
+    return focus.type in ALONE or is_majority(s.roster, holders)
+
+
+def no_trusted_member_misses_an_accepted_write(s: Situation, r: Result) -> bool:
+    """After an accepted write, every trusted member of the focus's type has it."""
+    if r.end != End.SERVED or r.focus is None:
+        return True
+    return all(i in r.used for i in trusted(s.roster, r.members) if r.members[i].type == r.members[r.focus].type)
+
+
+def a_write_on_a_majority_is_accepted(s: Situation, r: Result) -> bool:
+    """A write with hard access is accepted if a majority has it at one tid, and no node decides alone."""
+    return r.end == End.SERVED or not (is_plain(s) and _is_on_a_majority(s, r))
+
+
+def a_write_keeps_its_kind_of_access(s: Situation, r: Result) -> bool:
+    """A write is accepted only under a kind of access, hard or soft, that its clusters had before and still have."""
+    return r.end != End.SERVED or write_access(s) & r.flags != 0
+
+
+def a_write_needs_writable_members(s: Situation, r: Result) -> bool:
+    """No slave is written. Under a second cluster, a node is written only if its member there is trusted or late."""
+    written = {i for i in r.used if s.call != Call.MODSYNC or i != s.focus}
+    if any(s.roster.types[i] not in (PfsType.MASTER, PfsType.SOFT_MASTER, PfsType.SUPROOT) for i in written):
+        return False
+    others = slots_of(s.roster, tuple(node.other for node in s.nodes))
+    allowed = sound(others) if s.call == Call.SNAPSHOT else trusted(s.roster, others)  # super-roots decide alone
+    return s.call not in WITH_TWO_CLUSTERS or all(i in allowed or s.nodes[i].other.late for i in written)
+
+
+# ---- loads
+
+
+def a_load_is_from_the_quorum(s: Situation, r: Result) -> bool:
+    """A load uses trusted members or, if late masters can restore a lost quorum, the rest of that quorum."""
+    slots = given_slots(s)
+    believed = trusted(s.roster, slots)
+    rest = {i for i in sound(slots) if slots[i].type in REPLICAS and slots[i].tid == tid_of_the_focus(s)}
+    late = {i for i, node in enumerate(s.nodes) if node.member.late}
+    has_lost_its_quorum = not believed and not any(slot.present and slot.type in ALONE for slot in slots)
+    can_be_restored = has_lost_its_quorum and s.flags & ClusterFlag.RDHARD != 0 and is_majority(s.roster, rest | late)
+    if can_be_restored and rest and not r.used:
+        return False
+    return r.used <= (rest if can_be_restored else believed)
+
+
+def a_load_has_the_version_of_the_focus(s: Situation, r: Result) -> bool:
+    """A load has the tid of a trusted focus.
+
+    With soft access or a focus that decides alone, it always has that tid, and uses no master or slave.
+    """
+    tid = tid_of_the_focus(s)
+    is_alone = has_a_focus_that_decides_alone(s) or (tid is not None and s.flags & ClusterFlag.RDSOFT != 0)
+    if is_alone and any(s.roster.types[i] in REPLICAS for i in r.used):
+        return False
+    is_binding = is_alone or s.focus in trusted(s.roster, given_slots(s))
+    return not is_binding or all(s.nodes[i].member.tid == tid for i in r.used)
+
+
+def a_load_sees_the_last_write(s: Situation, r: Result) -> bool:
+    """A cluster that has just been resolved without an error can be loaded.
+
+    If a member of the focus's type and tid is modified, only modified members are used.
+    """
+    slots = given_slots(s)
+    believed = trusted(s.roster, slots)
+    if s.focus is None or s.focus not in believed:
+        return True
+    focus = slots[s.focus]
+    if s.flags != access_through(focus.type) or any(slot.present and precedes(slot.type, focus.type) for slot in slots):
+        return True
+    is_written = any(s.nodes[i].modified for i in believed if slots[i] == focus)
+    return bool(r.used) and (not is_written or all(s.nodes[i].modified for i in r.used))
+
+
+# ---- the comparison of a late member
+
+
+def a_late_member_stays_exactly_if_it_is_in_sync(s: Situation, r: Result) -> bool:
+    """After a vote, a late member stays exactly if it has no error and is in sync.
+
+    Under hard access, a slave is in sync at the focus's tid. A master must also have the element and the unflushed
+    writes of another master at that tid. Every other member counts as in sync.
+    """
+    if r.end != End.SERVED or r.focus is None:
+        return True
+    tid = r.members[r.focus].tid
+    peers = {i for i in sound(r.members) if r.members[i].type == PfsType.MASTER and r.members[i].tid == tid}
+    states = tuple((node.element, node.modified) for node in s.nodes)
+    late = {i for i, node in enumerate(s.nodes) if node.member.late and node.arrives and node.error == 0}
+    free = {i for i in late if s.roster.types[i] not in REPLICAS or not r.flags & ClusterFlag.RDHARD}
+    current = {i for i in late if s.nodes[i].member.tid == tid}
+    alike = {i for i in current if s.roster.types[i] == PfsType.SLAVE or any(states[j] == states[i] for j in peers)}
+    return r.used == free | alike
+
+
+# ---- the table
+
+OPERATIONS: Final = {
+    "lock": (Call.LOCK,),
+    "lookup, next": SEARCHES,
+    "parent": (Call.PARENT,),
+    "parent of a root": (Call.PARENT_OF_A_ROOT,),
+    "modify, resize, rename, delete": (Call.MODIFY, Call.RESIZE, Call.RENAME, Call.DELETE),
+    "modsync": (Call.MODSYNC,),
+    "create": (Call.CREATE, Call.ATTACH),
+    "snapshot": (Call.SNAPSHOT,),
+    "load_async": (Call.LOAD,),
+    "late member": (Call.COMPARE,),
+}
+"""The calls that are proved together, under their name."""
+LOCK, SEARCH, PARENT, ROOT, WRITE, MODSYNC, CREATE, SNAPSHOT, LOAD, COMPARISON = OPERATIONS
+READS: Final = (LOCK, SEARCH, PARENT)
+WRITES: Final = (WRITE, MODSYNC, CREATE, SNAPSHOT)
+
+
+class Property(NamedTuple):
+    """A property, and the operations that have it."""
+
+    holds: Callable[..., bool]
+    operations: tuple[str, ...]
+    second: Callable[[Situation, Situation], Situation] | None = None
+    """Makes the second situation from the first and an arbitrary one."""
+
+    @property
+    def sentence(self) -> str:
+        """The statement."""
+        return " ".join(str(self.holds.__doc__).split())
+
+
+PROPERTIES: Final = (
+    Property(a_result_has_a_focus_and_its_access, tuple(OPERATIONS)),
+    Property(a_majority_agrees_with_the_focus, READS),
+    Property(the_focus_is_the_best_member, (*READS, *WRITES)),
+    Property(the_focus_follows, (SEARCH, PARENT, ROOT, *WRITES)),
+    Property(the_members_are_one_element, (SEARCH, PARENT, ROOT)),
+    Property(the_answer_has_won_a_vote, (SEARCH, PARENT, ROOT)),
+    Property(two_clients_get_the_same_answer, (SEARCH, PARENT), another_view),
+    Property(an_agreeing_majority_is_served, (*READS, ROOT)),
+    Property(an_agreeing_majority_ends_the_wait, (*READS, ROOT)),
+    Property(an_agreeing_majority_is_awaited, (*READS, ROOT), with_more_replies),
+    Property(a_majority_for_a_write_is_awaited, WRITES, with_more_replies),
+    Property(a_member_that_decides_alone_is_awaited, (*READS, ROOT), with_more_replies),
+    Property(waiting_longer_keeps_a_result, READS, with_more_replies),
+    Property(only_trusted_members_are_used, (SEARCH, *WRITES)),
+    Property(every_trusted_master_is_used, (SEARCH, WRITE, MODSYNC, CREATE)),
+    Property(an_accepted_write_is_on_a_majority, WRITES),
+    Property(no_trusted_member_misses_an_accepted_write, WRITES),
+    Property(a_write_on_a_majority_is_accepted, WRITES),
+    Property(a_write_keeps_its_kind_of_access, WRITES),
+    Property(a_write_needs_writable_members, WRITES),
+    Property(a_load_is_from_the_quorum, (LOAD,)),
+    Property(a_load_has_the_version_of_the_focus, (LOAD,)),
+    Property(a_load_sees_the_last_write, (LOAD,)),
+    Property(a_late_member_stays_exactly_if_it_is_in_sync, (COMPARISON,)),
+)
