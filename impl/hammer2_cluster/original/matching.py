@@ -141,10 +141,12 @@ class Match:
         winners = votes.winners(roster_of(self._on, self._cparent), set(found), by_slot(found), self.focus_slot)
         if not winners:
             return None
-        # Without counted_masters, a pfs_nmasters that is too low lets several answers win. The last one is taken.
-        deciders = [i for i in found if i in winners and type_of(self._cparent, i) != PfsType.SLAVE]
-        *_, self.winner = dict.fromkeys(found[i] for i in deciders)
-        outvoted = [i for i, answer in found.items() if answer != self.winner]
+        if not self._on.semantics.counted_masters:  # with too low a pfs_nmasters, the last of several winners is taken
+            deciders = [i for i in found if i in winners and type_of(self._cparent, i) != PfsType.SLAVE]
+            *_, last = dict.fromkeys(found[i] for i in deciders)
+            winners = {i for i in winners if found[i] == last}
+        self.winner = found[min(winners)]
+        outvoted = [i for i in found if i not in winners]
         for i in outvoted:
             self._found[i] = None
         return outvoted + self._unread

@@ -20,6 +20,8 @@ from hammer2_spec.original.votes.properties import PROPERTIES
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 RUNS: Final = 2_000
+MORE_RUNS: Final = 10
+"""Without a proof, so many times as many runs look for a failure."""
 QUERY_SECONDS: Final = 60
 """The CPU time for one query, which is twenty times that of the slowest."""
 
@@ -65,6 +67,8 @@ def main(runs: int, seed: int) -> None:
     proved = Counter[str]()
     try:
         status = compare(runs, seed) or prove(proved)
+        if status is ExitStatus.UNDECIDED:
+            status = compare(MORE_RUNS * runs, seed) or status
     except KeyboardInterrupt:
         print("votes: interrupted")
         status = ExitStatus.UNDECIDED

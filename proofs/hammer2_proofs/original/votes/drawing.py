@@ -1,0 +1,98 @@
+"""Random situations. Each begins with nodes that all agree, and some of them then deviate.
+
+The number of those is mostly near the most that a majority can spare, because that is where votes go wrong.
+"""
+
+from collections.abc import Callable, Iterator
+from random import Random
+from typing import Final
+
+from hammer2_spec.original.votes.situation import Call, Member, Node, Roster, Situation
+from hammer2_spec.original.votes.terms import ALONE, DECIDED, SEARCHES, WITH_TWO_CLUSTERS, access_through, is_possible
+from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+
+_SOUND: Final = Member(held=True, late=False, tid=5, error=0)
+_OTHER_MEMBERS: Final = (
+    _SOUND._replace(held=False),
+    _SOUND._replace(late=True),
+    _SOUND._replace(late=True),
+    _SOUND._replace(late=True, tid=4),
+    _SOUND._replace(tid=4),
+    _SOUND._replace(tid=6),
+    _SOUND._replace(error=1),
+)
+_SIZES: Final = (1, 2, 3, 3, 4, 5, 5, 6, 7, 7, MAXCLUSTER, MAXCLUSTER)
+_RARELY: Final = 0.15
+
+Deviation = Callable[[Node], Node]
+
+
+def _deviations(random: Random, call: Call) -> list[Deviation]:
+    """Return the ways in which a node can deviate in this call."""
+    ways: list[Deviation] = [
+        lambda node: node._replace(member=random.choice(_OTHER_MEMBERS)),
+        lambda node: node._replace(member=_SOUND._replace(late=True), arrives=random.random() < 0.5),
+        lambda node: node._replace(arrives=False),
+    ]
+    if call in WITH_TWO_CLUSTERS:
+        ways.append(lambda node: node._replace(other=random.choice(_OTHER_MEMBERS)))
+    if call in (Call.LOAD, Call.COMPARE):
+        ways.append(lambda node: node._replace(modified=not node.modified))
+    else:
+        ways.append(lambda node: node._replace(disconnects=True))
+    if call not in (Call.LOCK, Call.MODIFY, Call.LOAD, Call.COMPARE):
+        ways.append(lambda node: node._replace(fails=True))
+    if call not in (Call.MODSYNC, Call.SNAPSHOT, Call.LOAD):
+        ways.append(lambda node: node._replace(error=random.choice((1, 2))))
+    if call in (Call.LOCK, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CREATE):
+        ways.append(lambda node: node._replace(tid=random.choice((6, 8))))
+    if call in (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.COMPARE):
+        elements = (3, 4, None) if call in SEARCHES else (3, 4)
+        ways += [lambda node: node._replace(element=random.choice(elements))] * 2
+    return ways
+
+
+def _roster(random: Random) -> Roster:
+    size = random.choice(_SIZES)
+    usual = random.choice(ALONE) if random.random() < _RARELY else PfsType.MASTER
+    types: list[int] = [usual] * size
+    for _ in range(random.choice((0, 0, 0, 1, 1, 2, 3))):
+        types[random.randrange(size)] = random.choice((PfsType.SLAVE,) * 6 + (PfsType.MASTER, *ALONE, *PfsType))
+    masters = types.count(PfsType.MASTER) + (random.random() < _RARELY)
+    return Roster(tuple(types), None if set(types) == {PfsType.SUPROOT} else masters)
+
+
+def _nodes(random: Random, call: Call, size: int) -> tuple[Node, ...]:
+    element = 0 if call == Call.LOCK else random.choice((None, 1, 2, 2) if call in SEARCHES else (0, 1, 2))
+    usual = Node(_SOUND, _SOUND, random.random() < 0.5, True, False, False, element, tid=7, error=0)
+    nodes = [usual] * size
+    ways = _deviations(random, call)
+    spare = (size - 1) // 2
+    for _ in range(random.choice((1, 1, 2, 2, 3))):
+        chosen = random.choices(ways, k=random.choice((1, 1, 2)))
+        for i in random.sample(range(size), min(size, random.choice((1, 2, spare, spare, spare + 1)))):
+            nodes[i] = random.choice(chosen)(nodes[i])
+    return tuple(nodes)
+
+
+def _situation(random: Random, call: Call) -> Situation:
+    """Return a situation, which may be an impossible one."""
+    roster = _roster(random)
+    nodes = _nodes(random, call, len(roster.types))
+    prompt = [i for i, node in enumerate(nodes) if node.member.held and not node.member.late]
+    alone = [i for i in prompt if roster.types[i] in ALONE]
+    candidates = prompt if random.random() < _RARELY else alone or prompt
+    focus = random.choice(candidates) if candidates else None
+    access = 0 if focus is None else access_through(roster.types[focus])
+    flags = [random.choice(DECIDED) if random.random() < _RARELY / 2 else access for _ in range(3)]
+    lost_tid = None
+    if random.random() < _RARELY:
+        focus, lost_tid = None, random.choice((5, 5, 4, None)) if call in (Call.MODSYNC, Call.LOAD) else None
+    return Situation(call, roster, nodes, focus, lost_tid, *flags)
+
+
+def situations(seed: int) -> Iterator[Situation]:
+    """Yield possible situations without end, for each call in turn."""
+    random = Random(seed)  # noqa: S311 - not a secret
+    while True:
+        yield from filter(is_possible, (_situation(random, call) for call in Call))

@@ -1,0 +1,60 @@
+"""The step `votes`: its random runs of the real operations, and its verdicts."""
+
+from collections import Counter
+from itertools import islice
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_cluster.original import votes
+from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
+from hammer2_proofs.engines.mutation.mutants import mutate
+from hammer2_proofs.engines.mutation.score import Outcome
+from hammer2_proofs.engines.smt.obligations import Obligation
+from hammer2_proofs.original.votes import __main__ as step
+from hammer2_proofs.original.votes.comparison import OUTLINE, first_failure
+from hammer2_proofs.original.votes.drawing import situations
+from hammer2_proofs.original.votes.mutation import result_of
+from hammer2_proofs.original.votes.replay import replay
+from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_spec.original.votes.situation import Call, End
+
+BUGS = read_bugs(Path(__file__).with_name("large_bugs.toml"))
+
+
+def test_each_call_is_served_and_refused_in_large_clusters():
+    large = [s for s in islice(situations(DEFAULT_SEED), step.RUNS) if len(s.nodes) >= 5]
+    ends = Counter((s.call, replay(s).end) for s in large)
+    assert min(ends[call, end] for call in Call for end in (End.SERVED, End.REFUSED)) > 0
+    assert ends[Call.LOOKUP, End.NOTHING] > 0
+
+
+@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.slow
+def test_the_step_fails_on_a_bug_that_needs_a_large_cluster(name):
+    with BUGS[name].injected():
+        result = CliRunner().invoke(step.main)
+    assert result.exit_code == 1
+    assert "votes, repaired-2: violated: " in result.stdout
+
+
+def test_a_wrong_outline_is_found_with_few_nodes():
+    with injected(Edit("hammer2_proofs.original.votes.outlines:_resolved", "wanted", "None")):
+        failure = first_failure(step.RUNS, DEFAULT_SEED)
+    assert failure.rule == OUTLINE
+    assert failure.run.count("  node ") == 2
+
+
+def test_giving_up_is_undecided(monkeypatch):
+    hard = Obligation("lock: hard", (), goal=False, inconclusive="it has no first-order form")
+    monkeypatch.setattr(step, "obligations", lambda: [hard])
+    result = CliRunner().invoke(step.main, ["--runs", "1"])
+    assert result.exit_code == 3
+    assert "undecided: lock: hard" in result.stdout
+
+
+def test_a_mutant_of_the_decisions_is_killed_and_removed_again():
+    mutant = next(each for each in mutate(votes).mutants if each.function == "write_error")
+    assert result_of(mutant).outcome is Outcome.KILLED
+    assert votes.write_error(1, 0, 1) == 0
