@@ -6,11 +6,14 @@ from typing import Final
 
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.original.votes import properties as votes_properties
 from hammer2_spec.upstream.vote.findings import property_table
 
 ROOT: Final = Path(__file__).parent.parent
 PAGE: Final = ROOT / "docs" / "reference" / "properties.md"
-HEAD: Final = """# Properties of resolve
+HEAD: Final = """# Properties of the quorum and the focus
+
+## resolve
 
 z3 proves or refutes each property of the [2015 decision](../explanation/decision.md) for every configuration of up to
 eight slots. The last column gives the smallest sets of repairs that make it hold. A *view* is the cluster as one client
@@ -23,6 +26,18 @@ repairs in [the order that was checked in the reference](findings/README.md#the-
 
 | claims | property | original | repaired | sufficient repairs |
 |---|---|---|---|---|"""
+OPERATIONS_HEAD: Final = """
+## The operations
+
+z3 proves each of these of the repaired operations, for one to eight members. `hammer2-cluster prove NAME` proves one.
+[The votes of the operations](../explanation/votes.md) explains the proof, and names the part that is only tested.
+
+The *given* cluster is the operation's argument, or the parent of a search or creation. A *sound* member has answered,
+and has no error. A soft member or a super-root *decides alone*. The definitions are in
+[properties.py](../../spec/hammer2_spec/original/votes/properties.py).
+
+| name | property | operations |
+|---|---|---|"""
 WORDS: Final = {"holds": "proved", "refuted": "**refuted**", "undecided": "undecided"}
 
 
@@ -39,6 +54,10 @@ def page() -> str:
             f"| {', '.join(prop.claims)} | {statement} | {WORDS[row['seed']['standing']]} "
             f"| {WORDS[row['repaired']['standing']]} | {enough} |"
         )
+    lines.append(OPERATIONS_HEAD)
+    for each in votes_properties.PROPERTIES:
+        operations = "all" if each.operations == (*votes_properties.OPERATIONS,) else ", ".join(each.operations)
+        lines.append(f"| `{each.holds.__name__}` | {each.sentence} | {operations} |")
     return "\n".join(lines) + "\n"
 
 

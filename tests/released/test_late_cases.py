@@ -19,5 +19,5 @@ def test_the_released_programs_pass(write):
 
 
 def test_they_find_a_write_that_skips_a_late_member():
-    with injected(Edit("hammer2_cluster.original.membership:_usable", "trusted and cluster.late()", "False")):
+    with injected(Edit("hammer2_cluster.original.membership:_usable", "set(cluster.late())", "set()")):
         assert violations(programs.overtaken("create"))

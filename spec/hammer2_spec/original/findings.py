@@ -232,7 +232,7 @@ FINDINGS: dict[str, Finding] = {
         ),
         mended=(
             "After resolving, the focus moves to the slot of the parent's focus if that member is as good as the "
-            "chosen one."
+            "chosen one: it is trusted and has the same type, and a soft member also has the same tid."
         ),
     ),
     "F19": Finding(
@@ -386,7 +386,7 @@ FINDINGS: dict[str, Finding] = {
         ),
         mended=(
             "Only trusted members are tried, those with data first, and no slave that missed a write since the last "
-            "flush. Under a soft focus, only soft members at its tid are. If all fail, the "
+            "flush. Under a soft or super-root focus, only such members at its tid are. If all fail, the "
             "callback gets an error."
         ),
     ),

@@ -100,7 +100,7 @@ EVERY_MEMBER_IS_WRITTEN = membership, "writable", "not on.semantics.believed_wri
         (HALF_IS_A_QUORUM, (5, 5, None, None), "hard access has"),
         ((resolve, "choose", "slot.tid == agreed.tid", "slot.tid >= agreed.tid"), (6, 5, 5), "the focus is at"),
         ((resolve, "quorum", "nvotes >= nquorum", "nvotes > nquorum"), (5, 5, 4), "a sound majority is served"),
-        ((locking, "slots_of", "tid_of(on, item.chain)", "0"), (4, 5, 6), "hard access has"),
+        ((locking, "slot_for", "tid_of(on, chain)", "0"), (4, 5, 6), "hard access has"),
         ((locking, "resolve", "verdict.flags", "verdict.flags | ClusterFlag.WRSOFT"), (5, 5), "access follows"),
     ],
     ids=["one is a quorum", "half is a quorum", "ahead is believed", "too strict", "tids are ignored", "extra access"],

@@ -272,6 +272,21 @@ def test_a_load_under_a_soft_focus_reads_no_master(stalled):
     assert [iocb.chain.hmp for iocb in delivered] == [1]
 
 
+def test_a_load_reads_no_master_after_the_soft_focus_has_disconnected():
+    nodes = Nodes([MASTER, NodeSpec(type=PfsType.SOFT_MASTER, tid=7)])
+    nodes.run(locking.lock, nodes.top, Resolve.ALWAYS)
+    nodes.lose(1)
+    delivered = []
+    data.load_async(nodes.on, nodes.top, delivered.append, None)
+    assert [(iocb.chain, bool(iocb.error)) for iocb in delivered] == [(None, True)]
+
+
+@pytest.mark.parametrize(("tids", "focus"), [((3, 5), 1), ((5, 5), 0), ((5, 3), 0)])
+def test_a_lookup_focuses_the_best_soft_master(tids, focus):
+    nodes = Nodes([NodeSpec(type=PfsType.SOFT_MASTER, element_tid=tid) for tid in tids])
+    assert nodes.find(nodes.open(), 2).focus.hmp == focus
+
+
 @pytest.mark.parametrize("next_call", ["modsync", "resolve", "unlock"])
 def test_the_reference_cluster_never_drops_the_edit_of_a_failed_focus_silently(next_call):
     with ReferenceCluster() as cluster:
