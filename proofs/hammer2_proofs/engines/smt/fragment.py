@@ -113,7 +113,7 @@ class Finite:
         children = term.children()
         parts = [self._expand(child) for child in children]
         functions = frozenset().union(*(below for _, below in parts))
-        if not z3.is_bool(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED:
+        if term.sort_kind() == z3.Z3_UNINTERPRETED_SORT and term.decl().kind() == z3.Z3_OP_UNINTERPRETED:
             functions |= {term.decl()}
         if all(new.eq(old) for (new, _), old in zip(parts, children, strict=True)):
             return term, functions

@@ -9,7 +9,6 @@ import ast
 import re
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 from contextlib import contextmanager
-from functools import partial
 from types import FunctionType
 from typing import Any, Final, NamedTuple
 
@@ -17,7 +16,7 @@ import z3
 
 from hammer2_cluster.original import resolve, votes
 from hammer2_proofs.engines.smt.expressions import Here, Provided
-from hammer2_proofs.engines.smt.fragment import TermKey
+from hammer2_proofs.engines.smt.fragment import Finite, TermKey
 from hammer2_proofs.engines.smt.lift import Stand
 from hammer2_proofs.engines.smt.unbounded import Domain, Element, Subset, Table, UnboundedLifter, exists, for_all
 from hammer2_proofs.engines.smt.values import (
@@ -63,11 +62,8 @@ def _large_sets_overlap() -> Truth:
 OVERLAP: Final = _large_sets_overlap()
 
 
-def on_one_slot(hypothesis: Truth) -> Truth:
-    """Restrict a hypothesis to a cluster of one node, for which z3 quickly finds a model."""
-    slot, large = SLOT.fresh(), SET.fresh()
-    is_small = for_all([slot, large], z3.And(slot.term == _ANY_SLOT.term, large.term == SET.named("the set").term))
-    return conjunction(hypothesis, is_small)
+ON_ONE_SLOT: Final = Finite({SLOT.sort: [SLOT.named("the slot").term], SET.sort: [SET.named("the set").term]})
+"""Restricts a condition to a cluster of one node, for which z3 quickly finds a model."""
 
 
 def _is_more_than_half(voters: Value, nmasters: Value) -> Truth:
@@ -106,7 +102,7 @@ class Abstraction(UnboundedLifter):
         """``parts`` are functions of the outlines whose results most proofs need not know."""
         self._votes: dict[Callable[..., object], Stand] = {
             votes.agreeing: self._agreeing,
-            terms.with_the_majority: partial(self._agreeing, helpers=Members({})),
+            terms.within_reach: self._agreeing,
             resolve.quorum: self._quorum,
             resolve.resolve: self._resolve,
         }

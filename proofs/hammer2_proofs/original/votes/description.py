@@ -5,9 +5,17 @@ from collections.abc import Callable
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters, format_slot, type_name
 from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
-from hammer2_spec.original.votes.terms import SEARCHES, WITH_TWO_CLUSTERS
+from hammer2_spec.original.votes.terms import REPLICAS, SEARCHES, SOFT, WITH_TWO_CLUSTERS, access_through
+from hammer2_spec.vocabulary import PfsType
 
 _READS = (Call.LOCK, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT)
+
+
+def is_usual(s: Situation) -> bool:
+    """Return whether a situation makes a plain counterexample: an ordinary PFS, with the flags that its focus gives."""
+    masters = {i for i, pfs_type in enumerate(s.roster.types) if pfs_type == PfsType.MASTER}
+    is_ordinary = s.roster.nmasters == len(masters) and all(each in (*REPLICAS, *SOFT) for each in s.roster.types)
+    return is_ordinary and s.focus is not None and s.flags == access_through(s.roster.types[s.focus])
 
 
 def described(situation: Situation, run: Callable[[Situation], Result] = replay) -> str:
@@ -25,7 +33,7 @@ def described(situation: Situation, run: Callable[[Situation], Result] = replay)
         for i, (pfs_type, node) in enumerate(zip(situation.roster.types, situation.nodes, strict=True))
     ]
     try:
-        end = _result(run(situation))
+        end = _result(call, run(situation))
     except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
         end = f"raises {error!r}"
     return "\n".join([head, *nodes, f"  {'the real operation' if run is replay else 'its outline'} {end}"])
@@ -45,7 +53,8 @@ def _node(call: Call, node: Node) -> str:
         parts.append(f"element {node.element}")
     if call in (Call.LOAD, Call.COMPARE) and node.modified:
         parts.append("modified")
-    return "; ".join(parts if call == Call.LOAD else [*parts, _behaviour(call, node)])
+    is_asked = call != Call.LOAD and (call != Call.COMPARE or node.member.late)
+    return "; ".join([*parts, _behaviour(call, node)] if is_asked else parts)
 
 
 def _behaviour(call: Call, node: Node) -> str:
@@ -62,8 +71,13 @@ def _behaviour(call: Call, node: Node) -> str:
     return text + (f" with error {node.error}" if node.error else "")
 
 
-def _result(result: Result) -> str:
-    used = f"uses nodes {', '.join(map(str, sorted(result.used)))}" if result.used else "uses no node"
+def _result(call: Call, result: Result) -> str:
+    nodes = (
+        f"node{'s' * (len(result.used) > 1)} {', '.join(map(str, sorted(result.used)))}" if result.used else "no node"
+    )
+    if call == Call.COMPARE and result.end == End.SERVED:
+        return f"focuses {format_focus(result.focus)}, and of the late members that reply it keeps {nodes}"
+    used = f"uses {nodes}"
     course = used + ("" if result.is_decided else ", waits until its deadline")
     if result.end != End.SERVED:
         return f"{course}, and {'refuses' if result.end == End.REFUSED else 'finds nothing'}"

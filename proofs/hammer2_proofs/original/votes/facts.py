@@ -20,7 +20,7 @@ from hammer2_spec.original.votes.terms import (
 )
 from hammer2_spec.vocabulary import PfsType
 
-# ---- votes.agreeing and terms.with_the_majority
+# ---- votes.agreeing and terms.within_reach
 
 
 def _camp(voters: set[int], answers: tuple[Hashable, ...], one: int) -> set[int]:

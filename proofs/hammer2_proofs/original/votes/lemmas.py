@@ -24,7 +24,7 @@ from hammer2_proofs.original.votes.inputs import BOOL, INT, Field, any_set, any_
 from hammer2_spec.original.decision.configuration import Quorum, Slot
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.original.votes.situation import Roster
-from hammer2_spec.original.votes.terms import is_more_than_half, with_the_majority
+from hammer2_spec.original.votes.terms import is_more_than_half, within_reach
 from hammer2_spec.vocabulary import PfsType
 
 _ANSWER: Final = Domain("Answer")
@@ -47,9 +47,9 @@ def agreeing_finds_the_majority(
     roster: Roster, voters: set[int], answers: tuple[Hashable, ...], helpers: set[int], one: int, half: set[int]
 ) -> bool:
     """The vote on answers of the implementation and that of the properties both meet their facts."""
-    running, specified = agreeing(roster, voters, answers, helpers), with_the_majority(roster, voters, answers)
+    running, specified = agreeing(roster, voters, answers, helpers), within_reach(roster, voters, answers, helpers)
     is_right = _meets_the_facts(roster, voters, answers, helpers, running, one, half)
-    return is_right and _meets_the_facts(roster, voters, answers, set(), specified, one, half)
+    return is_right and _meets_the_facts(roster, voters, answers, helpers, specified, one, half)
 
 
 def _meets_the_facts(
@@ -150,8 +150,7 @@ def _a_configuration(count: int) -> Instance:
 
 
 def _a_configuration_and_a_quorum(count: int) -> Instance:
-    arguments, domain = _a_configuration(count)
-    return Instance((*arguments, any_quorum()), domain)
+    return Instance((*_a_configuration(count).arguments, any_quorum()))  # z3 is faster without their ranges
 
 
 LEMMAS: Final = (

@@ -5,6 +5,7 @@ member up, and the real operation must reproduce it. Without one, the property i
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
 
@@ -24,8 +25,8 @@ from hammer2_proofs.engines.smt.obligations import (
 from hammer2_proofs.engines.smt.unbounded import UnboundedLifter
 from hammer2_proofs.engines.smt.values import Members, Truth, Undefined, conjunction, contains, equal, truth
 from hammer2_proofs.original.votes import outlines
-from hammer2_proofs.original.votes.abstraction import COUNTS, OVERLAP, Abstraction, on_one_slot
-from hammer2_proofs.original.votes.description import described
+from hammer2_proofs.original.votes.abstraction import COUNTS, ON_ONE_SLOT, OVERLAP, Abstraction
+from hammer2_proofs.original.votes.description import described, is_usual
 from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
 from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
 from hammer2_proofs.original.votes.replay import replay
@@ -49,6 +50,7 @@ _PARENTS: Final = (outlines.usable_members, outlines.writable_parents)
 PARTS: Final = (outlines.is_known, *_WAITS, *_PARENTS)
 NEEDED_PARTS: Final[Mapping[Callable[..., bool], Sequence[Callable[..., object]]]] = {
     properties.an_agreeing_majority_ends_the_wait: _WAITS,
+    properties.an_impossible_majority_ends_the_wait: _WAITS,
     properties.an_agreeing_majority_is_awaited: _WAITS,
     properties.a_majority_for_a_write_is_awaited: (*_WAITS, *_MEMBERS),
     properties.only_trusted_members_are_used: _PARENTS,
@@ -96,7 +98,7 @@ def _first_order(name: str, lift: Callable[[], _Question], exactly: Callable[[in
         name,
         (conjunction(*hypotheses),),
         goal,
-        instance=lambda hypothesis: on_one_slot(conjunction(hypothesis, example)),
+        instance=lambda hypothesis: ON_ONE_SLOT(conjunction(hypothesis, example)),
         stratified=True,
         z3_options=QUANTIFIED,
         illustrate=search,
@@ -220,8 +222,15 @@ def of_size(operation: str, prop: Property, count: int) -> Obligation:
 
     def reproduce(read: Read) -> str:
         situations: list[Any] = [read(run.situation) for run in claims.runs(prop)]
-        text = "\n".join([prop.sentence, *map(described, situations)])
+        text = prop.sentence + "\n" + "\nand in the second situation: ".join(map(described, situations))
         return _confirmed(lambda: prop.holds(*(part for s in situations for part in (s, replay(s)))), text)
 
     given = *hypotheses, *ranges, truth(Lifter().lift(is_counted, any_roster(count)))
-    return Obligation(prop.holds.__name__, given, goal, reproduce, z3_options=MOSTLY_BOOLEAN)
+    search = Obligation(prop.holds.__name__, given, goal, reproduce, z3_options=MOSTLY_BOOLEAN)
+
+    def more_usual_run() -> str:
+        usual = (truth(Lifter().lift(is_usual, run.situation)) for run in claims.runs(prop))
+        result = discharge(replace(search, hypotheses=(*given, *usual)), timeout=SEARCH_SECONDS)
+        return result.detail if result.status is Status.REFUTED else ""
+
+    return replace(search, illustrate=more_usual_run)

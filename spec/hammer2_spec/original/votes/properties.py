@@ -27,6 +27,7 @@ from hammer2_spec.original.votes.terms import (
     trusted,
     with_more_replies,
     with_the_majority,
+    within_reach,
     write_access,
     written_tids,
 )
@@ -104,11 +105,14 @@ def two_clients_get_the_same_answer(s: Situation, r: Result, t: Situation, u: Re
     return s.nodes[r.focus].element == t.nodes[u.focus].element
 
 
+def _answers(s: Situation) -> tuple[tuple[int | None, int], ...]:
+    is_above = s.call == Call.PARENT_OF_A_ROOT  # super-roots have no common tid
+    return tuple((node.element, 0 if is_above else node.tid) for node in s.nodes)
+
+
 def _has_an_agreeing_majority(s: Situation, r: Result) -> bool:
     finders = {i for i in r.used if s.nodes[i].error == 0 and s.nodes[i].element is not None}
-    is_above = s.call == Call.PARENT_OF_A_ROOT  # super-roots have no common tid
-    answers = tuple((node.element, 0 if is_above else node.tid) for node in s.nodes)
-    return bool(with_the_majority(s.roster, finders, answers))
+    return bool(with_the_majority(s.roster, finders, _answers(s)))
 
 
 def _is_on_a_majority(s: Situation, r: Result) -> bool:
@@ -127,6 +131,14 @@ def an_agreeing_majority_is_served(s: Situation, r: Result) -> bool:
 def an_agreeing_majority_ends_the_wait(s: Situation, r: Result) -> bool:
     """Unless a node decides alone, the wait ends once a majority has answered with one sound element at one tid."""
     return r.is_decided or not (is_plain(s) and _has_an_agreeing_majority(s, r))
+
+
+def an_impossible_majority_ends_the_wait(s: Situation, r: Result) -> bool:
+    """Unless a node decides alone, the wait ends once the missing replies cannot make a majority for any answer."""
+    missing = {i for i, node in enumerate(s.nodes) if node.member.held and not (node.arrives or node.disconnects)}
+    voters = {i for i in r.used if s.nodes[i].error == 0}
+    is_possible = is_majority(s.roster, missing) or bool(within_reach(s.roster, voters, _answers(s), missing))
+    return r.is_decided or is_possible or not is_plain(s)
 
 
 def an_agreeing_majority_is_awaited(s: Situation, r: Result, t: Situation, u: Result) -> bool:
@@ -331,6 +343,7 @@ PROPERTIES: Final = (
     Property(two_clients_get_the_same_answer, (SEARCH, PARENT), another_view),
     Property(an_agreeing_majority_is_served, (*READS, ROOT)),
     Property(an_agreeing_majority_ends_the_wait, (*READS, ROOT)),
+    Property(an_impossible_majority_ends_the_wait, (LOCK, PARENT, ROOT)),
     Property(an_agreeing_majority_is_awaited, (*READS, ROOT), with_more_replies),
     Property(a_majority_for_a_write_is_awaited, WRITES, with_more_replies),
     Property(a_member_that_decides_alone_is_awaited, (*READS, ROOT), with_more_replies),

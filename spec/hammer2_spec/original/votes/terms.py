@@ -103,9 +103,14 @@ def is_majority(roster: Roster, members: set[int]) -> bool:
     return is_more_than_half({i for i in members if roster.types[i] == PfsType.MASTER}, roster.nmasters)
 
 
+def within_reach(roster: Roster, voters: set[int], answers: tuple[Hashable, ...], helpers: set[int]) -> set[int]:
+    """Return the voters that would share their answer with a majority, if the helpers gave that answer too."""
+    return {i for i in voters if is_majority(roster, {j for j in voters if answers[j] == answers[i]} | helpers)}
+
+
 def with_the_majority(roster: Roster, voters: set[int], answers: tuple[Hashable, ...]) -> set[int]:
     """Return the voters that share their answer with a majority."""
-    return {i for i in voters if is_majority(roster, {j for j in voters if answers[j] == answers[i]})}
+    return within_reach(roster, voters, answers, set())
 
 
 # ---- members
