@@ -5,15 +5,23 @@ This is not a snapshot: later writes to that node are visible.
 
 from collections.abc import Callable, Collection
 
+from hammer2_cluster.core.contracts import ensure, require
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.contracts import IDEAL, operation
 from hammer2_cluster.original.life_cycle import copy
 from hammer2_cluster.original.locking import lock, unlock
 from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
+from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.effects import as_of as effects
 from hammer2_spec.vocabulary import PfsType, Resolve
 
 
+@require(rules.is_not_locked, "an unlocked cluster")
+@ensure(effects.a_trusted_and_intact_member_is_chosen, needs=IDEAL, costly=True)
+@ensure(effects.the_view_is_one_member_that_is_only_read, needs=IDEAL)
+@operation
 async def narrowed(
     on: Runner, cluster: Cluster, is_intact: Callable[[int], bool], prefer: int | None = None
 ) -> Cluster | None:

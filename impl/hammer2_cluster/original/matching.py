@@ -142,8 +142,8 @@ class Match:
         if not winners:
             return None
         if not self._on.semantics.counted_masters:  # with too low a pfs_nmasters, the last of several winners is taken
-            deciders = [i for i in found if i in winners and type_of(self._cparent, i) != PfsType.SLAVE]
-            *_, last = dict.fromkeys(found[i] for i in deciders)
+            masters_first = sorted(winners, key=lambda i: (type_of(self._cparent, i) != PfsType.MASTER, i))
+            *_, last = dict.fromkeys(found[i] for i in masters_first)
             winners = {i for i in winners if found[i] == last}
         self.winner = found[min(winners)]
         outvoted = [i for i in found if i not in winners]

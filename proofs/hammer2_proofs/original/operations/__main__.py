@@ -16,6 +16,7 @@ from collections import defaultdict
 
 import click
 
+from hammer2_proofs.original.operations import extras
 from hammer2_proofs.original.operations.programs import ATTACHING, PROGRAMS, UNDER_A_PARENT, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, cases, search
 from hammer2_spec.original.semantics import REPAIRED_2
@@ -135,6 +136,9 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
             return 1
         answers = "every combination of answers" if limit is None else f"up to {limit} bad answers in a run"
         print(f"{len(by_limit[limit]):,} cases with {answers}", flush=True)
+    for counterexample in extras.counterexamples(bounded):
+        print(counterexample)
+        return 1
     never = set(complete.never_given()) & set(bounded.never_given())
     for question, answer in sorted(never):
         print(f"never answered: {question}: {answer}")

@@ -72,9 +72,8 @@ def _behaviour(call: Call, node: Node) -> str:
 
 
 def _result(call: Call, result: Result) -> str:
-    nodes = (
-        f"node{'s' * (len(result.used) > 1)} {', '.join(map(str, sorted(result.used)))}" if result.used else "no node"
-    )
+    numbers = ", ".join(map(str, sorted(result.used)))
+    nodes = f"node{'s' * (len(result.used) > 1)} {numbers}" if result.used else "no node"
     if call == Call.COMPARE and result.end == End.SERVED:
         return f"focuses {format_focus(result.focus)}, and of the late members that reply it keeps {nodes}"
     used = f"uses {nodes}"

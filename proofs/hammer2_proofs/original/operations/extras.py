@@ -1,0 +1,99 @@
+"""Programs for the code of ``hammer2_cluster.original`` that the 33 operations do not reach under repaired-2.
+
+The programs of ``programs`` are also sent to ports, which have only those operations.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+from itertools import product
+
+from hammer2_cluster.original import checked, life_cycle, locking, lookups
+from hammer2_cluster.original.as_of import narrowed
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.store.runners.simulated import Simulation
+from hammer2_proofs.original.operations.chain_model import NodeSpec
+from hammer2_proofs.original.operations.client import Client
+from hammer2_proofs.original.operations.programs import WORLDS
+from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, World, cases, search
+from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2
+from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, KEY_MAX, Resolve
+
+
+def _choices(nodes: int) -> Iterator[tuple[int | None, int | None]]:
+    """Yield each preferred node with each node that is not intact. None is no such node."""
+    return product((None, *range(nodes)), repeat=2)
+
+
+def _narrow(client: Client, top: Cluster, prefer: int | None, damaged: int | None) -> list[int]:
+    """Narrow a cluster, release the view again, and return its members."""
+    view = client.do(narrowed, top, lambda node: node != damaged, prefer)
+    client.judge()
+    if view is None:
+        return []
+    members = [slot for slot, _ in view.members()]
+    client.perform(life_cycle.drop, view)
+    return members
+
+
+def narrow(prefer: int | None, damaged: int | None, client: Client) -> None:
+    """Narrow the root to one member. The contracts judge the choice."""
+    _narrow(client, client.top(), prefer, damaged)
+
+
+def narrow_with_a_slow_node(prefer: int | None, damaged: int | None, client: Client) -> None:
+    """Narrow the root while each node in turn answers only if it must. The preferred node is awaited."""
+    top = client.top()
+    expected = _narrow(client, top, prefer, damaged)
+    qualified = [node for node in range(top.nchains) if _narrow(client, top, node, damaged) == [node]]
+    for slow in range(top.nchains):
+        simulation = Simulation(top.nchains, instant_answers=True, stalled={slow})
+        on = simulation.client("client", client.model)
+        simulation.start("client", narrowed(on, top, lambda node: node != damaged, prefer))
+        while not simulation.has_ended("client"):
+            if not simulation.events():
+                simulation.stalled.clear()
+            simulation.happen()
+        view = simulation.result("client")
+        simulation.stalled.clear()
+        simulation.settle()
+        chosen = [] if view is None else [slot for slot, _ in view.members()]
+        allowed = [expected] if prefer in expected or not expected else [[node] for node in qualified]
+        client.demand(chosen in allowed, "A slow node gives no worse a view", f"node {slow}: {chosen}")
+        if view is not None:
+            client.perform(life_cycle.drop, view)
+        top = client.top()  # a late member that is out of sync has left the other
+
+
+def decide_in_public(client: Client) -> None:
+    """Give the members of a locked root to the public entry of the decision."""
+    top = client.top()
+    if client.lock(top):
+        configuration = Configuration(locking.slots_of(client.on, top), locking.nmasters_of(client.on, top), None, 0)
+        verdict = checked.resolve(configuration, client.on.semantics)
+        is_same = (verdict.focus, verdict.flags) == (top.slot_of(top.focus), top.flags & CLUSTER_ZFLAGS)
+        client.demand(is_same, "The public decision is that of a lock")
+        client.unlock(top)
+
+
+def find_one_of_two_winners(client: Client) -> None:
+    """Search two masters that count as one, and that disagree. The result must still be a single element."""
+    top = client.top()
+    client.perform(locking.lock, top, Resolve.ALWAYS)
+    found, _ = client.do(lookups.lookup, top, 0, 0, KEY_MAX, 0)
+    client.demand(found is not None and len([*found.members()]) == 1, "Of two answers that win, one is taken")
+
+
+def counterexamples(coverage: Coverage) -> Iterator[Counterexample]:
+    """Run all these programs: the sequential ones with any one fault, and the others without."""
+    sequential = cases({"decide in public": decide_in_public}, WORLDS)
+    without_faults: list[Case] = []
+    for name, world in WORLDS.items():
+        for prefer, damaged in _choices(len(world.specs)) if world.nmasters is not None else ():
+            choice = f"narrow, preferring node {prefer}, with node {damaged} not intact"
+            sequential.append(Case(choice, partial(narrow, prefer, damaged), name, world))
+            without_faults.append(Case(choice, partial(narrow_with_a_slow_node, prefer, damaged), name, world))
+    yield from search(sequential, REPAIRED_2, 1, coverage)
+    yield from search(without_faults, REPAIRED_2, 0, coverage)
+    miscounted = {"two masters that count as one": World((NodeSpec(keys=(1,)), NodeSpec(keys=(2,))), 1)}
+    yield from search(cases({"find one of two winners": find_one_of_two_winners}, miscounted), REPAIRED, 0, coverage)
