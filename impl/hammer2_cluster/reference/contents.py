@@ -47,6 +47,19 @@ class Contents(NamedTuple):
     entries: Mapping[bytes, bytes]
 
 
+class Element(NamedTuple):
+    """All that the operations show of a block, except what belongs to one node: its address and its table."""
+
+    key: int
+    type: int
+    tid: int
+    methods: int
+    content: bytes | None
+    """None if it is damaged."""
+    below: tuple["Element", ...] | None
+    """None if a table is damaged."""
+
+
 def new_disks(types: Sequence[int]) -> list[Disk]:
     """Return a formatted disk for each node, with an empty file on all of them."""
     return [Disk(formatted.durable) for formatted in _formatted(tuple(types))]
@@ -86,9 +99,8 @@ def listed_name(key: int, inode: bytes | bytearray) -> bytes:
 @lru_cache(maxsize=2 * MAXCLUSTER)
 def contents_of(image: Image) -> Contents:
     """Return the last version that is confirmed in an image. Raises DamagedError if that is unreadable."""
-    tree, roots = _mounted(image)
-    root = roots[dirhash(LABEL)]
-    return Contents(root[0].mirror_tid, at_once(_read_entries(tree, root)))
+    _, roots = _mounted(image)
+    return Contents(roots[dirhash(LABEL)][0].mirror_tid, _entries_in(image, dirhash(LABEL)))
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)
@@ -96,10 +108,17 @@ def snapshots_in(image: Image) -> Mapping[bytes, Mapping[bytes, bytes]]:
     """Return the entries of each snapshot in the same version, by label. Raises DamagedError if one is unreadable."""
     tree, roots = _mounted(image)
     return {
-        listed_name(key, at_once(tree.inode(root))): at_once(_read_entries(tree, root))
+        listed_name(key, at_once(tree.inode(root))): _entries_in(image, key)
         for key, root in roots.items()
         if key != dirhash(LABEL)
     }
+
+
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def elements_in(image: Image) -> Mapping[int, tuple[Element, ...] | None]:
+    """Return the tree of the directory and of each snapshot in the same version, by the key of its root."""
+    tree, roots = _mounted(image)
+    return {key: at_once(_read_elements(tree, root)) for key, root in roots.items()}
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)
@@ -140,13 +159,29 @@ def _mounted(image: Image) -> tuple[Replicas, Mapping[int, Copies]]:
     return tree, at_once(tree.roots({0: table_in(BrefType.VOLUME, bytes(header.sroot))[0]}))
 
 
-async def _read_entries(tree: Replicas, root: Copies) -> dict[bytes, bytes]:
-    children = await tree.children(root)
+async def _read_elements(tree: Replicas, inode: Copies) -> tuple[Element, ...] | None:
+    children = await tree.children(inode)
     if children.gaps:
+        return None
+    elements = []
+    for key, copies in children.found.items():
+        entry = copies[0]
+        content = await tree.content(copies)
+        below: tuple[Element, ...] | None = ()
+        if content is not None and entry.type == BrefType.INODE and not is_direct(content):
+            content, below = content[:TABLE_AT], await _read_elements(tree, copies)
+        elements.append(Element(key, entry.type, entry.mirror_tid, entry.methods, content, below))
+    return tuple(elements)
+
+
+def _entries_in(image: Image, root_key: int) -> dict[bytes, bytes]:
+    elements = elements_in(image)[root_key]
+    if elements is None:
         raise DamagedError("a block of the directory is damaged")
     entries = {}
-    for key, copies in children.found.items():
-        if copies[0].type == BrefType.INODE and key not in MARKS:
-            inode = await tree.inode(copies)
-            entries[listed_name(key, inode)] = data_in(inode)
+    for element in elements:
+        if element.type == BrefType.INODE and element.key not in MARKS:
+            if element.content is None:
+                raise DamagedError(f"the inode at key {element.key:#x} is damaged")
+            entries[listed_name(element.key, element.content)] = data_in(element.content)
     return entries

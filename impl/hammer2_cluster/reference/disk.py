@@ -52,6 +52,8 @@ class Disk:
         self.durable = durable or Image({})
         self.has_power = True
         self.fails_during: Phase | None = None
+        self.on_phase: Callable[[Phase], None] = lambda _: None
+        """Is called at each moment at which the node could fail."""
         self.on_power_loss: Callable[[], None] = lambda: None
         self.crash_dice: Random | None = None
         """Selects the unsynced sectors that survive a crash. Without it, none does."""
@@ -126,6 +128,8 @@ class Disk:
         return Phase.BLOCKS
 
     def _enter(self, phase: Phase) -> None:
+        if self.has_power:
+            self.on_phase(phase)
         if phase is self.fails_during:
             self.lose_power()
         self._require_power()

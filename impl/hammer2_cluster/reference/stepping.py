@@ -47,6 +47,7 @@ class Request(Enum):
 class RequestedResync(Resync):
     """A resync that pauses before its start and before its last flush, unless its request lets it go on."""
 
+    has_catalog = False  # the operation ``snapshot`` writes no record, and no node drops a snapshot to free space
     request = Request.NONE
 
     async def run(self) -> Progress:

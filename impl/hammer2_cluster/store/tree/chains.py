@@ -159,6 +159,8 @@ class StoredChains:
         await lookup.stored(parent).volume.write_behind()
         bref = Blockref(type, key=key, keybits=keybits)
         error, item.chain = await insertion.create(parent, child, pmp, bref, bytes, flags)
+        if child is not None and not error:
+            await modification.renew(child)
         return error
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:

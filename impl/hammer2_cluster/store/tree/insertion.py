@@ -11,7 +11,7 @@ from hammer2_cluster.store.device.device import FullError
 from hammer2_cluster.store.tree.blockref import last_key
 from hammer2_cluster.store.tree.chain import INODE_CAPACITY, StoredChain
 from hammer2_cluster.store.tree.lookup import stored
-from hammer2_cluster.store.tree.modification import modify, set_modified, set_update, setflush
+from hammer2_cluster.store.tree.modification import modify, renew, set_modified, set_update, setflush
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, BrefFlag, BrefType, ChainFlag, Error, Insert
 
@@ -187,9 +187,11 @@ def _attach(parent: StoredChain, child: StoredChain, pmp: Pfs | None, flags: int
 
 
 async def rename(item: ClusterItem, chain: StoredChain, bref: Blockref | None, flags: int) -> None:
-    """Attach a detached chain, with the key of ``bref`` if given."""
+    """Attach a detached chain, with the key of ``bref`` if given. The next flush gives it a new tid."""
     where = bref or chain.bref
     target = Blockref(chain.bref.type, key=where.key, keybits=where.keybits)
     error, _ = await create(item, chain, chain.pmp, target, chain.bytes, flags)
     if error:
         chain.volume.fail(FullError(f"{chain.name} cannot be attached"))
+    else:
+        await renew(chain)

@@ -1,7 +1,9 @@
 """Making chains writable: hammer2_chain_modify, hammer2_chain_resize, hammer2_chain_setflush."""
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.device.device import DeviceError, ReadError
 from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.inode_data import DIRECTORY, InodeData
 from hammer2_spec.vocabulary import OFF_MASK, BrefType, ChainFlag, Error, Modify
 
 
@@ -61,6 +63,29 @@ async def modify(chain: StoredChain, flags: int = 0, nradix: int | None = None) 
     chain.error = Error.NONE
     chain.written = False
     chain.flags &= ~ChainFlag.INITIAL
+
+
+async def renew(chain: StoredChain) -> None:
+    """Let the next flush give its tid to a locked chain that has moved, and to each element that moves with it.
+
+    A key and a tid name an element within its directory or file. With its old tid, a moved element would pass for the
+    one that the same commit had put at its new key. The blocks of a file keep their tids, because they go by its id.
+    """
+    await modify(chain)
+    if chain.error or not chain.has_table():
+        return
+    if chain.bref.type == BrefType.INODE and InodeData.read(deref(chain.data)).type != DIRECTORY:
+        return
+    for child in chain.children.all():
+        if not child.flags & ChainFlag.BMAPPED:
+            await _renew_child(child)
+    for entry in list(chain.table()):
+        await _renew_child(chain.volume.child_of(chain, entry))
+
+
+async def _renew_child(child: StoredChain) -> None:
+    async with child.volume.locked(child):
+        await renew(child)
 
 
 async def _bring_content(chain: StoredChain, overwritten: bool) -> None:

@@ -27,7 +27,9 @@ class ReleasedMachine(Machine):
     an_acknowledged_write_survives = _checking(
         invariants.an_acknowledged_write_survives, invariants.every_majority_has_the_last_write
     )
-    a_resynchronized_node_equals_the_quorum = _checking(invariants.a_resynchronized_node_equals_the_quorum)
+    a_resynchronized_node_equals_the_quorum = _checking(
+        invariants.nodes_at_one_tid_agree, invariants.a_resynchronized_node_equals_the_quorum
+    )
     a_sound_quorum_serves_every_request = _checking(invariants.a_sound_quorum_serves_every_request)
     unlocking_releases_everything = _checking(invariants.unlocking_releases_everything)
 

@@ -135,6 +135,7 @@ def _weights(now: Situation) -> dict[str, float]:
         "inspect": SOMETIMES,
         "touch": SOMETIMES,
         "snapshot": OFTEN,
+        "move": OFTEN if is_change_next else RARE,
     }
 
 

@@ -214,12 +214,24 @@ def every_majority_has_the_last_write(now: Situation) -> Iterator[str]:
                 yield f"masters {list(survivors)} have {content!r}, expected one of {list(register.possible)}"
 
 
+def nodes_at_one_tid_agree(now: Situation) -> Iterator[str]:
+    """Nodes at one tid agree in all that a user can read: contents, conflict copies, snapshots and attributes."""
+    for (first, one), (second, other) in combinations(enumerate(now.seen.nodes), 2):
+        if one.tid != other.tid:
+            continue
+        if one.contents != other.contents:
+            yield f"nodes {first} and {second} have {one.contents} and {other.contents}"
+        if one.copies != other.copies:
+            yield f"nodes {first} and {second} have the conflict copies {one.copies} and {other.copies}"
+        if dict(one.snapshots) != dict(other.snapshots):
+            yield f"nodes {first} and {second} have the snapshots {dict(one.snapshots)} and {dict(other.snapshots)}"
+        if one.trees != other.trees:
+            yield f"nodes {first} and {second} differ in the key, tid or attributes of an entry"
+
+
 def a_resynchronized_node_equals_the_quorum(now: Situation) -> Iterator[str]:
-    """Nodes at one tid have the same contents. A node in sync lacks no commit, and keeps no write that was lost."""
+    """A node in sync lacks no commit, and keeps no write that was lost."""
     nodes = now.seen.nodes
-    for one, other in combinations(nodes, 2):
-        if one.tid == other.tid and one.contents != other.contents:
-            yield f"two nodes at one tid have {one.contents} and {other.contents}"
     # A failed master has no vote: its last version may be one that it never reported, and will undo.
     voters = [nodes[number] for number in now.seen.running_masters]
     if len(voters) < now.majority:
@@ -334,6 +346,7 @@ OF_THE_CLIENTS: Final = (
 OF_THE_DISKS: Final = (
     only_commits_reach_a_disk,
     every_majority_has_the_last_write,
+    nodes_at_one_tid_agree,
     a_resynchronized_node_equals_the_quorum,
 )
 OF_SOFT_WRITES: Final = (

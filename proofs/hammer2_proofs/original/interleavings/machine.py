@@ -105,6 +105,13 @@ class Machine(MachineThatMustRun):
         """The holder of the directory gives its last entry a new name."""
         self.take(Step.of("rename", client=client))
 
+    def move(self, client: int, by: str = "rename") -> None:
+        """The holder of the directory moves its last entry, unedited, with the operation "rename" or "create".
+
+        It takes the key of the first entry, which is deleted. A single entry takes a free key.
+        """
+        self.take(Step.of("move", client=client, by=by))
+
     def inspect(self, client: int) -> None:
         """A holder of the file reads its attributes and its data through a second cluster."""
         self.take(Step.of("inspect", client=client))
@@ -292,7 +299,10 @@ class Machine(MachineThatMustRun):
         """After a failed run, return the error of a similar run from which no step can be left out."""
         if self._failure is None:
             return None
-        return shortened(self._failure, lambda steps: self._restarted().replay(steps)).annotated()
+        return self._shortened(self._failure).annotated()
+
+    def _shortened(self, failure: Failure) -> Failure:
+        return shortened(failure, lambda steps: self._restarted().replay(steps))
 
     @abstractmethod
     def _restarted(self) -> "Machine":

@@ -1,4 +1,4 @@
-"""The rules ``inspect``, ``touch`` and ``snapshot`` on the reference cluster, which call single operations.
+"""The rules ``inspect``, ``touch``, ``snapshot`` and ``move`` on the reference cluster, which call single operations.
 
 Each raises NoQuorumError if an operation reports an error. The caller must then give up the lock.
 """
@@ -7,10 +7,11 @@ from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Inode, Iocb
 from hammer2_cluster.reference import FILE_NAME, NoQuorumError, operations
-from hammer2_cluster.reference.contents import data_in
+from hammer2_cluster.reference.contents import data_in, listed_name
 from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
 from hammer2_proofs.original.interleavings.invariants import check_parent, violation
-from hammer2_spec.vocabulary import INODE_BYTES, Resolve
+from hammer2_proofs.original.interleavings.subject import MOVED
+from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Delete, Lookup, Resolve
 
 
 def inspect(lock: reference.Lock) -> None:
@@ -48,6 +49,62 @@ def snapshot(lock: reference.Lock, label: bytes) -> None:
     """Take a snapshot of the locked directory. The unlock commits it."""
     _expect_success(lock, 0, lock.cluster)
     _expect_success(lock, lock.call(operations.snapshot, lock.cluster, label.decode()), lock.cluster)
+
+
+def move(lock: reference.Lock, old_key: int, new_key: int, by: str) -> bytes:
+    """Move an entry of the locked directory to a free key without editing it. Return the name that it is listed by."""
+    parent = _directory_of(lock)
+    entry = deref(_look_up(lock, parent, old_key))
+    name = listed_name(new_key, deref(lock.call(operations.rdata, entry).data))
+    _expect_success(lock, lock.call(operations.delete, parent, entry, 0), entry)
+    _look_up(lock, parent, new_key)
+    if by == "rename":
+        error = lock.call(operations.rename, parent, entry, 0, (new_key, 0))
+    else:
+        error, _ = lock.call(operations.create, None, parent, entry, new_key, 0, BrefType.INODE, INODE_BYTES, 0)
+    _expect_success(lock, error, entry)
+    lock.call(operations.unlock, entry)
+    lock.call(operations.lookup_done, parent)
+    return name
+
+
+def remove(lock: reference.Lock, key: int) -> None:
+    """Delete an entry of the locked directory by its key, because no lookup of its name finds one that has moved."""
+    parent = _directory_of(lock)
+    entry = deref(_look_up(lock, parent, key))
+    _expect_success(lock, lock.call(operations.delete, parent, entry, Delete.PERMANENT), entry)
+    lock.call(operations.unlock, entry)
+    lock.call(operations.lookup_done, parent)
+
+
+def key_of(lock: reference.Lock, name: bytes) -> int:
+    """Return the key of the entry that is listed by a name, or else the first free key for that name."""
+    if name.startswith(MOVED):
+        return int(name, 16)
+    parent = _directory_of(lock)
+    key = operations.dirhash(name)
+    while (entry := _look_up(lock, parent, key)) is not None:
+        found = listed_name(key, deref(lock.call(operations.rdata, entry).data))
+        lock.call(operations.unlock, entry)
+        if found == name:
+            break
+        key += 1
+    lock.call(operations.lookup_done, parent)
+    return key
+
+
+def _directory_of(lock: reference.Lock) -> Cluster:
+    _expect_success(lock, 0, lock.cluster)
+    parent: Cluster = lock.call(operations.lookup_init, lock.cluster, 0)
+    _expect_success(lock, parent is None, parent)
+    return parent
+
+
+def _look_up(lock: reference.Lock, parent: Cluster, key: int) -> Cluster | None:
+    entry: Cluster | None
+    entry, _ = lock.call(operations.lookup, parent, 0, key, key, Lookup.ALWAYS)
+    _expect_success(lock, parent.error, parent if entry is None else entry)
+    return entry
 
 
 def _parent_of(lock: reference.Lock, child: Cluster) -> Cluster:

@@ -12,7 +12,7 @@ from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, Unkno
 from hammer2_proofs.original.interleavings import reference_calls, reference_soft
 from hammer2_proofs.original.interleavings.invariants import quorum_of
 from hammer2_proofs.original.interleavings.reference_observer import Entries, content_of, observation_of
-from hammer2_proofs.original.interleavings.subject import Answer, Feature, Observation, Reply, Step, Target
+from hammer2_proofs.original.interleavings.subject import MOVED, Answer, Feature, Observation, Reply, Step, Target
 
 REFUSALS: Final = (NoQuorumError, UnknownOutcomeError, WouldBlockError)
 """The errors that a correct cluster may raise. ``a_sound_quorum_serves_every_request`` says when."""
@@ -181,7 +181,10 @@ class ReferenceSubject:
         def delete(directory: reference.LockedDirectory, expected: Entries) -> None:
             for name, _ in content_of(expected)[:entries]:
                 del expected[name]
-                directory.delete(name)
+                if name.startswith(MOVED):
+                    reference_calls.remove(directory, int(name, 16))
+                else:
+                    directory.delete(name)
 
         return self._change_directory(client, delete)
 
@@ -194,13 +197,26 @@ class ReferenceSubject:
 
         return self._change_directory(client, rename)
 
+    def _move(self, client: int, by: str) -> Answer | None:
+        def move(directory: reference.LockedDirectory, expected: Entries) -> None:
+            (first, _), (last, _) = content_of(expected)[0], content_of(expected)[-1]
+            old_key = reference_calls.key_of(directory, last)
+            new_key = reference_calls.key_of(directory, _unused_name(expected) if first == last else first)
+            data = expected.pop(last)
+            if first != last:
+                del expected[first]
+                reference_calls.remove(directory, new_key)
+            expected[reference_calls.move(directory, old_key, new_key, by)] = data
+
+        return self._change_directory(client, move)
+
     def _change_directory(
         self, client: int, change: Callable[[reference.LockedDirectory, Entries], None]
     ) -> Answer | None:
         request = self._requests[client]
         expected, request.listing = deref(request.listing), None
         request.is_changed = True
-        with suppress(*REFUSALS):
+        with self._giving_up_on_refusal(client):
             change(cast("reference.LockedDirectory", request.lock), expected)
             return Answer(Reply.MODIFIED, client, content_of(expected), Target.DIRECTORY)
         return None

@@ -5,16 +5,16 @@ Every argument comes from a short list. Hypothesis draws from these lists, and b
 
 from collections.abc import Iterator, Sequence
 from itertools import product
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from hammer2_cluster.reference import NodeState
-from hammer2_proofs.original.interleavings.subject import Feature, Observation, Step, Target
+from hammer2_proofs.original.interleavings.subject import MOVED, Feature, Lock, Observation, Step, Target
 from hammer2_spec.vocabulary import EMBEDDED_BYTES
 
 Choices = dict[str, Sequence[object]]
 """The values that each argument of a rule may take. The simplest value comes first."""
 
-WRITES: Final = ("modify", "create", "delete", "rename", "soft_write", "touch", "snapshot")
+WRITES: Final = ("modify", "create", "delete", "rename", "soft_write", "touch", "snapshot", "move")
 FAULTS: Final = ("fail", "restart")
 SIZES: Final = (None, 0, 1, 65, 300, EMBEDDED_BYTES)
 ENTRIES_AT_ONCE: Final = (1, 2, 9)
@@ -56,7 +56,9 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
         rules["lock_directory"] = rules["lock"]
         rules["create"] = {"client": [lock.client for lock in directories], "entries": ENTRIES_AT_ONCE}
         rules["delete"] = {"client": with_entries, "entries": ENTRIES_AT_ONCE}
-        rules["rename"] = {"client": with_entries}
+        rules["rename"] = {"client": [lock.client for lock in directories if _has_a_named_entry(lock)]}
+        if Feature.OPERATIONS in features:
+            rules["move"] = {**rules["rename"], "by": ("rename", "create")}
     if Feature.OPERATIONS in features:
         flushed = [lock for lock in exclusive if lock.target is Target.DIRECTORY and not lock.is_changed]
         rules["lock_directory"] = rules["lock"]
@@ -74,6 +76,12 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
 
     used_up = (() if limits.may_write else WRITES) + (() if limits.may_fail else FAULTS)
     return {rule: choices for rule, choices in rules.items() if rule not in used_up and all(choices.values())}
+
+
+def _has_a_named_entry(directory: Lock) -> bool:
+    if directory.content is None:  # the subject does not show it
+        return True
+    return any(not name.startswith(MOVED) for name, _ in cast("Sequence[tuple[bytes, bytes]]", directory.content))
 
 
 def enabled_steps(seen: Observation, limits: Limits) -> Iterator[Step]:

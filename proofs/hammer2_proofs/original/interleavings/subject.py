@@ -8,13 +8,17 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from enum import Enum, IntEnum, StrEnum, auto
 from functools import cached_property
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from hammer2_cluster.reference import Decision, NodeState
 from hammer2_spec.vocabulary import PfsType
 
 Content = Hashable
 """The data of the file, or the entries of the directory. None means that the subject does not show it."""
+
+
+MOVED: Final = b"0x"
+"""The start of the name under which an entry is listed once it has moved away from the key of its own name."""
 
 
 class Feature(StrEnum):
@@ -172,6 +176,8 @@ class Node(NamedTuple):
     """The label and the contents of each snapshot on its disk."""
     damaged_blocks: tuple[int, ...] = ()
     """For a failed node: the offsets of the bad blocks in its newest version."""
+    trees: Hashable = None
+    """All else that the operations can read from its disk, such as the key, tid and attributes of each entry."""
 
 
 @dataclass(frozen=True)

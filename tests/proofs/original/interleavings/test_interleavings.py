@@ -47,7 +47,11 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
     assert sum(machine.counts["productive runs"] for machine in machines) > len(machines) / 2
     basic = {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
     extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename", "inspect", "touch", "snapshot"}
-    assert {step.rule for machine in machines for step in machine.steps} == basic | extra | {"soft_write", "merge"}
+    assert {step.rule for machine in machines for step in machine.steps} == basic | extra | {
+        "soft_write",
+        "merge",
+        "move",
+    }
 
 
 @pytest.mark.slow

@@ -51,13 +51,16 @@ READER, WAITING_READER = lock(0, 0, shared=True), lock(1, shared=True, is_waitin
 RESYNCING = (MASTER, MASTER, MASTER._replace(state=NodeState.RESYNCING))
 LATE = (MASTER, MASTER, MASTER._replace(may_lag=True))
 WAITING = (lock(0, is_waiting=True),)
+SNAPSHOT = read("old"), Answer(Reply.SNAPSHOT_TAKEN, 0, "label"), Answer(Reply.UNKNOWN, 0)
+KEEPER = OLD._replace(snapshots=(("label", ("old",)),))
 SOFT = OLD._replace(type=PfsType.SOFT_MASTER, soft_content="old")
 SOFT_WRITTEN = Answer(Reply.SOFT_WRITTEN, None, SoftWrite(1, "old", "soft"))
 
 
-def after_soft_write(*answers, **soft_master):
+def after_soft_write(*answers, copies=(), **soft_master):
     before = Situation(Observation((OLD, SOFT), ()), Expectations.at_start(["old"], 2))
-    return before.after([SOFT_WRITTEN, *answers], Observation((OLD, SOFT._replace(**soft_master)), ()))
+    nodes = OLD._replace(copies=copies), SOFT._replace(copies=copies, **soft_master)
+    return before.after([SOFT_WRITTEN, *answers], Observation(nodes, ()))
 
 
 CASES = {
@@ -105,7 +108,14 @@ CASES = {
     "a_resynchronized_node_equals_the_quorum": [
         (after(*COMMIT, nodes=(OLD._replace(may_lag=True), NEW, NEW)), after(*COMMIT, nodes=(OLD, NEW, NEW))),
         (after(*DOUBT, nodes=(OLD, NEW._replace(state=NodeState.FAILED), NEW)), after(*DOUBT, nodes=(OLD, NEW, NEW))),
+    ],
+    "nodes_at_one_tid_agree": [
         (after(*DOUBT, nodes=(NEW._replace(tid=1), NEW, NEW)), after(*DOUBT, nodes=(OLD._replace(tid=2), NEW, NEW))),
+        *(
+            (after(nodes=(OLD, OLD._replace(tid=2, **part))), after(nodes=(OLD, OLD._replace(**part))))
+            for part in ({"copies": ("a copy",)}, {"trees": "other attributes"})
+        ),
+        (after(*SNAPSHOT, nodes=(OLD, OLD, KEEPER._replace(tid=2))), after(*SNAPSHOT, nodes=(OLD, OLD, KEEPER))),
     ],
     "a_sound_quorum_serves_every_request": [
         (after(Answer(Reply.REFUSED, 0, sound_masters={0})), after(Answer(Reply.REFUSED, 0, sound_masters={0, 1}))),

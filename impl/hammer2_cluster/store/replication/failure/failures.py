@@ -158,6 +158,8 @@ class Failures:
         self.resumes_queues: Final = resumes_queues
         self.chances = 0
         """Counts the requests to retry nodes whose resync has given up."""
+        self.departures = 0
+        """Counts how often a reachable node has gone away."""
         shared.report = self.chain_failed
         shared.cannot_read = self._cannot_read
         shared.root_of = self._roots.get
@@ -257,6 +259,8 @@ class Failures:
 
     def went_away(self, n: int) -> None:
         """Report that a node is unreachable, so that it is not mounted again before ``returned``."""
+        if n not in self.away:
+            self.departures += 1
         self.away.add(n)
 
     def exclude(self, n: int) -> None:

@@ -6,7 +6,7 @@ snapshots (``snapshot_staging``). A full target frees space before the next pass
 
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
-from typing import Final
+from typing import ClassVar, Final
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import deref
@@ -75,6 +75,9 @@ class Resync:
     target takes no writes until then. So a pass can be abandoned at any point, and the answer to every conflict with a
     write or a session is to start another pass.
     """
+
+    has_catalog: ClassVar[bool] = True
+    """Whether each snapshot is committed together with a record in the live tree."""
 
     def __init__(
         self,
@@ -294,7 +297,7 @@ class Resync:
         await TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space).copy(live)
         if not (sources.has_snapshots or sources.are_all):
             return None
-        snapshots = await stage_snapshots(self._steps, sources, self.reclaimer, live)
+        snapshots = await stage_snapshots(self._steps, sources, self.reclaimer, live, has_catalog=self.has_catalog)
         self.progress.copied += snapshots.copied
         return snapshots
 

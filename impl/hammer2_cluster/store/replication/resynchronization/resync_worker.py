@@ -35,7 +35,8 @@ class SynchronizationThread:
     """The resync worker of one node.
 
     After ATTEMPTS failures in a row it waits for new activity. Otherwise a node that always fails would keep the worker
-    busy, and a runner that waits until all workers are idle would never return.
+    busy, and a runner that waits until all workers are idle would never return. The count begins anew if a node
+    goes away during an attempt, because that failure says nothing about the next attempt.
     """
 
     def __init__(self, resync: Resync, rest: int | None = None) -> None:
@@ -100,6 +101,7 @@ class SynchronizationThread:
             await self._on.wait(self._may_go_on, f"a failure of node {self._target}")
             self.is_at_work = True
             removed = len(self._resync.removed_snapshots)
+            departures = self._failures.departures
             try:
                 await self._synchronize()
                 self.trouble = ""
@@ -108,8 +110,9 @@ class SynchronizationThread:
                 if self._target in self._failures.lent:
                     continue  # a soft write has taken the node, which has not failed
                 has_freed_space = len(self._resync.removed_snapshots) > removed
+                has_lost_a_node = self._failures.departures > departures
                 self.trouble = str(error)
-                failures_in_a_row = 0 if has_freed_space else failures_in_a_row + 1
+                failures_in_a_row = 0 if has_freed_space or has_lost_a_node else failures_in_a_row + 1
                 if failures_in_a_row >= ATTEMPTS:
                     self._activity_at_failure = self._activity()
                     self.has_given_up = True

@@ -17,14 +17,23 @@ from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.volume import entries_in
 
 
-async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaimer, live: Copies) -> SnapshotCopy:
-    """Stage the snapshots that the target lacks or holds damaged, after the live tree's copy. Raises Interrupted."""
+async def stage_snapshots(
+    steps: NodeSteps, sources: Sources, reclaimer: Reclaimer, live: Copies, *, has_catalog: bool = True
+) -> SnapshotCopy:
+    """Stage the snapshots that the target lacks or holds damaged, after the live tree's copy. Raises Interrupted.
+
+    has_catalog: whether the live tree says which snapshots exist. If not, those of the primary source do.
+    """
     target = steps.target
     sources.outage = ""  # the copy of the live tree has got past any earlier one
     roots = await sources.pin_all()
     live = with_lenders(live, roots.get(leading(live).key, {}))
-    catalog = await read_catalog(sources.replicas(), live, roots)
     copy = SnapshotCopy(sources.replicas(), steps.root.volume, steps.at_target)
+    if not has_catalog:
+        held = [key for key, copies in roots.items() if target in copies and key != leading(live).key]
+        roots = _versions_of(sources.primary, roots)
+        copy.obsolete.extend(key for key in held if target not in roots.get(key, {}))
+    catalog = await read_catalog(sources.replicas(), live, roots)
     if sources.is_committed:
         copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if target in copies)
 
@@ -45,6 +54,15 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     if missing and steps.control.state.nodes[target].blank and not sources.include_a_majority():
         raise Interrupted(f"no node present has the snapshot {shown(missing[0].label)}; reconnect the masters")
     return copy
+
+
+def _versions_of(source: int, roots: dict[int, Copies]) -> dict[int, Copies]:
+    """Return only the roots that are copies of those of one source."""
+    return {
+        key: {node: root for node, root in copies.items() if root.mirror_tid == copies[source].mirror_tid}
+        for key, copies in roots.items()
+        if source in copies
+    }
 
 
 async def _is_needed(steps: NodeSteps, snapshot: Snapshot, copy: SnapshotCopy) -> bool:

@@ -1,0 +1,23 @@
+"""The parts of a reference cluster that its checkers see, but its users do not."""
+
+from collections.abc import Hashable, Sequence
+
+from hammer2_cluster.reference.cluster import ReferenceCluster
+from hammer2_cluster.reference.contents import elements_in
+from hammer2_cluster.reference.disk import Disk
+from hammer2_cluster.reference.stepping import SteppedEngine
+
+
+def disks_of(cluster: ReferenceCluster) -> Sequence[Disk]:
+    """Return the disk of each node."""
+    return cluster._disks  # noqa: SLF001 - private to this package
+
+
+def engine_of(cluster: ReferenceCluster) -> SteppedEngine:
+    """Return the present engine. A restart replaces it."""
+    return cluster._engine  # noqa: SLF001 - private to this package
+
+
+def trees_of(cluster: ReferenceCluster, node: int) -> Hashable:
+    """Return each element of the directory and of the snapshots on a node's disk, with its tid and its attributes."""
+    return tuple(sorted(elements_in(disks_of(cluster)[node].durable).items()))
