@@ -13,11 +13,16 @@ from py_compile import PycInvalidationMode
 
 import pytest
 
+from hammer2_oracle.selfcheck.verify.refutation import first_refutation
 from hammer2_oracle.selfcheck.verify.steps import STEPS, named
+from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from hammer2_proofs.engines.mutation.injection import edited_text, read_bugs
 from tests.support.paths import ROOT
 
 BUGS = read_bugs(Path(__file__).with_name("step_bugs.toml"))
+OF_MAKE_VERIFY = {step.name for step in steps_for(["original"], STEPS, deep=False)}
+WITH_OTHER_OUTPUT = {"properties", "quorum"}
+"""Their checks here do not print the output of the step that `make verify` runs."""
 
 
 def test_every_standard_step_has_an_injected_bug() -> None:
@@ -67,3 +72,5 @@ def test_an_injected_bug_fails_its_step(copy: Path, step: str) -> None:
         file.write_text(text, encoding="utf-8")
     assert status == 1, output
     assert bug.shows in output
+    if named(step, STEPS).name in OF_MAKE_VERIFY and step not in WITH_OTHER_OUTPUT:
+        assert first_refutation(output), output

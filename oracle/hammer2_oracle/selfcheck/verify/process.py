@@ -1,6 +1,7 @@
 """Run one verification step in its own process group, with limits and orderly interruption.
 
 A step is one or more commands, its *parts*. The exit status gives the result, and the last line of output the summary.
+That of a failed step is its first broken rule.
 The main limit is on CPU time, so that a busy machine does not change the result. A step that is stopped or killed from
 outside is undecided, while one that crashes has failed.
 """
@@ -16,6 +17,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.verify.refutation import first_refutation
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import QUALIFIED
 from hammer2_oracle.terminal.status import ExitStatus
@@ -175,6 +177,8 @@ def _run_part(
         remark = f"killed by {signal.Signals(-code).name}{cause}"
     else:
         status, remark = (ExitStatus(code), "") if code in WORDS else (ExitStatus.DIFFER, f"ended with {code}")
+    if status is ExitStatus.DIFFER and (refutation := first_refutation("".join(output))):
+        summary = refutation.rule
     return Result(
         step,
         status,

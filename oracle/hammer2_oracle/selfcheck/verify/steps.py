@@ -143,8 +143,8 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "interleavings",
-        _module("original.interleavings"),
-        90,
+        _module("original.interleavings", "--on", "model"),
+        65,
         Kind.EXPLORED,
         "Fixed points of lock, modify and fail; commit and copy modelled",
         subject=Subject.ORIGINAL,
@@ -240,6 +240,13 @@ STEPS: tuple[Step, ...] = (
         quick=True,
     ),
     Step(
+        "real-cluster",
+        _module("original.interleavings", "--on", "cluster"),
+        85,
+        about="The real commit and resync keep invariants; a systematic test",
+        subject=Subject.ORIGINAL,
+    ),
+    Step(
         "interleavings-random",
         (
             "hammer2-cluster",
@@ -328,7 +335,8 @@ DEEP_STEPS: tuple[Step, ...] = (
             _mutation("contracts"),
         ),
     )._replace(about="Contracts hold on all paths of 2 nodes; of resolve and lock, 3"),
-    _extended("interleavings", 400, _module("original.interleavings", "--deep")),
+    _extended("interleavings", 450, _module("original.interleavings", "--on", "model", "--deep")),
+    _extended("real-cluster", 750, _module("original.interleavings", "--on", "cluster", "--deep")),
     _larger("collect-interleavings", 200, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("upstream.sync", "explore", "--deep")),
     Step(

@@ -32,9 +32,9 @@ SHARES: Final = {
     ("contracts", Subject.UPSTREAM): Share(("upstream",), 5, "The contracts of copy_contents hold on all paths"),
     ("contracts", Subject.STORE): Share(("store",), 20, "Contracts of the store's small functions hold on all paths"),
     ("interleavings", Subject.ORIGINAL): Share(("--subject", "original"), 50),
-    ("interleavings", Subject.STORE): Share(
-        ("--subject", "store"), 40, "Short runs of the real commit and copy; a model of soft merges"
-    ),
+    ("interleavings", Subject.STORE): Share(("--subject", "store"), 15, "Fixed points of a model of soft merges"),
+    ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 65, second_opinion="longer sequences"),
+    ("real-cluster", Subject.STORE): Share(("--subject", "store"), 10, "Short runs of real soft writes and merges"),
 }
 SECOND_OPINIONS: Final = ("every-small-configuration", "findings")
 

@@ -1,8 +1,8 @@
 """The summary of a verification run, for a terminal.
 
 Steps are grouped by their subject, and then by the strength of their result, so that a random test is not mistaken for
-a proof. The output of the first failed step comes first, and the verdict and the commands that reproduce failures come
-last, where they stay on the screen.
+a proof. The first broken rule and its counterexample come first. The verdict and the commands that reproduce failures
+come last, where they stay on the screen.
 """
 
 from collections import Counter
@@ -10,11 +10,13 @@ from collections.abc import Iterator
 from textwrap import wrap
 from typing import Final
 
+from hammer2_oracle.selfcheck.verify.refutation import Refutation, first_refutation
 from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import Kind, Result, Subject
 from hammer2_oracle.terminal.restrictions import closing_lines
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.broken_rule import BROKEN_RULE
 
 WIDTH: Final = 100
 NAME_WIDTH: Final = 25
@@ -23,7 +25,8 @@ TITLE_WIDTH: Final = len("passed  ") + NAME_WIDTH
 INDENT: Final = " " * 4
 STYLES: Final = {ExitStatus.AGREE: "", ExitStatus.UNDECIDED: "yellow"}
 FAILURE_LINES: Final = 20
-"""Lines of output that are shown of a step that did not pass."""
+"""Lines of output that are shown of a step that did not pass, and has named no rule."""
+EXAMPLE_LINES: Final = 60
 
 
 def duration(seconds: float) -> str:
@@ -53,12 +56,24 @@ def announcement(result: Result, count: str) -> list[str]:
     """Return the lines that a step gets as soon as it ends: its finding, or the reason why it did not pass."""
     start = f"[{count}] {result.step.name}: {result.word} in {duration(result.seconds)}"
     if result.status:
-        return [f"{start}: {described(result)}", *_end_of_output(result)]
+        return [f"{start}: {described(result)}", *_evidence(result)]
     return [f"{start}: {result.step.about or described(result)}"]
 
 
-def _end_of_output(result: Result) -> list[str]:
-    return [INDENT + line for line in result.output.splitlines()[-FAILURE_LINES:]]
+def _refutation(result: Result) -> Refutation | None:
+    return first_refutation(result.output) if result.status is ExitStatus.DIFFER else None
+
+
+def _evidence(result: Result) -> list[str]:
+    """Return the counterexample to the first broken rule, or else the end of the output."""
+    refutation = _refutation(result)
+    if refutation is None:
+        shown = result.output.splitlines()[-FAILURE_LINES:]
+    elif (omitted := len(refutation.example) - EXAMPLE_LINES) > 0:
+        shown = [*refutation.example[:EXAMPLE_LINES], f"... and {omitted} more lines, which --verbose shows"]
+    else:
+        shown = refutation.example
+    return [INDENT + line for line in shown]
 
 
 def groups(run: Run) -> Iterator[tuple[str, list[Result]]]:
@@ -76,9 +91,12 @@ def groups(run: Run) -> Iterator[tuple[str, list[Result]]]:
 def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
     """Yield each line with its style. ``verbose`` adds the property tables and each step's own summary."""
     failed = [result for result in run.results if result.status]
-    for result in failed[:1]:
-        yield f"End of the output of {result.step.name}", "bold"
-        yield from ((line, "") for line in _end_of_output(result))
+    for result in ([result for result in failed if _refutation(result)] or failed)[:1]:
+        if refutation := _refutation(result):
+            yield f"{BROKEN_RULE}{refutation.rule}", "bold"
+        else:
+            yield f"End of the output of {result.step.name}", "bold"
+        yield from ((line, "") for line in _evidence(result))
     if verbose and not failed:
         yield from _property_tables(run)
     for heading, results in groups(run):

@@ -8,10 +8,19 @@ from typing import Final, NamedTuple
 
 import click
 
+from hammer2_cluster.reference import Phase
 from hammer2_proofs.original.interleavings import coverage, repairs
+from hammer2_proofs.original.interleavings.absences import SHAPES, THREE_MASTERS, Coverage, absences_of
+from hammer2_proofs.original.interleavings.classes.moves import Scope
+from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
+from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
+from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
 from hammer2_proofs.original.interleavings.model.values import World
-from hammer2_proofs.original.interleavings.prepared import BASIC, PREPARED, Prepared
+from hammer2_proofs.original.interleavings.prepared import BASIC, OF_HARD_WRITES, OF_SOFT_WRITES, PREPARED, Prepared
+from hammer2_proofs.support.broken_rule import BROKEN_RULE
+from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
 COMMAND: Final = "python -m hammer2_proofs.original.interleavings"
@@ -38,7 +47,7 @@ class Explore(NamedTuple):
 
 
 class Replay(NamedTuple):
-    """Every sequence on the real engine, from each prepared state."""
+    """Every sequence on the reference cluster, from each prepared state."""
 
     states: Sequence[Prepared]
     depth: int
@@ -46,11 +55,53 @@ class Replay(NamedTuple):
     def run(self, totals: Counter[str]) -> None:
         """Print the results, and add them to the totals."""
         for prepared in self.states:
-            result = prepared.search(self.depth)
-            if result.error:
-                raise Refuted(f"{result.program}\n\nreal engine, from {prepared.name}: {result.error}")
-            totals["runs"] += result.states
-            print(f"real engine, from {prepared.name}: {result}", flush=True)
+            where = f"real cluster, from {prepared.name}"
+            ended = prepared.search(self.depth)
+            if ended.failure:
+                raise Refuted(ended.failure.report(where))
+            totals["sequences"] += ended.runs
+            print(f"{where}: sequences to depth {ended.depth}, {ended.runs:,} runs", flush=True)
+
+
+class Absences(NamedTuple):
+    """The ways in which a node leaves the reference cluster, misses something, and returns."""
+
+    shape: str
+    coverage: Coverage
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        absences = list(absences_of(self.shape, self.coverage))
+        with progress_display(f"absences of {self.shape}", len(absences)) as update:
+            for absence in absences:
+                if failure := absence.failure(DEFAULT_SEED):
+                    raise Refuted(failure.report(f"real cluster, shortened from this run: {absence}"))
+                update(1)
+        totals["absences"] += len(absences)
+        print(f"real cluster, absences of {self.shape}: {self.coverage.value}, {len(absences):,} runs", flush=True)
+
+
+class Classes(NamedTuple):
+    """Every move of the reference cluster, from every class of states."""
+
+    scope: Scope
+    pinned: Counts
+    """A fault that breaks no invariant often changes these."""
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        where = f"real cluster, {self.scope}, seed {DEFAULT_SEED}"
+        result = search_classes(self.scope, DEFAULT_SEED)
+        if isinstance(result, Failure):
+            raise Refuted(result.report(where))
+        if result != self.pinned:
+            raise Refuted(
+                f"{BROKEN_RULE}the search of the real cluster keeps its pinned counts\n"
+                f"{where}: {result}, expected {self.pinned}\n"
+                f"No invariant is violated. If the change of behaviour is intended, pin {result!r} in {__file__}."
+            )
+        totals.update(classes=result.classes, moves=result.moves, splits=result.splits)
+        print(f"{where}: no new class after {result}", flush=True)
 
 
 class CompareRenumbering(NamedTuple):
@@ -69,25 +120,35 @@ class RemoveRepairs:
     def run(self, _totals: Counter[str]) -> None:
         """Print the result."""
         if outdated := repairs.outdated():
-            raise Refuted(f"the traces without {', '.join(outdated)} have changed; store them with --write-repairs")
+            raise Refuted(
+                f"{BROKEN_RULE}the stored traces are current\n"
+                f"the traces without {', '.join(outdated)} have changed; store them with --write-repairs"
+            )
         detections = repairs.stored().values()
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-Part = Explore | Replay | CompareRenumbering | RemoveRepairs
+OnCluster = Replay | Absences | Classes
+Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
+_OTHER_SHAPES: Final = [shape for shape in SHAPES if shape != THREE_MASTERS]
 
 # The cheap parts come first, so that most bugs show within seconds.
 STANDARD: Final[Sequence[Part]] = (
     Explore(World("MM")),
-    Explore(World("SMMM", clients=1, writes=1, faults=2)),
-    Replay([state for state in PREPARED if state not in BASIC], depth=1),  # depth 2 includes depth 1
-    *map(Explore, repairs.SMALL_WORLDS.values()),
+    Replay(OF_HARD_WRITES, depth=1),
+    # The unlimited world of three masters contains the other small ones.
+    *(Explore(repairs.SMALL_WORLDS[name]) for name in ("soft members", "miscounted masters", "all routes")),
     Explore(World("MMMM", writes=1, faults=2)),
     Replay(BASIC, depth=2),
     Explore(World("SMMM", writes=2, faults=2)),
     Explore(World("MMS", clients=1, writes=3, faults=1, merges=True)),
     Explore(World("MMMS", clients=1, writes=2, faults=1, merges=True)),
     Explore(World("MMM")),
+    Explore(World("MMM", clients=1, broken_sessions=True)),
+    Replay(OF_SOFT_WRITES, depth=1),
+    Absences(THREE_MASTERS, Coverage.PAIRS),
+    *(Absences(shape, Coverage.PARTS) for shape in _OTHER_SHAPES),
+    Classes(Scope(clients=1), pinned=Counts(359, 2660, 3)),
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -98,13 +159,24 @@ DEEP: Final[Sequence[Part]] = (
     Explore(World("MMMS", clients=1, writes=2, faults=2, merges=True)),
     Replay(PREPARED, depth=2),
     Replay(BASIC, depth=3),
+    Explore(World("MMM", broken_sessions=True)),
+    Absences(THREE_MASTERS, Coverage.ALL),
+    *(Absences(shape, Coverage.PAIRS) for shape in _OTHER_SHAPES),
+    Classes(Scope(clients=2), pinned=Counts(578, 4834, 6)),
+    Classes(Scope(1, (COMMIT_PHASES, (Phase.PROMISE,), (Phase.READ,))), pinned=Counts(370, 4534, 4)),
 )
 
 
-def subject_of(part: Part) -> str:
-    """Return the subject of `verify` that a part belongs to. The real engine and soft merges are the store's."""
-    is_about_merges = isinstance(part, Explore) and part.world.merges
-    return "store" if isinstance(part, Replay) or is_about_merges else "original"
+def subject_of(part: Part) -> str | None:
+    """Return the subject of `verify` that a part belongs to: none for a second opinion, and the store for merges."""
+    match part:
+        case Explore(world) if world.merges:
+            return "store"
+        case Replay(states) if states is OF_SOFT_WRITES:
+            return "store"
+        case Replay(_, depth) if depth > 1 and part in STANDARD:
+            return None
+    return "original"
 
 
 def summary(totals: Counter[str]) -> str:
@@ -112,8 +184,13 @@ def summary(totals: Counter[str]) -> str:
     results = []
     if totals["states"]:
         results.append(f"fixed points with {totals['states']:,} states in all, where commit and copy are a model")
-    if totals["runs"]:
-        results.append(f"the real commit and copy in {totals['runs']:,} short runs from prepared states")
+    if totals["classes"]:
+        counts = Counts(totals["classes"], totals["moves"], totals["splits"])
+        results.append(f"a systematic test of the real cluster, and no proof: {counts}")
+    if totals["absences"]:
+        results.append(f"{totals['absences']:,} absences of a node")
+    if totals["sequences"]:
+        results.append(f"{totals['sequences']:,} short runs from prepared states")
     results += [
         f"{kind} searches call {len(called)} of {len(coverage.NAMES)} operations"
         for kind, called in _called(totals).items()
@@ -127,14 +204,18 @@ def _called(totals: Counter[str]) -> dict[str, list[str]]:
     return {kind: names for kind, names in called.items() if names}
 
 
-def verify(*, deep: bool, only: int | None, subject: str | None = None) -> ExitStatus:
+def verify(*, deep: bool, only: int | None, subject: str | None = None, on: str | None = None) -> ExitStatus:
     """Run the parts in order, until one fails."""
     parts = dict(enumerate(DEEP if deep else STANDARD, start=1))
     if only is not None and only not in parts:
         raise click.BadParameter(f"the parts are 1 to {len(parts)}", param_hint="--part")
     totals = Counter[str]()
-    of_subject = [number for number, part in parts.items() if subject in (None, subject_of(part))]
-    for number in of_subject if only is None else [only]:
+    chosen = [
+        number
+        for number, part in parts.items()
+        if subject in (None, subject_of(part)) and on in (None, "cluster" if isinstance(part, OnCluster) else "model")
+    ]
+    for number in chosen if only is None else [only]:
         try:
             parts[number].run(totals)
         except (Counterexample, Refuted) as failure:
@@ -151,14 +232,15 @@ def verify(*, deep: bool, only: int | None, subject: str | None = None) -> ExitS
 @click.option("--deep", is_flag=True, help="Run the larger searches, and the checks of the search itself, instead.")
 @click.option("--part", type=int, help="Run only the part of this number.")
 @click.option("--subject", type=click.Choice(["original", "store"]), help="Run only the parts of this subject.")
+@click.option("--on", type=click.Choice(["model", "cluster"]), help="Search only the model, or the real cluster.")
 @click.option("--write-repairs", is_flag=True, help="Store a shortest trace for each missing repair instead.")
-def main(deep: bool, part: int | None, write_repairs: bool, subject: str | None = None) -> None:
+def main(deep: bool, part: int | None, write_repairs: bool, subject: str | None = None, on: str | None = None) -> None:
     """Exit with status 1 at the first part that fails."""
     try:
         if write_repairs:
             repairs.store()
         else:
-            sys.exit(verify(deep=deep, only=part, subject=subject))
+            sys.exit(verify(deep=deep, only=part, subject=subject, on=on))
     except KeyboardInterrupt:
         print("interleavings: interrupted")
         sys.exit(ExitStatus.UNDECIDED)

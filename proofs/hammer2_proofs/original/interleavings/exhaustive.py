@@ -4,7 +4,7 @@ A running cluster consists of coroutines, which can be neither copied nor compar
 cluster, and none is merged with another.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from hammer2_cluster.reference.arguments import check_number
@@ -65,22 +65,48 @@ def search(
     """
     check_number("depth", depth or 0, 0, MAX_STEPS)
     check_number("lookahead", lookahead, 0, MAX_STEPS)
+    ended = take_sequences(Bounds() if bounds is None else bounds, semantics, depth, prepared, recovers=recovers)
+    result = SearchResult(ended.depth, ended.runs, ended.runs - 1)
+    if failure := ended.failure:
+        return result._replace(error=f"{type(failure.error).__name__}: {failure.error}", program=failure.program)
+    return result
+
+
+class Ended(NamedTuple):
+    """The length that a search has reached, the number of its runs, and the failure that has ended it."""
+
+    depth: int
+    runs: int
+    failure: Failure | None = None
+
+
+def take_sequences(
+    bounds: Bounds,
+    semantics: str,
+    depth: int | None,
+    prepared: Sequence[Step],
+    *,
+    recovers: bool,
+    is_covered: Callable[[Sequence[Step]], bool] = lambda _: False,
+) -> Ended:
+    """Do the work of ``search``. Of the longest sequences, leave out those that another search covers."""
     sequences: list[tuple[Step, ...]] = [()]
     runs = 0
     while True:
         length = len(sequences[0])
+        if length == depth:
+            sequences = [sequence for sequence in sequences if not is_covered(sequence)]
         longer: list[tuple[Step, ...]] = []
         with progress_display(f"sequences of length {length}", len(sequences)) as update:
             for sequence in sequences:
                 machine = InterleavingMachine(semantics)
-                machine.start(Bounds() if bounds is None else bounds)
+                machine.start(bounds)
                 result = machine.replay(sequence, prepared=prepared, recovers=recovers)
                 runs += 1
                 if isinstance(result, Failure):
-                    error = f"{type(result.error).__name__}: {result.error}"
-                    return SearchResult(length, runs, runs - 1, error=error, program=result.program)
+                    return Ended(length, runs, result)
                 longer += [(*sequence, step) for step in result]
                 update(1)
         if length == depth or (depth is None and len(longer) > MAX_SEQUENCES):
-            return SearchResult(length, runs, runs - 1)
+            return Ended(length, runs)
         sequences = longer

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings.subject import Step
+from hammer2_proofs.support.broken_rule import BROKEN_RULE, rule_broken_by
 
 BLOCK_LENGTHS: Final = (64, 32, 16, 8)
 
@@ -19,6 +20,11 @@ class Failure(NamedTuple):
     def kind(self) -> tuple[type, str]:
         """The type of the error, and the part of its message that names the invariant or contract."""
         return type(self.error), str(self.error).partition(":")[0]
+
+    def report(self, where: str) -> str:
+        """Return the broken rule, the search that has found it, the details of the error, and the program."""
+        details = str(self.error).splitlines()[1:]
+        return "\n".join([f"{BROKEN_RULE}{rule_broken_by(self.error)}", *details, f"# {where}", self.program])
 
     def annotated(self) -> BaseException:
         """Attach the program to the error, and return the error."""

@@ -16,6 +16,7 @@ from hammer2_proofs.original.interleavings.model.steps import Model
 from hammer2_proofs.original.interleavings.model.values import FIRST, State, World
 from hammer2_proofs.original.interleavings.rules import FAULTS, Limits, enabled_steps
 from hammer2_proofs.original.interleavings.subject import Step
+from hammer2_proofs.support.broken_rule import BROKEN_RULE, rule_broken_by
 from hammer2_proofs.support.progress import progress_display
 
 RECENT_STATES: Final = 1 << 14
@@ -39,12 +40,14 @@ class Counterexample(Exception):
     def __init__(self, world: World, error: Exception, trace: list[str]) -> None:
         headline = str(error).partition("\n")[0]
         super().__init__(f"{type(error).__name__}: {headline}")
+        self.rule: Final = rule_broken_by(error)
         self.world: Final = world
         self.trace: Final = trace
 
     def report(self) -> str:
-        """Return the steps, and then the error."""
-        return "\n".join([*(f"    {step}" for step in self.trace), f"model, {self.world}: {self}"])
+        """Return the broken rule, and then the steps."""
+        steps = [f"    {step}" for step in self.trace]
+        return "\n".join([f"{BROKEN_RULE}{self.rule}", f"model, {self.world}:", *steps])
 
 
 def explore(world: World) -> FixedPoint:
@@ -129,7 +132,7 @@ class _Search:
     def _outcomes(self, state: State) -> list[tuple[Step, Outcome]]:
         """Points that differ only in their expectations have the same outcomes."""
         limits = Limits(self._world.clients, self._model.offers, state.writes_left != 0, state.faults_left != 0)
-        steps = enabled_steps(self._observe(state), limits)
+        steps = [*enabled_steps(self._observe(state), limits), *self._model.own_steps]
         return [(step, outcome) for step in steps for outcome in self._model.take(state, step)]
 
     def _situation_at(self, point: Point) -> invariants.Situation:
@@ -182,7 +185,7 @@ def _is_healthy(state: State) -> bool:
 
 
 def _described(step: Step, outcome: Outcome) -> str:
-    (_, client_or_node), *options = step.arguments
-    arguments = [str(client_or_node), *(name for name, value in options if value is True)]
+    client_or_node = [str(value) for _, value in step.arguments[:1]]
+    arguments = [*client_or_node, *(name for name, value in step.arguments[1:] if value is True)]
     faults = f"[{', '.join(outcome.faults)}]" if outcome.faults else ""
     return " ".join(filter(None, [f"{step.rule}({', '.join(arguments)})", outcome.route, faults]))

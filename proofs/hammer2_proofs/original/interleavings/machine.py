@@ -20,6 +20,7 @@ from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, steps_
 from hammer2_proofs.original.interleavings.expectations import Expectations, Register
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
+from hammer2_proofs.original.interleavings.own_shrinking import ending_the_test, would_hypothesis_shrink
 from hammer2_proofs.original.interleavings.subject import Reply, Step, Subject, Target
 from hammer2_proofs.support.machines import MachineThatMustRun
 
@@ -257,13 +258,17 @@ class Machine(MachineThatMustRun):
         with closing(self._subject):
             if (error := sys.exception()) is not None:
                 self._failure = Failure(error, tuple(self.steps), self.program())
-                self._failure.annotated()
-                return
-            is_productive = self._commits >= 2 and self._faults >= 2
-            self.counts.update({"steps": len(self.steps), "whole runs": 1, "productive runs": int(is_productive)})
-            self._failure = self._failure_of_recovery()
-            if self._failure:
-                raise self._failure.annotated()
+            else:
+                is_productive = self._commits >= 2 and self._faults >= 2
+                self.counts.update({"steps": len(self.steps), "whole runs": 1, "productive runs": int(is_productive)})
+                self._failure = self._failure_of_recovery()
+        if self._failure is None:
+            return
+        if would_hypothesis_shrink() and (repeated := self._repeated(self._failure)):
+            raise ending_the_test(self._shortened(repeated).annotated()) from None
+        self._failure.annotated()
+        if error is None:
+            raise self._failure.error
 
     # ---- failures
 
@@ -300,6 +305,13 @@ class Machine(MachineThatMustRun):
         if self._failure is None:
             return None
         return self._shortened(self._failure).annotated()
+
+    def _repeated(self, failure: Failure) -> Failure | None:
+        """Return the same failure of a new machine, unless it needs more than the steps, such as a subclass's rule."""
+        if not isinstance(failure.error, Exception):
+            return None
+        result = self._restarted().replay(failure.steps)
+        return result if isinstance(result, Failure) and result.kind == failure.kind else None
 
     def _shortened(self, failure: Failure) -> Failure:
         return shortened(failure, lambda steps: self._restarted().replay(steps))

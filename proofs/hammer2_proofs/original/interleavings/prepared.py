@@ -1,9 +1,11 @@
-"""States of the reference cluster that a search from the start would take too long to reach."""
+"""States of the reference cluster from which every short sequence of steps is taken."""
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings.bounds import Bounds
-from hammer2_proofs.original.interleavings.exhaustive import SearchResult, search
+from hammer2_proofs.original.interleavings.classes.moves import is_basic
+from hammer2_proofs.original.interleavings.exhaustive import Ended, take_sequences
 from hammer2_proofs.original.interleavings.rules import FAULTS, WRITES
 from hammer2_proofs.original.interleavings.subject import Step
 
@@ -17,12 +19,16 @@ class Prepared(NamedTuple):
     steps: Steps
     bounds: Bounds = Bounds(clients=1, phases=())
 
-    def search(self, depth: int) -> SearchResult:
+    def search(self, depth: int) -> Ended:
         """Take every sequence from here with at most one more write and one more fault, and heal after each."""
         writes = sum(step.rule in WRITES for step in self.steps)
         faults = sum(step.rule in FAULTS for step in self.steps)
         bounds = self.bounds._replace(writes=writes + 1, faults=faults + 1)
-        return search(bounds, depth=depth, prepared=self.steps, recovers=True)
+        return take_sequences(bounds, "repaired-2", depth, self.steps, recovers=True, is_covered=self._is_covered)
+
+    def _is_covered(self, sequence: Sequence[Step]) -> bool:
+        """Return whether the search of the classes of states, with one client, has these steps from such a state."""
+        return self in BASIC and all(is_basic(step, clients=1) for step in sequence)
 
 
 def _client(*rules: str, **options: object) -> Steps:
@@ -71,7 +77,8 @@ BASIC: Final = (
     Prepared("a write that reached only a minority", _only_on_master_0(_WRITE)),
     Prepared("a master with a lost write", _lost(_WRITE)),
 )
-PREPARED: Final = (
+"""The states that the search of the classes reaches too."""
+OF_HARD_WRITES: Final = (
     *BASIC,
     Prepared("a half-done copy", _STALE + _nodes("resync", 0, halfway=True)),
     Prepared("a half-done copy that has lost its source", _ORPHANED_COPY),
@@ -81,8 +88,11 @@ PREPARED: Final = (
     Prepared("a restart after a write on a minority", (*_only_on_master_0(_WRITE), Step.of("restart"))),
     Prepared("a master with stale entries", _TWO_ENTRIES + _missed_by_master_0(_NEW_NAMES)),
     Prepared("a master with lost entries", _TWO_ENTRIES + _lost(_NEW_NAMES)),
+)
+OF_SOFT_WRITES: Final = (
     Prepared("a soft write without a quorum", _nodes("fail", 0, 1) + _SOFT_WRITE, _LAPTOP),
     Prepared("a soft write in conflict", _SOFT_WRITE + _WRITE + _client("unlock"), _LAPTOP),
     Prepared("a merge that its node has not followed", _SOFT_WRITE + _WRITE + _client("unlock") + _HALF_MERGE, _LAPTOP),
     Prepared("a soft write after a merge that reached only a minority", _FAILED_MERGE + _SOFT_WRITE, _LAPTOP),
 )
+PREPARED: Final = (*OF_HARD_WRITES, *OF_SOFT_WRITES)

@@ -17,7 +17,7 @@ SMALL_WORLDS: Final = {
     "all routes": _SMALL._replace(all_routes=True),
     "three faults": _SMALL._replace(writes=0, faults=3),
 }
-"""The standard run shows that each of them passes with all repairs."""
+"""The standard run shows that each of them, or a world that contains it, passes with all repairs."""
 DEPTHS: Final = dict.fromkeys(SMALL_WORLDS, 2) | {"three masters": 4}
 """The longest runs that are tried without a repair."""
 

@@ -48,7 +48,7 @@ def test_every_contract_has_a_subject():
 def test_original_has_each_kind_of_check_and_needs_no_optional_package():
     steps = steps_for(["original"], FULL, deep=False)
     expected = {"proofs", "properties", "contracts", "interleavings", "interleavings-random", "recorded-original"}
-    assert {step.name for step in steps} >= expected
+    assert {step.name for step in steps} >= {*expected, "real-cluster"}
     assert not any(step.needs for step in steps)
 
 

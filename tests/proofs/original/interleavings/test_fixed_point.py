@@ -29,6 +29,18 @@ def test_the_number_of_states(world, states):
     assert len(explore(world).points) == states
 
 
+@pytest.mark.slow
+def test_broken_sessions_restamp_a_minority_and_copy_a_version_without_a_quorum():
+    def patterns(world):
+        """Return the order of the tids and the number of contents on the disks."""
+        disks = (sorted(node.disk for node in point.state.nodes) for point in explore(world).points)
+        return {(tuple(disk.tid for disk in three), len({disk.stamp for disk in three})) for three in disks}
+
+    world = World(clients=1, writes=0, faults=2)
+    assert patterns(world) == {((1, 1, 1), 1)}
+    assert patterns(world._replace(broken_sessions=True)) >= {((1, 1, 2), 1), ((1, 2, 2), 1), ((1, 2, 3), 1)}
+
+
 def test_the_values_have_every_field_of_the_objects():
     def not_kept_by_name(objects, values):
         return {field.name for field in fields(objects)} - set(values._fields)

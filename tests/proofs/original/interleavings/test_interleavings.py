@@ -173,6 +173,31 @@ def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
         exec(program, {})  # noqa: S102 - our own output
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("as_test_case", [False, True])
+def test_a_test_of_hypothesis_ends_at_its_first_failure_with_a_short_program(monkeypatch, as_test_case):
+    machines = []
+
+    class Counted(InterleavingMachine):
+        def __init__(self):
+            super().__init__()
+            machines.append(self)
+
+    limits = Counted.TestCase.settings = settings(
+        deadline=None, database=None, stateful_step_count=15, suppress_health_check=list(HealthCheck)
+    )
+    test = Counted.TestCase().runTest if as_test_case else partial(run_state_machine_as_test, Counted, settings=limits)
+    monkeypatch.setattr("hammer2_cluster.store.replication.failure.failures.Failures.returned", lambda *_: None)
+    with pytest.raises(AssertionError, match="is violated") as caught:
+        test()
+    assert [machine.counts["whole runs"] for machine in machines[:-1]] == [1] * (len(machines) - 1)
+    assert not any("ticket" in note for note in caught.value.__notes__)
+    [program] = [note for note in caught.value.__notes__ if note.startswith("\n# ")]
+    assert program.count("\nmachine.") <= 6
+    with pytest.raises(AssertionError, match="is violated"):
+        exec(program, {})  # noqa: S102 - our own output
+
+
 @pytest.mark.parametrize(
     "bounds", ["original", Bounds(faults=-1), Bounds(phases="header"), Bounds(phases=("x",)), Bounds(extras=("x",))]
 )
@@ -216,7 +241,8 @@ def test_the_prepared_states_are_as_their_names_say():
 @with_each_of_its_bugs
 def test_a_bug_is_found_from_a_prepared_state(bug):
     with bug.injected(with_contracts=True):
-        assert any(bug.shows in prepared.search(depth=1).error for prepared in PREPARED)
+        failures = (prepared.search(depth=1).failure for prepared in PREPARED)
+        assert any(bug.shows in str(failure.error) for failure in failures if failure)
 
 
 @pytest.mark.slow

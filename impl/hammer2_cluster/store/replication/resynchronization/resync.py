@@ -218,7 +218,8 @@ class Resync:
                 continue
             for source, node in enumerate(state.nodes):
                 has_version = node.durable_tid == node.volatile_tid == client.tid
-                if has_version and node.connected and node.eligible and source != self.target:
+                is_reachable = node.connected and source not in self.failures.away  # it is disconnected only later
+                if has_version and is_reachable and node.eligible and source != self.target:
                     yield number, source
 
     def _is_wait_over(self) -> bool:

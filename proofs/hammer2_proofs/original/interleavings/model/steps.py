@@ -45,6 +45,8 @@ class Model:
             self.offers |= {Feature.HALF_COPIES}
         if world.merges:
             self.offers |= {Feature.SOFT_WRITES}
+        self.own_steps: Final = [Step.of("broken_session")] if world.broken_sessions else []
+        """The steps that no client asks for."""
         self._calls: Final = Calls(world)
         self._majority: Final = majority_of(world.masters)
 
@@ -171,6 +173,33 @@ class Model:
         if len(disks) >= self._majority > disks.count(max(disks)):
             recovered = max(disks)._replace(tid=_new_tid(state))
             yield Outcome(_with_disks(state, dict.fromkeys(masters, recovered)), route="by a new session")
+
+    def broken_session(self, state: State) -> Iterator[Outcome]:
+        """A session ends early, as one fault, and leaves the nodes as no other rule does."""
+        if state.faults_left != 0:
+            nodes = _free_nodes(state, shared=False)
+            yield from self._restamp(state, nodes)
+            yield from self._copy_without_quorum(state, nodes)
+
+    def _restamp(self, state: State, nodes: frozenset[int]) -> Iterator[Outcome]:
+        """A session adopts the newest version of any majority, gives it a new tid on any of its nodes, and ends."""
+        masters = [node for node in sorted(nodes) if self.world.type_of(node) == PfsType.MASTER]
+        majorities = combinations(masters, self._majority)
+        for adopted in sorted({max(state.nodes[node].disk for node in voters) for voters in majorities}):
+            holders = [node for node in masters if state.nodes[node].disk == adopted]
+            restamped = adopted._replace(tid=_new_tid(state))
+            for count in range(1, len(holders) + 1):
+                for reached in combinations(holders, count):
+                    after = _with_disks(state, dict.fromkeys(reached, restamped)).spending(faults=1)
+                    yield Outcome(after, faults=(f"it restamps {' and '.join(map(str, reached))}",))
+
+    def _copy_without_quorum(self, state: State, nodes: frozenset[int]) -> Iterator[Outcome]:
+        """A session has the newest version copied to a node before that version has a quorum, and ends."""
+        newest = max(node.disk for node in state.nodes)
+        for node in sorted(nodes):
+            if state.nodes[node].disk < newest:
+                after = _with_disks(state, {node: newest}).spending(faults=1)
+                yield Outcome(after, faults=(f"it copies the newest version to {node}",))
 
     def _copy_in_recovery(self, state: State, node: int) -> Iterator[Outcome]:
         """A session that fails, as one fault, has given a slave a version that only a minority has."""

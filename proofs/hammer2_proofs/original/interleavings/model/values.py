@@ -35,6 +35,8 @@ class World(NamedTuple):
     semantics: str = "repaired-2"
     merges: bool = False
     """Whether the last node, a slave, is a soft master that takes writes and merges them. The writes need a limit."""
+    broken_sessions: bool = False
+    """Whether a session can end after it has restamped only some nodes, or has copied a version without a quorum."""
 
     @property
     def masters(self) -> int:
@@ -55,6 +57,8 @@ class World(NamedTuple):
         parts = [_counted(count, noun) for noun, count in counts.items()]
         if self.half_copies:
             parts.append("half-done copies")
+        if self.broken_sessions:
+            parts.append("broken sessions")
         if self.all_routes:
             parts.append("all routes")
         if self.merges:

@@ -1,0 +1,68 @@
+"""Find the first broken rule in the output of a failed step, together with its counterexample.
+
+Each checker has its own released form of output, so there is one pattern for each form.
+"""
+
+import re
+from typing import Final, NamedTuple
+
+from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH
+
+
+class Refutation(NamedTuple):
+    """A broken rule, and the lines that show how."""
+
+    rule: str
+    example: list[str]
+
+
+class _Form(NamedTuple):
+    pattern: str
+    """Its group ``example`` is shown below the rule."""
+    rule: str
+    """A template with the other groups."""
+
+
+_INDENTED: Final = r"(?:[ ].*\n)*"
+_REST: Final = r"(?s:.*)"
+_FRAMES: Final = rf"Traceback \(most recent call last\):\n(?P<frames>{_INDENTED})"
+_FORMS: Final = (
+    _Form(rf"{BROKEN_RULE}(?P<rule>.*)\n(?P<example>{_REST})", r"\g<rule>"),
+    # prove
+    _Form(rf"refuted +\S+ +[\d.]+ s +(?P<rule>.*)\n(?P<example>{_INDENTED})", r"\g<rule>"),
+    # properties
+    _Form(r"(?P<example>(?:(?!proved ).*\n){0,40}?)(?P<rule>\w+ is refuted with all repairs)\n", r"\g<rule>"),
+    # contracts
+    _Form(
+        r"(?P<example>(?P<name>\S+): refuted: .*\n) +the broken contract: (?P<rule>.*)\n",
+        r"\g<name> breaks its contract: \g<rule>",
+    ),
+    _Form(rf"(?P<example>(?P<name>\S+): refuted: .*\n{_INDENTED})", r"\g<name> keeps its contracts"),
+    # operations and late-nodes: the message of a contract names its operation
+    _Form(
+        r"(?P<example>\S.*; below: .*\n)  (?:Every contract is kept; violated after \S+: )?(?P<rule>.*)\n",
+        r"\g<rule>",
+    ),
+    _Form(
+        rf"Every contract is kept; violated after \S+: (?P<rule>.*)\n(?P<example>{_INDENTED})",
+        r"\g<rule>",
+    ),
+    _Form(rf"(?P<rule>\S.*; violated after .*)\n(?P<example>{_INDENTED})", r"\g<rule>"),
+    # recordings
+    _Form(
+        rf"(?P<place>\S+\.jsonl\S*:\d+): (?P<part>.*)\n(?P<example>{_INDENTED})",
+        r"the reference agrees with the recording \g<place>; it differs in: \g<part>",
+    ),
+    # fuzz, and any crash
+    _Form(rf"{_FRAMES}[\w.]*(?:Assertion|Violation)Error: (?P<rule>.*?):?\n(?P<example>{_REST})", r"\g<rule>"),
+    _Form(rf"{_FRAMES}(?P<rule>\S.*)\n(?P<example>{_REST})", rf"{NO_CRASH}: \g<rule>"),
+)
+
+
+def first_refutation(output: str) -> Refutation | None:
+    """Return the refutation of the first form that the output has, or None."""
+    for form in _FORMS:
+        if match := re.search(f"^{form.pattern}", output, re.MULTILINE):
+            example = match["example"].strip("\n") or match.groupdict().get("frames", "")
+            return Refutation(match.expand(form.rule), example.splitlines())
+    return None

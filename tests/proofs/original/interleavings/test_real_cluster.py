@@ -1,0 +1,115 @@
+"""The absences and the search of the classes reach what they name, and each can fail with a short program."""
+
+from itertools import combinations
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_cluster.reference import NodeState
+from hammer2_proofs.engines.mutation.injection import Edit, injected
+from hammer2_proofs.original.interleavings import __main__ as command
+from hammer2_proofs.original.interleavings import absences
+from hammer2_proofs.original.interleavings.absences import SHAPES, THREE_MASTERS, Absence, Coverage, absences_of
+from hammer2_proofs.original.interleavings.classes import moves
+from hammer2_proofs.original.interleavings.classes.moves import Scope
+from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
+from hammer2_proofs.original.interleavings.prepared import BASIC
+from tests.support.bug_kit import with_each_of_its_bugs
+
+SEED = 1
+SHAPE = SHAPES[THREE_MASTERS]
+TABLES = absences.ways_of_leaving(SHAPE), absences.events(SHAPE), absences.ways_of_returning(SHAPE)
+
+
+@pytest.fixture
+def two_masters(monkeypatch):
+    monkeypatch.setattr(moves, "MASTERS", 2)
+
+
+def test_the_standard_absences_have_every_pair_of_parts_and_every_part_for_each_shape():
+    pairs = list(absences_of(THREE_MASTERS, Coverage.PAIRS))
+    for one, other in combinations(range(len(TABLES)), 2):
+        found = {(absence[1 + one], absence[1 + other]) for absence in pairs}
+        assert len(found) == len(TABLES[one]) * len(TABLES[other])
+    for shape in SHAPES:
+        _, *parts = zip(*absences_of(shape, Coverage.PARTS), strict=True)
+        assert [*map(set, parts)] == [*map(set, TABLES)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("leaving", TABLES[0])
+def test_each_way_of_leaving_makes_the_node_miss_a_write(leaving):
+    machine = Absence(THREE_MASTERS, leaving, "nothing", "is copied to").new_machine(SEED)
+    with machine.cluster as cluster:
+        for step in (*TABLES[0][leaving], *TABLES[1]["a write"]):
+            if step in machine.enabled_steps():
+                machine.take(step)
+        absent, *others = cluster.nodes
+        assert all(absent.tid < other.tid and absent.data != other.data for other in others)
+        assert cluster.late_nodes == ([0] if leaving == "is late" else [])
+        assert (absent.state is NodeState.FAILED) == leaving.startswith("crashes")
+        assert not cluster.planned_failures
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("meanwhile", TABLES[1])
+def test_no_step_of_an_event_is_left_out(meanwhile):
+    absence = Absence(THREE_MASTERS, "crashes", meanwhile, "is copied to")
+    machine = absence.new_machine(SEED)
+    machine.replay(absence.steps(), recovers=False)
+    assert "\n".join(map(str, TABLES[1][meanwhile])) in "\n".join(map(str, machine.steps))
+
+
+@pytest.mark.long
+@with_each_of_its_bugs
+def test_an_absence_shows_a_bug(bug):
+    absence = {
+        "a moved entry keeps its tid": ("crashes", "a move by rename", "is copied to"),
+        "a resync keeps a lost snapshot": ("crashes with a snapshot that no other has", "a write", "is copied to"),
+        "a resync does not copy the check algorithm": ("crashes", "several writes", "is copied to"),
+    }[bug.name]
+    with bug.injected(with_contracts=True):
+        failure = Absence(THREE_MASTERS, *absence).failure(SEED)
+        with pytest.raises(AssertionError, match=bug.shows):
+            exec(failure.program, {})  # noqa: S102 - our own output
+    assert failure.report("here").startswith(f"Broken rule: {bug.shows}")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("two_masters")
+def test_other_counts_than_the_pinned_ones_fail_the_command(monkeypatch):
+    def run(pinned):
+        monkeypatch.setattr(command, "STANDARD", [command.Classes(Scope(clients=1, crash_kinds=()), pinned)])
+        return CliRunner().invoke(command.main)
+
+    counts = search_classes(Scope(clients=1, crash_kinds=()), command.DEFAULT_SEED)
+    assert counts == Counts(classes=32, moves=129, splits=0)
+    assert run(counts).exit_code == 0
+    failed = run(counts._replace(splits=counts.splits + 1))
+    assert (failed.exit_code, failed.output.startswith("Broken rule: ")) == (1, True)
+
+
+@pytest.mark.long
+@with_each_of_its_bugs
+def test_the_search_of_the_classes_finds_a_bug(bug):
+    with bug.injected(with_contracts=True):
+        failure = search_classes(Scope(clients=1), SEED)
+        with pytest.raises(AssertionError, match=bug.shows):
+            exec(failure.program, {})  # noqa: S102 - our own output
+    assert len(failure.steps) <= 12
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("two_masters")
+def test_a_class_that_cannot_heal_is_a_failure():
+    never_in_sync = Edit(f"{moves.__name__}:Run.is_healthy", "not seen.locks", "False")
+    with injected(never_in_sync):
+        failure = search_classes(Scope(clients=1, crash_kinds=()), SEED)
+    assert str(failure.error).startswith("every_state_can_heal is violated")
+
+
+@pytest.mark.slow
+def test_only_the_sequences_of_basic_steps_are_left_to_the_search_of_the_classes():
+    lost_write = BASIC[2]
+    # The empty sequence, a shared lock and a half-done copy; and then also a lock, a whole copy and three crashes.
+    assert (lost_write.search(1).runs, lost_write._replace(name="another").search(1).runs) == (3, 8)
