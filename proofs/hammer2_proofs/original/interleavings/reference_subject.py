@@ -216,10 +216,10 @@ class ReferenceSubject:
         request = self._requests[client]
         expected, request.listing = deref(request.listing), None
         request.is_changed = True
-        with self._giving_up_on_refusal(client):
-            change(cast("reference.LockedDirectory", request.lock), expected)
-            return Answer(Reply.MODIFIED, client, content_of(expected), Target.DIRECTORY)
-        return None
+        with self._giving_up_on_refusal(client) as lock:
+            change(cast("reference.LockedDirectory", lock), expected)
+        is_made = lock.state is LockState.HELD
+        return Answer(Reply.MODIFIED, client, content_of(expected), Target.DIRECTORY) if is_made else None
 
     def _list_directories(self) -> None:
         """Scan each directory that was just locked or changed. A failed scan may pass the lock to a later request."""
