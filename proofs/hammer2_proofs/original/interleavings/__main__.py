@@ -1,4 +1,4 @@
-"""Check lock, modify, unlock, fail, reconnect and resync in every order. This is a step of `make verify`."""
+"""Check lock, modify, unlock, fail, reconnect and resync in every order, on a model and on the real cluster."""
 
 import gc
 import sys
@@ -162,7 +162,7 @@ DEEP: Final[Sequence[Part]] = (
     Explore(World("MMM", broken_sessions=True)),
     Absences(THREE_MASTERS, Coverage.ALL),
     *(Absences(shape, Coverage.PAIRS) for shape in _OTHER_SHAPES),
-    Classes(Scope(clients=2), pinned=Counts(578, 4834, 6)),
+    Classes(Scope(clients=2), pinned=Counts(578, 4834, 8)),
     Classes(Scope(1, (COMMIT_PHASES, (Phase.PROMISE,), (Phase.READ,))), pinned=Counts(370, 4534, 4)),
 )
 

@@ -194,8 +194,13 @@ class Model:
                     yield Outcome(after, faults=(f"it restamps {' and '.join(map(str, reached))}",))
 
     def _copy_without_quorum(self, state: State, nodes: frozenset[int]) -> Iterator[Outcome]:
-        """A session has the newest version copied to a node before that version has a quorum, and ends."""
+        """A session has the newest version copied to a node before that version has a quorum, and ends.
+
+        A version is not the newest once a later write has begun: the real writer's session has restamped a majority.
+        """
         newest = max(node.disk for node in state.nodes)
+        if any(holder and holder.write_tid > newest.tid for holder in state.holders):
+            return
         for node in sorted(nodes):
             if state.nodes[node].disk < newest:
                 after = _with_disks(state, {node: newest}).spending(faults=1)
