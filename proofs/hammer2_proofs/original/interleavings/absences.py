@@ -66,7 +66,6 @@ _MODIFY: Final = _client("modify", size=None)
 _UNLOCK: Final = _client("unlock")
 _WRITE: Final = _LOCK + _MODIFY + _UNLOCK
 _RESTART: Final = (Step.of("restart"),)
-_TWO_ENTRIES: Final = _LOCK_DIRECTORY + _client("create", entries=2) + _UNLOCK
 _CHANGES: Final = {
     "a write": _LOCK + _MODIFY,
     "new names": _LOCK_DIRECTORY + _client("rename") + _client("delete", entries=1) + _client("create", entries=1),
@@ -88,6 +87,8 @@ def ways_of_leaving(shape: Shape) -> dict[str, Steps]:
     for name, change in _CHANGES.items():
         only_on_the_node = change + _fail(*others, during=Phase.BLOCKS) + _UNLOCK
         ways[f"crashes with {name} that no other has"] = only_on_the_node + _fail(node) + _reconnect(*others)
+    adopted = _CHANGES["a write"] + _fail(*others, during=Phase.BLOCKS) + _UNLOCK + _reconnect(*others) + _LOCK
+    ways["crashes in a recovery that has adopted its version"] = adopted + _fail(node) + _UNLOCK
     half_copy = _fail(node) + _WRITE + _reconnect(node) + _resync(node, halfway=True)
     ways["stops in a copy"] = half_copy
     ways["crashes in a copy"] = half_copy + _fail(node)
@@ -111,7 +112,7 @@ def events(shape: Shape) -> dict[str, Steps]:
         "a move by create": _LOCK_DIRECTORY + _client("move", by="create") + _UNLOCK,
         "a rollback": _LOCK + _MODIFY + _client("rollback"),
         "a failed commit": _LOCK + _MODIFY + _fail(other, during=Phase.HEADER) + _UNLOCK + _reconnect(other),
-        "a restart": _WRITE + _RESTART,
+        "restarts": _RESTART + _WRITE + _RESTART,
     }
 
 
@@ -145,7 +146,7 @@ class Absence(NamedTuple):
         return f"{self.shape} {self.leaving}, misses {self.meanwhile}, and {self.returning} on its return"
 
     def steps(self) -> Steps:
-        """Return the steps. If they change entries, all nodes first get two, which one commit has created."""
+        """Return the steps. If they change entries, all nodes first get at least two, from one commit."""
         shape = SHAPES[self.shape]
         steps = (
             *_fail(*shape.companions),
@@ -155,8 +156,10 @@ class Absence(NamedTuple):
             Step.of("unlock", client=_READER),
             *ways_of_returning(shape)[self.returning],
         )
-        needs_entries = any(step.rule in ("delete", "rename", "move") for step in steps)
-        return _TWO_ENTRIES + _resync(shape.node) + steps if needs_entries else steps
+        needed = [dict(step.arguments).get("entries", 0) for step in steps if step.rule in ("delete", "rename", "move")]
+        if not needed:
+            return steps
+        return _LOCK_DIRECTORY + _client("create", entries=max(2, *needed)) + _UNLOCK + _resync(shape.node) + steps
 
     def new_machine(self, seed: int) -> InterleavingMachine:
         """Return a machine on a new cluster of this shape."""

@@ -194,6 +194,13 @@ def unlocking_releases_everything(now: Situation) -> Iterator[str]:
         yield from now.seen.leaks
 
 
+def no_worker_gives_up_because_its_node_is_away(now: Situation) -> Iterator[str]:
+    """A crash is no failed attempt of the node's resync worker, which must go on when the node returns."""
+    for number, node in enumerate(now.seen.nodes):
+        if node.has_given_up and node.state is NodeState.FAILED and not now.nodes_before[number].has_given_up:
+            yield f"the worker of node {number} has given up at its crash"
+
+
 # ---- the invariants of the disks
 
 
@@ -342,6 +349,7 @@ OF_THE_CLIENTS: Final = (
     nothing_is_written_without_a_quorum,
     a_sound_quorum_serves_every_request,
     unlocking_releases_everything,
+    no_worker_gives_up_because_its_node_is_away,
 )
 OF_THE_DISKS: Final = (
     only_commits_reach_a_disk,

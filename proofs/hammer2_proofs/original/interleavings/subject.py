@@ -178,6 +178,8 @@ class Node(NamedTuple):
     """For a failed node: the offsets of the bad blocks in its newest version."""
     trees: Hashable = None
     """All else that the operations can read from its disk, such as the key, tid and attributes of each entry."""
+    has_given_up: bool = False
+    """Whether its resync worker has stopped trying."""
 
 
 @dataclass(frozen=True)

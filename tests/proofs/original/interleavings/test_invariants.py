@@ -63,7 +63,13 @@ def after_soft_write(*answers, copies=(), **soft_master):
     return before.after([SOFT_WRITTEN, *answers], Observation(nodes, ()))
 
 
+def after_crash(*, had_given_up):
+    before = after(nodes=(MASTER, MASTER, MASTER._replace(has_given_up=had_given_up)))
+    return before.after([], Observation((MASTER, MASTER, FAILED._replace(has_given_up=True)), ()))
+
+
 CASES = {
+    "no_worker_gives_up_because_its_node_is_away": [(after_crash(had_given_up=True), after_crash(had_given_up=False))],
     "a_soft_write_never_votes": [(after_soft_write(soft_content="soft"), after_soft_write(soft_content="soft", tid=2))],
     "a_soft_write_stays_readable": [(after_soft_write(copies=("soft",)), after_soft_write(copies=("other",)))],
     "an_acknowledged_write_survives": [
