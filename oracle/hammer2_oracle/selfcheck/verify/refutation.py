@@ -50,7 +50,7 @@ _FORMS: Final = (
     _Form(rf"(?P<rule>\S.*; violated after .*)\n(?P<example>{_INDENTED})", r"\g<rule>"),
     # recordings
     _Form(
-        rf"(?P<place>\S+\.jsonl\S*:\d+): (?P<part>.*)\n(?P<example>{_INDENTED})",
+        rf"(?P<place>\S+\.jsonl\S*:\d+(?:, \S+)?): (?P<part>.*)\n(?P<example>{_INDENTED})",
         r"the reference agrees with the recording \g<place>; it differs in: \g<part>",
     ),
     # fuzz, and any crash
