@@ -242,7 +242,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "real-cluster",
         _module("original.interleavings", "--on", "cluster"),
-        85,
+        95,
         about="The real commit and resync keep invariants; a systematic test",
         subject=Subject.ORIGINAL,
     ),
