@@ -63,7 +63,7 @@ def test_a_bug_breaks_its_rule(rule):
     with (
         only(rule),
         BUGS[rule].injected(with_contracts=True),
-        pytest.raises(Violation, match=f"failed to ensure: {words}$"),
+        pytest.raises(Violation, match=f"failed to ensure: {words}; violated after"),
     ):
         run(program, world, Script(picks))
 

@@ -38,15 +38,8 @@ _FORMS: Final = (
         r"\g<name> breaks its contract: \g<rule>",
     ),
     _Form(rf"(?P<example>(?P<name>\S+): refuted: .*\n{_INDENTED})", r"\g<name> keeps its contracts"),
-    # operations and late-nodes: the message of a contract names its operation
-    _Form(
-        r"(?P<example>\S.*; below: .*\n)  (?:Every contract is kept; violated after \S+: )?(?P<rule>.*)\n",
-        r"\g<rule>",
-    ),
-    _Form(
-        rf"Every contract is kept; violated after \S+: (?P<rule>.*)\n(?P<example>{_INDENTED})",
-        r"\g<rule>",
-    ),
+    # operations and late-nodes
+    _Form(r"(?P<example>\S.*; below: .*\n)  (?P<rule>.*)\n", r"\g<rule>"),
     _Form(rf"(?P<rule>\S.*; violated after .*)\n(?P<example>{_INDENTED})", r"\g<rule>"),
     # recordings
     _Form(

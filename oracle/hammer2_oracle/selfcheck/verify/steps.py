@@ -136,7 +136,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "votes",
         _module("original.votes"),
-        45,
+        40,
         Kind.PROVED,
         "Votes and focus of all operations, 8 nodes; call order tested",
         subject=Subject.ORIGINAL,
@@ -201,7 +201,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "operations",
         _module("original.operations", "1", "8", "--quick"),
-        25,
+        30,
         about="Repaired operations keep contracts; 1 in 8 cases gets a fault",
         subject=Subject.ORIGINAL,
     ),

@@ -35,12 +35,17 @@ from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.original.semantics import REPAIRED, VERSION_2_REPAIRS, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType
 
+CONTRACTS: Final = "Every contract is kept"
+
 
 class Violation(AssertionError):
     """A rule was violated. It names the rule and the operation."""
 
     def __init__(self, rule: str, operation: str, detail: str = "") -> None:
-        super().__init__(f"{rule}; violated after {operation}{': ' if detail else ''}{detail}")
+        if rule == CONTRACTS:  # the detail is the contract, which says more
+            super().__init__(f"{detail}; violated after {operation}")
+        else:
+            super().__init__(f"{rule}; violated after {operation}{': ' if detail else ''}{detail}")
         self.rule = rule
         self.operation = operation
 
@@ -232,7 +237,7 @@ class Judge(ReleasedMethods):
         except Misuse as end:
             raise self._failed("The chain layer's preconditions are met", end) from end
         except ViolationError as end:
-            raise self._failed("Every contract is kept", end) from end
+            raise self._failed(CONTRACTS, end) from end
         self.observer.ends(result)
         if self.model.misuses:
             raise Violation("The chain layer's preconditions are met", self.doing, self.model.misuses[0])

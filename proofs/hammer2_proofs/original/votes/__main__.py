@@ -14,6 +14,7 @@ from hammer2_cluster.core.program import pasted, python, quoted
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.original.votes.comparison import first_failure
 from hammer2_proofs.original.votes.obligations import FAMILY, obligations
+from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.votes.properties import PROPERTIES
@@ -32,7 +33,7 @@ def compare(runs: int, seed: int) -> ExitStatus:
     failure = first_failure(runs, seed)
     if failure is None:
         return ExitStatus.AGREE
-    print(failure.rule, failure.run, sep="\n")
+    print(BROKEN_RULE + failure.rule, failure.run, sep="\n")
     print(f"votes, repaired-2: violated: {failure.rule}")
     print(f"Reproduce with: {quoted(python())} -m {__package__} --runs {runs} --seed {seed}")
     return ExitStatus.DIFFER
@@ -46,7 +47,7 @@ def prove(proved: Counter[str]) -> ExitStatus:
             print(f"votes: proving {group}", file=sys.stderr, flush=True)
         result = discharge(obligation, timeout=QUERY_SECONDS)
         if result.status is not Status.PROVED:
-            print(result.detail)
+            print(BROKEN_RULE * (result.status is Status.REFUTED) + result.detail)
             verdict = f"{result.status.value}: {result.name}"
             if result.status is Status.REFUTED:
                 verdict = f"violated: {result.detail.splitlines()[0]}"

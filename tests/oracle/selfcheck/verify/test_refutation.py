@@ -15,12 +15,7 @@ FORMS = [
     ),
     ("proved one\nthe example\ntwo is refuted with all repairs\n", "two is refuted with all repairs"),
     ("lock: refuted: the example\n    the broken contract: it locks\n", "lock breaks its contract: it locks"),
-    (
-        "9 cases\nthe example; below: all is well\n  Every contract is kept; violated after f: f failed to ensure: x\n",
-        "f failed to ensure: x",
-    ),
     ("the example; below: all is well\n  It ends; violated after f\n", "It ends; violated after f"),
-    ("Every contract is kept; violated after f: f failed to ensure: x\n  the example\n", "f failed to ensure: x"),
     ("It ends; violated after f: nodes [2]\n  the example\n", "It ends; violated after f: nodes [2]"),
     (
         "a.jsonl.xz:26: flags\n    the example\na.jsonl.xz:27: focus\n    another\n",
