@@ -9,6 +9,7 @@ import copy
 import functools
 import inspect
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
 from itertools import takewhile
@@ -150,12 +151,16 @@ class Contracts:
         return answer
 
     def _violation(self, kind: Kind, declared: Contract, names: tuple[str, ...], values: Values) -> BaseException:
-        headline = f"{self.function.__qualname__} {kind.value} {declared.description or ''}".rstrip(": ")
+        description = declared.description or ("" if is_lambda(declared.condition) else declared.condition.__name__)
+        headline = f"{self.function.__qualname__} {kind.value} {description}".rstrip(": ")
         read = {name: values[name] for name in names if name in values}
-        if is_lambda(declared.condition) or declared.error:  # icontract shows the value of each part
-            retitled = copy.copy(declared)
-            retitled.location, retitled.description = headline, None
-            return _create_violation_error(retitled, values if declared.error else read)
+        retitled = copy.copy(declared)
+        retitled.location, retitled.description = headline, None
+        if declared.error:
+            return _create_violation_error(retitled, values)
+        if is_lambda(declared.condition):  # icontract shows the value of each part, if the lambda is in a decorator
+            with suppress(SyntaxError, AssertionError, ValueError):
+                return _create_violation_error(retitled, read)
         shown = [] if self._scope and kind is Kind.PRECONDITION else read.keys() - {"on", "semantics", "OLD"}
         details = [f"{name} was {summary(value)}" for name, value in read.items() if name in shown]
         return icontract.ViolationError("\n".join([headline, *details]))

@@ -1,21 +1,23 @@
 """Check the arguments of the reference cluster's calls, before they can change its state."""
 
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from types import UnionType
 from typing import Any, get_args, get_origin
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.locking import inode_of
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.reference.contents import MAX_DATA_BYTES
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_cluster.store.files.catalog import MARKS
 from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.inode_data import NAME_MAX
 from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS, Range, live_ranges
 from hammer2_cluster.store.tree.layout import MAX_RADIX, MIN_RADIX
-from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Lookup, Resolve
+from hammer2_spec.vocabulary import KEY_MAX, BrefFlag, BrefType, ChainFlag, Lookup, Resolve
 
 
 def check_number(name: str, value: object, least: int, most: int) -> None:
@@ -93,7 +95,7 @@ def locks_exclusively(operation: str, arguments: Mapping[str, Any]) -> bool:
     return operation == "parent"
 
 
-def check_key_is_free(operation: str, arguments: Mapping[str, Any]) -> None:
+def check_key_is_free(operation: str, arguments: Mapping[str, Any], soft_nodes: Collection[int] = ()) -> None:
     """Raise ValueError if a call would attach an element at a key that is taken, or that belongs to another block."""
     if operation not in ("create", "rename") or (cparent := arguments["cparent"]) is None:
         return
@@ -106,7 +108,11 @@ def check_key_is_free(operation: str, arguments: Mapping[str, Any]) -> None:
     else:
         wanted = [Range(chain.bref.key, chain.bref.keybits) for _, chain in deref(arguments["cluster"]).members()]
     parent = own(cparent.focus)
+    is_the_root = inode_of(parent).bref.flags & BrefFlag.PFSROOT
     for new in wanted:
+        for node in soft_nodes if is_the_root else ():
+            if MARKS[node] in new:  # a merge would replace the element
+                raise ValueError(f"key {MARKS[node]} of the directory is reserved for the soft member {node}")
         is_outside = parent.bref.type == BrefType.INDIRECT and not parent.bref.key <= new.key <= parent.last
         if is_outside or any(new.key in taken or taken.key in new for taken in live_ranges(parent)):
             raise ValueError(f"key {new.key:#x} is taken, or belongs to another block; call lookup before {operation}")

@@ -15,6 +15,7 @@ from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Block, Copies, Replicas
 from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.outbox.marks import is_mark
 from hammer2_cluster.store.replication.outbox.member import flushed_volume, record_types
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chain import table_in
@@ -180,8 +181,10 @@ def _entries_in(image: Image, root_key: int) -> dict[bytes, bytes]:
         raise DamagedError("a block of the directory is damaged")
     entries = {}
     for element in elements:
-        if element.type == BrefType.INODE and element.key not in MARKS:
-            if element.content is None:
-                raise DamagedError(f"the inode at key {element.key:#x} is damaged")
+        if element.type != BrefType.INODE or (element.content is None and element.key in MARKS):
+            continue
+        if element.content is None:
+            raise DamagedError(f"the inode at key {element.key:#x} is damaged")
+        if not is_mark(element.key, element.content):
             entries[listed_name(element.key, element.content)] = data_in(element.content)
     return entries

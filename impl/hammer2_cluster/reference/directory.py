@@ -9,8 +9,8 @@ from hammer2_cluster.original.data import rdata
 from hammer2_cluster.reference.arguments import check_data, check_entry_name
 from hammer2_cluster.reference.contents import data_in, listed_name
 from hammer2_cluster.reference.lock import Lock
-from hammer2_cluster.store.files.catalog import MARKS
 from hammer2_cluster.store.files.directory import lock_again, must_have_answered, shown, trusted
+from hammer2_cluster.store.replication.outbox.marks import is_mark
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, KEY_MAX, BrefType
 
@@ -108,7 +108,7 @@ class LockedDirectory(Lock):
         entry, key = await lookups.lookup(on, parent, 0, first, last, flags)
         while entry is not None:
             focus = rdata(trusted(entry))
-            if focus.bref.type == BrefType.INODE and focus.bref.key not in MARKS:
+            if focus.bref.type == BrefType.INODE and not is_mark(focus.bref.key, deref(focus.data)):
                 inode = deref(focus.data)
                 entries[listed_name(focus.bref.key, inode)] = data_in(inode)
             entry, key = await lookups.next(on, parent, entry, key, first, last, flags)

@@ -150,7 +150,7 @@ class Lock:
             self._transaction.perform(self._transaction.check_edits)
 
         async def command() -> object:
-            check_key_is_free(operation.__name__, bound.arguments)
+            check_key_is_free(operation.__name__, bound.arguments, self._transaction.engine.soft_types)
             if "on" in bound.arguments and operation not in (modsync, setmethod_check):
                 await self._check_lost_edits()
             result = operation(*bound.args, **bound.kwargs)

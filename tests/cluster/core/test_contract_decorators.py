@@ -56,6 +56,20 @@ def test_a_costly_contract_is_checked_only_in_a_checker(monkeypatch):
         contracts.ensure(is_positive, costly=True)(lambda: 0)()
 
 
+def is_odd(number):
+    return number % 2 == 1
+
+
+@pytest.mark.parametrize(
+    ("condition", "description", "shown"), [(is_odd, None, "is_odd"), (lambda number: number % 2, "odd", "odd")]
+)
+def test_the_violation_of_an_added_contract_names_it(condition, description, shown):
+    identity = contracts.ensure(is_positive)(lambda number: number)
+    icontract.require(condition, description)(identity)
+    with pytest.raises(icontract.ViolationError, match=f"requires {shown}\nnumber was 2"):
+        identity(2)
+
+
 def test_a_contract_that_is_added_after_the_first_call_is_checked():
     identity = contracts.ensure(is_positive)(lambda number: number)
     assert identity(3) == 3

@@ -121,3 +121,25 @@ def test_a_worker_does_not_give_up_because_its_sources_have_crashed():
         assert cluster.resync(7)
         assert not cluster.planned_failures
         assert cluster.nodes[7].tid == tid, "no new session had to wake the worker"
+
+
+@pytest.mark.parametrize("name", [b"", b"name"])
+@pytest.mark.parametrize("key", [0, 1, 7, 8, 9, 16])
+def test_an_entry_at_the_key_of_a_record_is_an_ordinary_one(key, name):
+    with ReferenceCluster(masters=3) as cluster:
+        with cluster.lock_directory() as directory:
+            create_inode(directory, directory.cluster, key, InodeData(type=REGULAR_FILE, name=name))
+        cluster.fail(0)
+        cluster.reconnect(0)
+        assert cluster.resync(0)
+        cluster.restart()
+        cluster.lock().unlock()
+        assert [set(cluster.entries(node)) for node in range(3)] == [{b"file", b"%#x" % key}] * 3
+
+
+def test_the_key_of_a_soft_members_mark_is_refused():
+    with ReferenceCluster(masters=1, soft_masters=1) as cluster:
+        directory = cluster.lock_directory()
+        create_inode(directory, directory.cluster, 9, InodeData(type=REGULAR_FILE))
+        with pytest.raises(ValueError, match="key 10 of the directory is reserved"):
+            create_inode(directory, directory.cluster, 10, InodeData(type=REGULAR_FILE))

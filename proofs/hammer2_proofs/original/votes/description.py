@@ -46,7 +46,8 @@ def _member(member: Member) -> str:
 
 
 def _node(call: Call, node: Node) -> str:
-    parts = [_member(node.member)]
+    member = node.member._replace(tid=node.tid, error=0) if call == Call.LOCK else node.member  # a lock reads it anew
+    parts = [f"before the call {_member(member)}"]
     if call in WITH_TWO_CLUSTERS:
         parts.append(f"in the second cluster {_member(node.other)}")
     if call == Call.COMPARE:
@@ -54,7 +55,7 @@ def _node(call: Call, node: Node) -> str:
     if call in (Call.LOAD, Call.COMPARE) and node.modified:
         parts.append("modified")
     is_asked = call != Call.LOAD and (call != Call.COMPARE or node.member.late)
-    return "; ".join([*parts, _behaviour(call, node)] if is_asked else parts)
+    return "; ".join([*parts, f"then it {_behaviour(call, node)}"] if is_asked else parts)
 
 
 def _behaviour(call: Call, node: Node) -> str:

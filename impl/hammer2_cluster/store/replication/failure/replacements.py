@@ -5,6 +5,7 @@ contradicts the old disk's acknowledgements. The record is a hidden inode named 
 disk that is put back is recognized and takes no part.
 """
 
+import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -22,9 +23,11 @@ from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.protocol.state import Client, replacement
 from hammer2_spec.store.protocol.writing import replacement_pending
-from hammer2_spec.vocabulary import MAXCLUSTER, Lookup, OpFlag
+from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Lookup, OpFlag
 
 OLD_MEDIUM: Final = "its medium was replaced by a newer one; put that one back, or replace the node"
+_DISK_ID: Final = re.compile(rb"[0-9a-f]{32}")
+"""The name of a record. The operations can also put other elements at its key."""
 
 
 class _Record(NamedTuple):
@@ -62,8 +65,9 @@ async def recorded(root: StoredChain) -> dict[int, bytes]:
             chain = await tree_diff.below(item, node, Lookup.ALWAYS)
             if chain is None:
                 continue
-            if not chain.error:
-                found[node] = bytes.fromhex(InodeData.read(deref(chain.data)).name.decode())
+            if not chain.error and chain.bref.type == BrefType.INODE and chain.bref.key == node:
+                if disk_id := _DISK_ID.fullmatch(InodeData.read(deref(chain.data)).name):
+                    found[node] = bytes.fromhex(disk_id[0].decode())
             root.volume.unlock(chain)
     return found
 

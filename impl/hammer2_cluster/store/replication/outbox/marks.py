@@ -55,6 +55,15 @@ class Mark(NamedTuple):
     """The id in the member's own mark, when a merge last found that it did not fit. That tree must be kept."""
 
 
+def _name_of(node: int) -> bytes:
+    return b"soft member %d" % node
+
+
+def is_mark(key: int, inode: bytes | bytearray) -> bool:
+    """Return whether an inode of the root is a mark. The operations can also put other elements at those keys."""
+    return key in MARKS and InodeData.read(inode).name == _name_of(MARKS.index(key))
+
+
 async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | None:
     """Return a node's mark in a live tree, or None. Merging again loses nothing, so a lost mark counts as none."""
     key = MARKS[node]
@@ -88,6 +97,6 @@ async def write_mark(filesystem: Filesystem, node: int, mark: Mark) -> None:
         pfs_type=mark.pfs_type,
         pfs_clid=mark.stray_id,
         pfs_fsid=mark.batch_id,
-        name=b"soft member %d" % node,
+        name=_name_of(node),
     )
     await filesystem.replace_entry(MARKS[node], inode, content)
