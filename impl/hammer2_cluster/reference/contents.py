@@ -11,6 +11,7 @@ from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.store.files.catalog import MARKS
 from hammer2_cluster.store.files.filesystem import mount
+from hammer2_cluster.store.files.fsck import Kind, problems_of
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Block, Copies, Replicas
 from hammer2_cluster.store.local import Store
@@ -136,6 +137,13 @@ def damage_in(image: Image) -> tuple[int, ...]:
         else:
             damaged.append(entry.offset)
     return tuple(damaged)
+
+
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def miscounts_in(image: Image) -> tuple[str, ...]:
+    """Describe the blocks whose count in the freemap is not the number of references to them."""
+    problems = at_once(problems_of(Disk(image)))
+    return tuple(str(problem) for problem in problems if problem.kind in (Kind.DOUBLE_USE, Kind.LEAK, Kind.COUNT))
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)

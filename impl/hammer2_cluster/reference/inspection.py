@@ -3,7 +3,7 @@
 from collections.abc import Hashable, Sequence
 
 from hammer2_cluster.reference.cluster import ReferenceCluster
-from hammer2_cluster.reference.contents import elements_in
+from hammer2_cluster.reference.contents import elements_in, miscounts_in
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.stepping import SteppedEngine
 
@@ -21,3 +21,8 @@ def engine_of(cluster: ReferenceCluster) -> SteppedEngine:
 def trees_of(cluster: ReferenceCluster, node: int) -> Hashable:
     """Return each element of the directory and of the snapshots on a node's disk, with its tid and its attributes."""
     return tuple(sorted(elements_in(disks_of(cluster)[node].durable).items()))
+
+
+def miscounts_of(cluster: ReferenceCluster, node: int) -> tuple[str, ...]:
+    """Describe the blocks on a node's disk that have a wrong reference count."""
+    return miscounts_in(disks_of(cluster)[node].durable)

@@ -101,12 +101,13 @@ def ways_of_leaving(shape: Shape) -> dict[str, Steps]:
 def events(shape: Shape) -> dict[str, Steps]:
     """Return the things that can happen while the node is absent."""
     other = shape.others[0]
+    indirect_block = _LOCK_DIRECTORY + _client("create", entries=9) + _UNLOCK
     return {
         "nothing": (),
         "a commit without a change": _LOCK + _UNLOCK,
         **{name: change + _UNLOCK for name, change in _CHANGES.items()},
         "several writes": _LOCK + _client("modify", size=300) + _client("touch") + _MODIFY + _UNLOCK + _WRITE,
-        "an indirect block": _LOCK_DIRECTORY + _client("create", entries=9) + _UNLOCK,
+        "an indirect block and its snapshot": indirect_block + _CHANGES["a snapshot"] + _UNLOCK,
         "deletions": _LOCK_DIRECTORY + _client("delete", entries=9) + _UNLOCK,
         "a move by rename": _LOCK_DIRECTORY + _client("move", by="rename") + _UNLOCK,
         "a move by create": _LOCK_DIRECTORY + _client("move", by="create") + _UNLOCK,

@@ -315,6 +315,13 @@ def a_crash_damages_no_version(now: Situation) -> Iterator[str]:
             yield f"the header of node {number} leads to bad blocks at {', '.join(map(hex, node.damaged_blocks))}"
 
 
+def each_block_counts_its_references(now: Situation) -> Iterator[str]:
+    """The freemap counts the references to each block. Otherwise a later write overwrites it, or its space is lost."""
+    for number, node in enumerate(now.seen.nodes):
+        for miscount in node.miscounts:
+            yield f"node {number}, {miscount}"
+
+
 def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:
     """Every copy keeps the contents from the time of the call. After the commit, a majority of the masters has one."""
     on_disks = [dict(node.snapshots) for node in now.seen.nodes]
@@ -366,6 +373,7 @@ OF_SOFT_WRITES: Final = (
 """The rules of a merge are ours, so only the model and the reference cluster have steps that these apply to."""
 OF_VOLUMES: Final = (
     a_crash_damages_no_version,
+    each_block_counts_its_references,
     a_snapshot_holds_the_acknowledged_content,
     a_failed_snapshot_leaves_nothing,
 )

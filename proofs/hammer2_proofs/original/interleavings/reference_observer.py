@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from hammer2_cluster import reference
 from hammer2_cluster.reference import FILE_NAME, LockState, NodeState
-from hammer2_cluster.reference.inspection import engine_of, trees_of
+from hammer2_cluster.reference.inspection import engine_of, miscounts_of, trees_of
 from hammer2_proofs.original.interleavings.subject import Content, Lock, Member, Node, Observation, Target, Vote
 from hammer2_spec.vocabulary import PfsType
 
@@ -55,6 +55,7 @@ def _node(cluster: reference.ReferenceCluster, number: int, node: reference.Node
         tuple(cluster.damaged_blocks(number)) if node.state is NodeState.FAILED else (),
         trees_of(cluster, number),
         engine_of(cluster).watchers[number].has_given_up,
+        miscounts_of(cluster, number),
     )
 
 

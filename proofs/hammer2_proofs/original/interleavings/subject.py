@@ -180,6 +180,8 @@ class Node(NamedTuple):
     """All else that the operations can read from its disk, such as the key, tid and attributes of each entry."""
     has_given_up: bool = False
     """Whether its resync worker has stopped trying."""
+    miscounts: tuple[str, ...] = ()
+    """The blocks on its disk that have a wrong reference count."""
 
 
 @dataclass(frozen=True)

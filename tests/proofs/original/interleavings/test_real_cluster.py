@@ -66,6 +66,11 @@ def test_an_absence_shows_a_bug(bug):
     absence = {
         "a moved entry keeps its tid": ("crashes", "a move by rename", "is copied to"),
         "a resync keeps a lost snapshot": ("crashes with a snapshot that no other has", "a write", "is copied to"),
+        "a copied snapshot does not count its blocks": (
+            "crashes",
+            "an indirect block and its snapshot",
+            "is copied to",
+        ),
         "a resync removes only two entries": ("crashes", "deletions", "is copied to"),
         "a promise is not stored": ("crashes in a recovery that has adopted its version", "restarts", "is copied to"),
         "a worker counts the crashes of its node": ("crashes", "a write", "crashes in one copy after another"),
