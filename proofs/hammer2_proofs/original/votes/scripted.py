@@ -195,7 +195,7 @@ class Client(FrontEnd):
 
     # ---- the runner
 
-    def ask(self, cluster: Cluster, step: Step[Answer], **options: Any) -> AsyncIterator[tuple[int, Answer]]:  # noqa: ANN401
+    def ask(self, cluster: Cluster, step: Step[Answer], **options: Any) -> AsyncIterator[tuple[int, Answer]]:  # noqa: ANN401 - passed on unchanged
         """See ``Runner.ask``."""
         answers = super().ask(cluster, step, **options)
         self._has_asked = True
@@ -214,7 +214,7 @@ class Client(FrontEnd):
         if self._compares:
             super().decided(cluster)
 
-    async def hear(self, ready: Callable[[], bool], late: Callable[[], Collection[int]]) -> None:  # noqa: ARG002
+    async def hear(self, ready: Callable[[], bool], late: Callable[[], Collection[int]]) -> None:  # noqa: ARG002 - nothing more arrives
         """Let the deadline pass."""
         self._is_overdue = True
         if not self._has_asked:
