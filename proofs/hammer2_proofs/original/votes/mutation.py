@@ -9,6 +9,7 @@ from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.runner import in_workers
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.engines.smt.obligations import Status, discharge
+from hammer2_proofs.engines.smt.source import Refused
 from hammer2_proofs.original.votes.comparison import first_failure
 from hammer2_proofs.original.votes.obligations import obligations
 from hammer2_proofs.support.options import DEFAULT_SEED
@@ -23,12 +24,19 @@ def result_of(mutant: Mutant) -> MutantResult:
     with running(compiled(mutant.text, mutant.function), votes, mutant.function):
         if first_failure(RUNS, DEFAULT_SEED) is not None:
             return MutantResult.of(mutant, RANDOM_RUN)
-        for obligation in obligations():
-            status = discharge(obligation, timeout=QUERY_SECONDS).status
-            if status is Status.REFUTED:
-                return MutantResult.of(mutant, obligation.name)
-            if status is not Status.PROVED:
-                return MutantResult(mutant, Outcome.UNDECIDED, detail=obligation.name)
+        try:
+            return _proved(mutant)
+        except Refused as refusal:
+            return MutantResult(mutant, Outcome.INVALID, detail=refusal.reason)
+
+
+def _proved(mutant: Mutant) -> MutantResult:
+    for obligation in obligations():
+        status = discharge(obligation, timeout=QUERY_SECONDS).status
+        if status is Status.REFUTED:
+            return MutantResult.of(mutant, obligation.name)
+        if status is not Status.PROVED:
+            return MutantResult(mutant, Outcome.UNDECIDED, detail=obligation.name)
     return MutantResult(mutant, Outcome.SURVIVED)
 
 

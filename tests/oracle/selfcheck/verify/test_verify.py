@@ -396,6 +396,7 @@ def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
 MEASURED_SCORES = {
     "contracts": (252, 283),
     "operations": (140, 150),
+    "operation-votes": (36, 39),
     "replay": (279, 300),
     "vote": (286, 300),
     "protocol": (99, 131),
