@@ -12,7 +12,7 @@ import click
 
 from hammer2_cluster.core.program import pasted, python, quoted
 from hammer2_proofs.engines.smt.obligations import Status, discharge
-from hammer2_proofs.original.votes.comparison import first_failure
+from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.original.votes.obligations import FAMILY, obligations
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import seed_option
@@ -20,7 +20,6 @@ from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.votes.properties import PROPERTIES
 from hammer2_spec.vocabulary import MAXCLUSTER
 
-RUNS: Final = 2_000
 MORE_RUNS: Final = 10
 """Without a proof, so many times as many runs look for a failure."""
 QUERY_SECONDS: Final = 60

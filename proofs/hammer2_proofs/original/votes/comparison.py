@@ -14,6 +14,7 @@ from hammer2_spec.original.votes.terms import is_counted, is_possible
 
 Item = TypeVar("Item")
 
+RUNS = 2_000
 OPERATION_OF = {call: name for name, calls in OPERATIONS.items() for call in calls}
 OUTLINE = "The operation has the result of its outline, which is its order of calls in the proof (votes/outlines.py)."
 NO_EXCEPTION = "The real operation raises no exception."

@@ -10,11 +10,10 @@ from hammer2_proofs.engines.mutation.runner import in_workers
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.engines.smt.source import Refused
-from hammer2_proofs.original.votes.comparison import first_failure
+from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.original.votes.obligations import obligations
 from hammer2_proofs.support.options import DEFAULT_SEED
 
-RUNS: Final = 2_000
 QUERY_SECONDS: Final = 10
 RANDOM_RUN: Final = "a random run"
 

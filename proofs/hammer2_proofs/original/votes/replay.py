@@ -10,11 +10,11 @@ from typing import Any
 from hammer2_cluster.original import data, locking, lookups, modifying, snapshot, topology
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_proofs.original.votes.scripted import INODE_BYTES, Chains, Client
+from hammer2_proofs.original.votes.scripted import Chains, Client
 from hammer2_spec.original.decision.configuration import ABSENT
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
 from hammer2_spec.original.votes.terms import ACCESS
-from hammer2_spec.vocabulary import CLUSTER_WROK, ChainFlag, ClusterFlag
+from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, ChainFlag, ClusterFlag
 
 
 def replay(situation: Situation) -> Result:

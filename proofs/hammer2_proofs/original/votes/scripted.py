@@ -12,9 +12,7 @@ from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.node import Errand, Node
 from hammer2_cluster.store.runners.nodes import Gone, Nodes
 from hammer2_spec.original.votes.situation import Call, Situation
-from hammer2_spec.vocabulary import MAXCLUSTER, BrefFlag, BrefType, ChainFlag, ClusterFlag, Error, PfsType
-
-INODE_BYTES = 1024
+from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefFlag, BrefType, ChainFlag, ClusterFlag, Error, PfsType
 
 
 class Chains:
