@@ -1,5 +1,9 @@
 """A store in memory with three masters, a soft master and a soft slave."""
 
+from contextlib import contextmanager
+from random import Random
+
+from hammer2_cluster.core import host
 from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.local import Store
@@ -33,3 +37,15 @@ def copy_of(disk):
 
 def view_of(disk):
     return SoftView(peek(disk, NOTHING_CONFIRMED))
+
+
+@contextmanager
+def seeded_host(seed):
+    """Make the ids and tids that this thread draws repeatable."""
+    seeded = host.Host()
+    seeded.random_bytes = Random(seed).randbytes
+    real = host.substitute(seeded)
+    try:
+        yield
+    finally:
+        host.substitute(real)

@@ -23,6 +23,7 @@ from hammer2_cluster.store.replication.resynchronization.snapshot_copy import Sn
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
 from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
 from hammer2_cluster.store.replication.state.actions import Action
+from hammer2_cluster.store.replication.state.numbering import zero_sequence
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.simulated import Stuck
 from hammer2_cluster.store.tree.chain import StoredChain
@@ -68,6 +69,8 @@ class RequestedResync(Resync):
 
 class SteppedEngine(Engine[Inline]):
     """An engine on disks in memory, which runs only within ``step``."""
+
+    _first_sequence = staticmethod(zero_sequence)
 
     def __init__(self, disks: Sequence[Disk], clients: int, semantics: Semantics, snapshot_ids: Iterator[int]) -> None:
         self._lined_up: Final[dict[int, bool]] = {}

@@ -1,7 +1,7 @@
 """A replicated store of named files."""
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from typing import Final, TypeVar
@@ -26,7 +26,7 @@ from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Operation, SharedConnection
 from hammer2_cluster.store.api.client.pacing import AutoResync
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
-from hammer2_cluster.store.api.content import Content, files_of
+from hammer2_cluster.store.api.content import Content, File, files_of
 from hammer2_cluster.store.api.errors import ClusterError, StoreError
 from hammer2_cluster.store.api.maintenance.healing import Healer
 from hammer2_cluster.store.api.maintenance.repair import NodeReport, Repair
@@ -37,6 +37,7 @@ from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_cluster.store.files.directory import check_name, shown
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES
 from hammer2_cluster.store.files.view import View
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, Digest
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Result = TypeVar("Result")
@@ -146,13 +147,23 @@ class Cluster(Reader):
         return self._deadline(timeout).run(lambda: self._with_quorum(attempt))
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
-        download = Download(name, label, write)  # one for all attempts, so that no piece is delivered twice
+        memory = self._shared.memory
+        digest = Digest() if label is None and memory.saved(name) else None
+
+        def deliver(piece: bytes) -> None:
+            write(piece)
+            if digest is not None:
+                digest.update(piece)
+
+        download = Download(name, label, deliver)  # one for all attempts, so that no piece is delivered twice
 
         def copy() -> None:
             for piece in self._with_quorum(lambda: Operation(self._shared).read(download.run)):
-                write(piece)
+                deliver(piece)
 
         self._deadline(timeout).run(copy)
+        if digest is not None:
+            memory.reread(name, digest.finish())
 
     def status(self) -> Status:
         """Return the health of the store, without waiting for other operations.
@@ -228,6 +239,9 @@ class Cluster(Reader):
         with ExitStack() as stack:
             files = files_of(contents, progress, stack)
             check_deadline()  # a source may have been slow
+            digests: dict[bytes, Digest] = {}
+            if self._shared.memory.soft_nodes:
+                files = [file._replace(pieces=partial(_digested, file, digests)) for file in files]
             may_join = (
                 progress is None
                 and all(isinstance(data, bytes) for data in contents.values())
@@ -235,6 +249,8 @@ class Cluster(Reader):
                 and not host.current().gets_signals()  # Ctrl-C would leave the other puts in doubt
             )
             self._with_quorum(lambda: Operation(self._shared, files=files, may_join=may_join).put(self._commit_puts))
+        for name, digest in digests.items():
+            self._shared.memory.changed(name, digest.finish())
 
     def _commit_puts(self, operation: Operation) -> None:
         files = commit_group(self._connection, self._shared.lock, operation.ticket)
@@ -286,6 +302,7 @@ class Cluster(Reader):
         content = within_memory(partial(bytes, buffer), "a copy of the data", "write it in parts")
         commit = partial(commit_write, sought(name), offset, content)
         self._change(timeout, commit, blocks=1 + len(content) // BLOCK_BYTES)
+        self._shared.memory.changed(encoded(name), None)
 
     def rename(self, old: Name, new: Name, *, timeout: float | None = None) -> None:
         """Give the file ``old`` the name ``new``, atomically replacing any file there, even a damaged one.
@@ -302,6 +319,10 @@ class Cluster(Reader):
         """
         check_name(encoded(new))
         self._change(timeout, partial(commit_rename, sought(old), encoded(new)))
+        memory = self._shared.memory
+        digest = memory.saved(encoded(old))
+        memory.changed(encoded(old), NO_FILE)
+        memory.changed(encoded(new), digest)
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one.
@@ -315,6 +336,7 @@ class Cluster(Reader):
             NoSpaceError: the store is full, and a snapshot keeps the file.
         """
         self._change(timeout, partial(commit_removal, sought(name)))
+        self._shared.memory.changed(encoded(name), NO_FILE)
 
     def snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Freeze the present files under a label.
@@ -412,6 +434,12 @@ class Cluster(Reader):
             return repair.resync()
 
         return self._run(timeout, work, Mode.PATIENT)
+
+
+def _digested(file: File, digests: dict[bytes, Digest]) -> Iterator[bytes]:
+    """Read a file, and keep its digest. Each attempt of a commit reads it again."""
+    digests[file.name] = Digest()
+    return digests[file.name].passing(file.pieces())
 
 
 def _may_need_healing(connection: Connection) -> bool:

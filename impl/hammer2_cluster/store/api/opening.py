@@ -211,13 +211,12 @@ def detach(path: str | PathLike[str], node: int) -> None:
 
 
 def rescue(image: str | PathLike[str], *, older_copies: bool = True) -> Rescue:
-    """Open one image file read-only, without a quorum. Its files may be stale.
+    """Open one image file read-only, without a quorum. Its files may be stale, and include pending soft writes.
 
     Args:
         image: an image file, or the N.node file of a served node.
         older_copies: take the files that the image's version lacks or cannot read from the snapshots that a recovery
-            has kept. That also brings back files which were removed since. A soft master's pending writes are shown
-            too.
+            has kept. That also brings back files which were removed since.
 
     Returns:
         An object with the read methods of ``Cluster``, which must be closed.

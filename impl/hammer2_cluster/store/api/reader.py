@@ -199,10 +199,10 @@ class _SoftRescueView(SoftView, RescueView):
     """The rescued files of a soft master, under its pending writes."""
 
 
-def _rescue_view(volume: Volume) -> RescueView:
-    """Return all that a volume can show."""
-    view = RescueView({0: volume}, poll=check_deadline)
-    soft_view = _SoftRescueView(volume)
+def _view_of(volume: Volume, *, older_copies: bool) -> View:
+    """Return the files of a volume, under any pending writes."""
+    view = (RescueView if older_copies else View)({0: volume}, poll=check_deadline)
+    soft_view = (_SoftRescueView if older_copies else SoftView)(volume)
     return soft_view if soft_view.batches else view
 
 
@@ -211,7 +211,6 @@ class Rescue(Reader):
 
     def __init__(self, image: Path, *, older_copies: bool = True) -> None:
         """Open an image, or the node that an N.node file names. Raises StoreError."""
-        view_of = _rescue_view if older_copies else lambda volume: View({0: volume}, poll=check_deadline)
         try:
             is_remote = NODE_FILE.fullmatch(image.name)
             self._device: Final[Device] = (
@@ -224,7 +223,7 @@ class Rescue(Reader):
             if isinstance(self._device, PinnedNode):
                 self._device.pin()
             self._volume: Final = peek(self._device, NOTHING_CONFIRMED)
-            self._version: Final = self._undisturbed(lambda: view_of(self._volume))
+            self._version: Final = self._undisturbed(lambda: _view_of(self._volume, older_copies=older_copies))
         except BaseException as error:
             self.close()
             if isinstance(error, BadVolumeError | DamagedError) and not is_interruption(error):

@@ -59,9 +59,11 @@ class SoftMember(Reader):
         self._shared: Final = shared
         self._deadline: Final = deadline
         self._with_quorum: Final = with_quorum
-        if not (node in shared.soft_nodes and shared.is_healing):  # neither wait for the healer, nor end its work
+        if not (
+            node in shared.memory.soft_nodes and shared.is_healing
+        ):  # neither wait for the healer, nor end its work
             self._read(timeout, lambda _: None, is_urgent=True)
-        self._seen: Final = SharedMemory({}, shared.soft_nodes.setdefault(node, {}))
+        self._seen: Final = SharedMemory(shared.memory, node)
 
     def close(self) -> None:
         """Do nothing. The images stay open until the cluster is closed."""
@@ -89,7 +91,8 @@ class SoftMember(Reader):
         """Store a file atomically and durably, on this node alone.
 
         A merge lets it replace only its base: the content that this object, or else another of the same cluster, last
-        read or wrote under the name. Without either, the base is the file that the node shows now.
+        read or wrote under the name. A later change through the cluster itself takes the place of both. Without any of
+        these, the base is the file that the node shows now.
 
         Args:
             name: as for ``Cluster.put``.
@@ -151,7 +154,8 @@ class SoftMember(Reader):
         Raises:
             NoQuorumError: too few masters are usable. The errors of ``Cluster`` apply too.
             NoSpaceError: too few masters have space. Remove files there, or make pending ones smaller.
-            DamagedError: some pending writes cannot be read, and stay pending. All others are merged.
+            DamagedError: some pending writes cannot be read, and stay pending. So do all writes that would replace or
+                remove a file. The others are merged.
         """
 
         def merge(turn: Operation) -> list[Conflict]:

@@ -10,7 +10,7 @@ from functools import cached_property
 from hashlib import blake2b
 from typing import Final
 
-from hammer2_cluster.store.files.catalog import GIVEN_UP
+from hammer2_cluster.store.files.catalog import GIVEN_UP, MARKS, Catalog, Snapshot
 from hammer2_cluster.store.files.directory import DamagedError, NotFoundError
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.files.view import Listing, View
@@ -44,6 +44,24 @@ async def has_whole_file(replicas: Replicas, entries: Iterable[Copies]) -> bool:
     return False
 
 
+async def snapshots_for(node: int, replicas: Replicas, live: Copies, catalog: Catalog) -> list[Snapshot]:
+    """Return the snapshots that a node should hold. A kept one that only soft members hold is theirs."""
+    snapshots = {**catalog.snapshots}
+    for key, snapshot in _kept_in(catalog).items():
+        marks = (await replicas.children(live, MARKS[0], MARKS[-1])).found
+        if node not in snapshot.copies and all(MARKS[holder] in marks for holder in snapshot.copies):
+            del snapshots[key]
+    return [*snapshots.values()]
+
+
+def _kept_in(catalog: Catalog) -> dict[int, Snapshot]:
+    return {
+        key: snapshot
+        for key, snapshot in catalog.snapshots.items()
+        if key in catalog.uncataloged and snapshot.label.startswith(PREFIX) and snapshot.copies
+    }
+
+
 def as_snapshot(root: bytes, label: bytes) -> bytes:
     """Return the root of a snapshot of a flushed version. All nodes with that version give it the same id."""
     inode = InodeData.read(root)
@@ -63,11 +81,7 @@ class RescueView(View):
     @cached_property
     def kept_labels(self) -> list[bytes]:
         """The labels of the kept snapshots, the newest first."""
-        kept = [
-            snapshot
-            for key, snapshot in self.catalog.snapshots.items()
-            if key in self.catalog.uncataloged and snapshot.label.startswith(PREFIX) and snapshot.copies
-        ]
+        kept = _kept_in(self.catalog).values()
         return [snapshot.label for snapshot in sorted(kept, key=lambda snapshot: -leading(snapshot.copies).mirror_tid)]
 
     def find(self, name: bytes, label: bytes | None = None) -> Copies:

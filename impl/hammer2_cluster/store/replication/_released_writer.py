@@ -14,6 +14,7 @@ from hammer2_cluster.store.replication.engine import GRACE_TICKS
 from hammer2_cluster.store.replication.session.opening import Opener
 from hammer2_cluster.store.replication.session.sessions import Session, Unwritten
 from hammer2_cluster.store.replication.state.control import Control
+from hammer2_cluster.store.replication.state.numbering import random_sequence
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chain import StoredChain
@@ -73,7 +74,7 @@ class BufferedWriter:
                 chains.volumes[node] = volume
                 root.array[node].chain = chain
         mounted = Mounted(chains, root, InodeData())
-        control = Control(mounted.tids, count, 1, promised=promised)
+        control = Control(mounted.tids, count, 1, promised=promised, first_sequence=random_sequence)
         assembly = Assembly(self._runner, mounted, [], control, GRACE_TICKS)
         self._chains = chains
         self._failures = assembly.failures

@@ -34,6 +34,7 @@ from hammer2_cluster.store.replication.session.reading import readable_masters
 from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.replication.session.sessions import LOST
 from hammer2_cluster.store.replication.state.control import Control
+from hammer2_cluster.store.replication.state.numbering import random_sequence
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.node import Node
 from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
@@ -54,6 +55,8 @@ class Engine(Generic[Scheduler]):
     An engine assumes that no other writes to its devices, because it keeps their trees and freemaps in memory. Closing
     it acts like a crash: the next engine recovers from the disks alone.
     """
+
+    _first_sequence = staticmethod(random_sequence)
 
     def __init__(  # noqa: PLR0913 - all but two are optional
         self,
@@ -121,7 +124,12 @@ class Engine(Generic[Scheduler]):
         self.soft_types = mounter.soft_types
         """The type of each soft member. The protocol treats them as slaves."""
         self.control = Control(
-            mounted.tids, mounted.masters, clients, promised=mounted.promised, mutex=threading.Lock()
+            mounted.tids,
+            mounted.masters,
+            clients,
+            promised=mounted.promised,
+            mutex=threading.Lock(),
+            first_sequence=self._first_sequence,
         )
         self.control.changed = self.runner.wake
         self.runner.shared.pulse = self._pulse

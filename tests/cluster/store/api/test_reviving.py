@@ -1,5 +1,6 @@
 """``replace`` revives a master that does not mount, without a quorum, if the node forgets nothing by that."""
 
+import re
 from contextlib import closing
 
 import pytest
@@ -82,13 +83,22 @@ def test_a_revival_is_no_step_of_the_protocol():
     lose(disks[0], "root")
     with closing(Connection(media := Devices(disks))) as connection:
         assert connection.engine.trouble[0]
-        assert revive(connection, 0, None)
+        revive(connection, 0, None)
     assert protocol_state(media.devices) == before
     assert len({view.inode_of(view.live).pfs_fsid for view in map(view_of, media.devices)}) == len(disks)
 
 
-@pytest.mark.parametrize("obstacle", ["promise", "whole promise", "headers", "data", "older peer"])
-def test_a_master_that_could_forget_something_is_not_revived(obstacle):
+@pytest.mark.parametrize(
+    ("obstacle", "reason", "revivable"),
+    [
+        ("promise", "promise is damaged", ["1"]),
+        ("whole promise", "lost its promise", ["1"]),
+        ("headers", "volume header", ["1"]),
+        ("data", "node 2 is damaged", []),
+        ("older peer", "node 2 has another version", []),
+    ],
+)
+def test_a_master_that_could_forget_something_is_not_revived(obstacle, reason, revivable):
     disks = store()
     if obstacle == "older peer":
         with opened(disks, 2) as cluster:
@@ -100,6 +110,8 @@ def test_a_master_that_could_forget_something_is_not_revived(obstacle):
     if obstacle == "data":  # or a snapshot on the others would repair it
         for disk in disks[:2]:
             lose(disk, "data")
-    with h2.Cluster(Connection(media := Devices(disks))) as cluster, pytest.raises(h2.ClusterError, match="back-up"):
+    with h2.Cluster(Connection(media := Devices(disks))) as cluster, pytest.raises(h2.ClusterError) as refusal:
         cluster.replace(0)
+    assert re.search(f"{reason}.*back-up", str(refusal.value))
+    assert re.findall(r"'store replace'\D*(\d*)", str(refusal.value)) == revivable
     assert media.devices[0] is disks[0]

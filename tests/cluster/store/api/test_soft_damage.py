@@ -1,4 +1,4 @@
-"""Each pending write stands alone: damage to one, or a failed merge, costs no other its content or its space."""
+"""Damage to one pending write, or a failed merge, costs no other write and no original its content or its space."""
 
 import gc
 from contextlib import suppress
@@ -23,13 +23,15 @@ pytestmark = pytest.mark.slow
 
 
 NEW = {f"file {number}": data(number, 600) for number in range(20)}
+OLD = dict.fromkeys([*NEW][::2], b"old")
+"""The files that the writes replace. The other writes add files."""
 
 
 def damaged(part):
     """Return disks with pending writes, and the soft master from before the damage."""
     disks = new_disks()
     with opened(disks) as cluster:
-        cluster.put_many(dict.fromkeys(NEW, b"old"))
+        cluster.put_many(OLD)
         soft = cluster.soft(SOFT_MASTER)
         soft.merge()
         for name, content in NEW.items():
@@ -62,7 +64,7 @@ def readable(reader):
 
 
 @pytest.mark.parametrize("part", ["data", "inode", "table", "root"])
-def test_whole_writes_are_rescued_and_merged_and_the_others_wait_to_be_put_again(part, tmp_path):
+def test_whole_writes_are_rescued_and_only_add_files_until_the_others_are_put_again(part, tmp_path):
     disks, _ = damaged(part)
     (tmp_path / "3.img").write_bytes(disks[SOFT_MASTER].content)
     with h2.rescue(tmp_path / "3.img") as image:
@@ -74,7 +76,7 @@ def test_whole_writes_are_rescued_and_merged_and_the_others_wait_to_be_put_again
         for _ in range(2):
             with pytest.raises(h2.DamagedError, match=soft.pending()[0]):
                 soft.merge()
-            assert (files_of(cluster), readable(soft)) == (dict.fromkeys(NEW, b"old") | whole, whole)
+            assert (files_of(cluster), readable(soft)) == (whole | OLD, whole)
         with pytest.raises(h2.StoreError, match="not merged"):
             cluster.replace(SOFT_MASTER)
         for name in NEW.keys() - whole.keys():
@@ -82,7 +84,7 @@ def test_whole_writes_are_rescued_and_merged_and_the_others_wait_to_be_put_again
         for name in {*soft.pending()} - NEW.keys():
             soft.remove(name)
         conflicts = soft.merge()
-        assert len(conflicts) == (len(NEW) if part == "root" else 0)  # only the root knew what the writer had seen
+        assert len(conflicts) == (len(OLD) if part == "root" else 0)  # only the root knew what the writer had seen
         assert ({*NEW.values()} <= {*files_of(cluster).values()}, soft.pending()) == (True, [])
         assert all(report.in_step for report in cluster.resync())
 
@@ -94,7 +96,7 @@ def test_writes_that_can_be_read_again_are_merged_and_no_other_is_merged_twice(p
     lost = [at for at in range(0, disk.size, 512) if disk.content[at : at + 512] != whole.content[at : at + 512]]
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
-        merged = dict.fromkeys(readable(soft), b"old")
+        merged = dict.fromkeys(readable(soft).keys() - OLD.keys(), b"changed")
         for content in (b"1", b"2"):
             with suppress(h2.DamagedError):
                 soft.put("later", content)
@@ -117,10 +119,33 @@ def test_one_flipped_bit_in_the_root_of_a_batch_hides_nothing():
 def test_lost_headers_may_hide_a_write():
     with opened(damaged("headers")[0]) as cluster:
         soft = cluster.soft(SOFT_MASTER)
-        assert (readable(soft), soft.get("file 19", snapshot="ROOT")) == ({}, b"old")
+        assert (readable(soft), soft.get("file 18", snapshot="ROOT")) == ({}, NEW["file 18"])
         with pytest.raises(h2.StoreError, match="volume header"):
             cluster.replace(SOFT_MASTER)
-        assert files_of(cluster) == NEW | {"file 19": b"old"}
+        assert files_of(cluster) == {name: NEW[name] for name in NEW if name != "file 19"} | OLD
+
+
+@pytest.mark.parametrize("replacement", [None, b""], ids=["rename", "rotation"])
+def test_the_original_of_a_damaged_copy_stays(replacement):
+    disks = new_disks()
+    content = data(1, 5000)
+    with opened(disks) as cluster:
+        cluster.put("original", content)
+        soft = cluster.soft(SOFT_MASTER)
+        soft.merge()
+        soft.put("copy", soft.get("original"))
+        soft.remove("original") if replacement is None else soft.put("original", replacement)
+    view = view_of(disks[SOFT_MASTER])
+    block = leading(at_once(view.replicas.children(view.find(b"copy"))).found[0])
+    disks[SOFT_MASTER].content[block.offset] ^= 1
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        with pytest.raises(h2.DamagedError, match=r"'copy'.*'original'"):
+            soft.merge()
+        assert soft.pending() == ["copy", "original"]
+        soft.put("copy", cluster.get("original"))
+        assert (soft.merge(), soft.pending()) == ([], [])
+        assert files_of(cluster) == {"copy": content} | ({} if replacement is None else {"original": replacement})
 
 
 @pytest.mark.parametrize(("error", "batches"), [(h2.NoSpaceError, 1), (h2.UnknownOutcomeError, 12)])

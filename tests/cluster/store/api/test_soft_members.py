@@ -4,6 +4,7 @@ import io
 import os
 import tarfile
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -17,6 +18,7 @@ from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.fsck import problems_of
 from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication.outbox.memory import ClusterMemory
 from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
@@ -39,6 +41,12 @@ def change(files, content):
         files.remove("file")
     elif content != b"old":
         files.put("file", content)
+
+
+def put_as_another_program(cluster, name, content):
+    """Disks in memory admit only one open cluster, so hide its put from its soft writers."""
+    with patch.object(ClusterMemory, "changed"):
+        cluster.put(name, content)
 
 
 def spoil(disk, content):
@@ -310,11 +318,12 @@ def test_a_hole_counts_as_zeros_of_its_length(disks, hard_offset, conflicts):
 
 
 @pytest.mark.slow
-def test_rescue_shows_the_pending_writes(tmp_path):
+@pytest.mark.parametrize("older_copies", [True, False])
+def test_rescue_shows_the_pending_writes(tmp_path, older_copies):
     h2.create(tmp_path, masters=1, soft_masters=1, size=1 << 20).close()
     with h2.open(tmp_path, auto_resync=False) as cluster:
         cluster.soft(1).put("draft", b"soft")
-    with h2.rescue(tmp_path / "1.img") as image:
+    with h2.rescue(tmp_path / "1.img", older_copies=older_copies) as image:
         assert (image.pending(), files_of(image)) == (["draft"], {"draft": b"soft"})
 
 
@@ -404,7 +413,7 @@ def test_background_work_does_not_change_the_base_of_a_write(disks, last_seen, k
             soft.merge()
             with pytest.raises(h2.NotFoundError):
                 soft.get("file")
-        cluster.put("file", b"theirs")
+        put_as_another_program(cluster, "file", b"theirs")
         cluster.soft(SOFT_MASTER).merge()
         if keeps_handle:
             cluster.soft(SOFT_MASTER).get("file")  # another reader
@@ -436,3 +445,48 @@ def test_a_writer_does_not_conflict_with_its_own_merged_write(disks, size):
             assert soft.merge() == []
         soft.remove("file")
         assert (soft.merge(), cluster.names()) == ([], [])
+
+
+def save_by_rename(cluster):
+    cluster.put("temporary", data(2, 70_000))
+    cluster.rename("temporary", "file")
+
+
+ONLINE_SAVES = {
+    "put": lambda cluster: cluster.put("file", iter([b"on", b"line"])),
+    "put_many": lambda cluster: cluster.put_many({"other": b"", "file": b"online"}),
+    "rename to": save_by_rename,
+    "rename from": lambda cluster: cluster.rename("file", "other"),
+    "remove": lambda cluster: cluster.remove("file"),
+    "write": lambda cluster: cluster.write("file", 1, b"online"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("save", "follows"), [*((save, save == "write") for save in ONLINE_SAVES), ("put", True)])
+def test_a_program_that_saves_online_and_offline_does_not_conflict_with_itself(disks, save, follows):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("file", b"first")
+        soft.merge()
+        ONLINE_SAVES[save](cluster)
+        if follows:
+            soft.merge()
+        for content in (b"offline", b"last"):
+            soft.put("file", content)
+            assert (soft.merge(), cluster.get("file")) == ([], content)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_read", [False, True])
+def test_an_online_save_lets_a_program_overwrite_only_what_it_has_seen(disks, is_read):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        cluster.put("file", b"online")
+        put_as_another_program(cluster, "file", b"theirs")
+        soft.merge()
+        if is_read:
+            cluster.get("file")
+        soft.put("file", b"offline")
+        soft.merge()
+        assert {*files_of(cluster).values()} == ({b"offline"} if is_read else {b"offline", b"theirs"})

@@ -1,11 +1,22 @@
 """A soft master, or all masters, come back from a backup. Both sides keep their files."""
 
+import itertools
+from contextlib import nullcontext
+
 import pytest
 
-from hammer2_cluster import NotFoundError
+from hammer2_cluster import Cluster, DivergedError, NotFoundError, StoreError
+from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.outbox import writing
-from tests.support.recovery_kit import opened
-from tests.support.soft_kit import SOFT_MASTER, SOFT_SLAVE, copy_of, files_of, new_disks
+from hammer2_cluster.store.tree.promises import EPOCH_BITS
+from hammer2_spec.vocabulary import PfsType
+from tests.support.recovery_kit import data, opened, rescued
+from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, copy_of, files_of, new_disks, view_of
+from tests.support.store_kit import Ids
 
 pytestmark = pytest.mark.slow
 
@@ -52,45 +63,113 @@ def with_restored_masters(later_names):
     return backups
 
 
-@pytest.mark.parametrize("later_names", ["x", "xyz"])
 @pytest.mark.parametrize("call", ["merge", "write and merge", "resync", "replace"])
-def test_restored_masters_erase_no_merged_file(call, later_names, caplog):
-    with opened(with_restored_masters(later_names)) as cluster:
+def test_restored_masters_erase_no_merged_file(call, caplog):
+    with opened(with_restored_masters("xyz")) as cluster:
         soft = cluster.soft(SOFT_MASTER)
         if call == "write and merge":
             soft.put("new", b"")
-        {"resync": cluster.resync, "replace": lambda: cluster.replace(SOFT_MASTER)}.get(call, soft.merge)()
+        if call == "replace":
+            with pytest.raises(StoreError, match="recovered-"):
+                cluster.replace(SOFT_MASTER)
+        else:
+            cluster.resync() if call == "resync" else soft.merge()
         [label] = cluster.snapshots()
         assert (cluster.get("thesis", snapshot=label), files_of(soft)) == (b"merged", files_of(cluster))
         assert label in caplog.text
         assert all(report.in_step for report in cluster.resync())
 
 
-def test_two_files_with_one_name_and_one_tid_are_not_confused():
-    with opened(with_restored_masters(["thesis", "x"])) as cluster:
+@pytest.mark.parametrize("is_ahead", [False, True])
+def test_a_node_in_the_epoch_of_restored_masters_keeps_its_merged_file(is_ahead, monkeypatch):
+    sequences = itertools.count(1000, -100 if is_ahead else 100)
+    monkeypatch.setattr(Engine, "_first_sequence", sequences.__next__)
+    disks = new_disks()[: SOFT_MASTER + 1]
+    with opened(disks) as cluster:
+        cluster.soft(SOFT_MASTER).put("thesis", b"merged")
+        cluster.soft(SOFT_MASTER).merge()
+    lost_epoch = view_of(disks[SOFT_MASTER]).tid >> EPOCH_BITS
+    disks[:SOFT_MASTER] = new_disks()[:SOFT_MASTER]
+    while view_of(disks[0]).tid >> EPOCH_BITS < lost_epoch:
+        with opened(disks, SOFT_MASTER) as cluster:
+            cluster.put("thesis", b"later!")
+    with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
-        assert "restored" in cluster.resync()[SOFT_MASTER].why
-        assert (soft.get("thesis"), cluster.get("thesis")) == (b"merged", b"later!")
-        for name in ("other", "thesis"):
-            soft.put(name, b"edited")
+        with pytest.raises(DivergedError) if is_ahead else nullcontext():
             soft.merge()
-        assert cluster.get("thesis") == b"later!"
+        assert soft.get("thesis", snapshot=None if is_ahead else soft.snapshots()[0]) == b"merged"
+
+
+def test_no_snapshot_of_restored_masters_is_confused_with_the_kept_one():
+    disks = with_restored_masters([])
+    with opened(disks, SOFT_MASTER) as cluster:
+        cluster.put("thesis", b"office")
+        cluster.snapshot("nightly")
+    for content in (b"later", b"last"):
+        with opened(disks, SOFT_MASTER) as cluster:
+            cluster.put("thesis", content)
+    with opened(disks) as cluster:
+        cluster.resync()
+        assert [cluster.get("thesis", snapshot=label) for label in cluster.snapshots()] == [b"office", b"merged"]
 
 
 @pytest.mark.parametrize("length", [1, 5000])
-def test_a_reused_tid_is_noticed_on_a_node_that_has_never_merged(length):
+def test_a_job_that_is_run_again_after_a_restore_reaches_the_soft_master(length):
     disks = new_disks()
     backups = [*map(copy_of, disks)]
     with opened(disks) as cluster:
-        cluster.put("plan", b"a" * length)
+        cluster.put("report", b"a" * length)
+        cluster.put("done", b"")
         cluster.soft(SOFT_MASTER).merge()
     backups[SOFT_MASTER] = disks[SOFT_MASTER]
-    for name in ("plan", "x", "y"):
+    for files in ({"report": b"b" * length, "done": b""}, {"x": b""}, {"y": b""}):
         with opened(backups, SOFT_MASTER) as cluster:
-            cluster.put(name, b"b" * length)
+            for name, content in files.items():
+                cluster.put(name, content)
     with opened(backups) as cluster:
-        cluster.soft(SOFT_MASTER).merge()
-        assert "restored" in cluster.warnings[SOFT_MASTER]
+        soft = cluster.soft(SOFT_MASTER)
+        assert (soft.merge(), files_of(soft)) == ([], files_of(cluster))
+
+
+@pytest.mark.parametrize("follower", [PfsType.SLAVE, PfsType.SOFT_MASTER])
+def test_restored_masters_do_not_erase_a_node_that_has_followed_a_program(follower):
+    disks = [MemoryDevice(1 << 20) for _ in range(4)]
+    Store.make(disks, [*[PfsType.MASTER] * 3, follower], Ids())
+    with opened(disks) as cluster:
+        cluster.put("plan", b"monday")
+        cluster.resync()
+    backups = [*map(copy_of, disks[:3])]
+    with opened(disks, 3) as cluster:
+        cluster.put("plan", b"missed")
+    with Cluster(Connection(Devices(disks))) as cluster:
+        cluster.put("plan", b"tuesday")
+    with opened([*backups, disks[3]]) as cluster, pytest.raises(DivergedError):
+        cluster.resync()
+    assert rescued(disks[3], "plan") == b"tuesday"
+
+
+def test_the_masters_need_no_room_for_the_files_that_a_soft_master_keeps():
+    disks = new_disks(4 << 20, 4 << 20)[: SOFT_MASTER + 1]
+    with opened(disks) as cluster:
+        cluster.put("old", data(1, 1_800_000))
+        soft = cluster.soft(SOFT_MASTER)
+        for content in (b"0", b"1"):
+            backup = copy_of(disks[SOFT_MASTER])
+            soft.put("x", content)
+            soft.merge()
+        cluster.remove("old")
+        cluster.put("new", data(2, 1_500_000))
+        cluster.snapshot("nightly")
+        cluster.put("new", data(3, 1_500_000))
+    disks[SOFT_MASTER] = backup
+    for master in MASTERS:
+        with opened(disks) as cluster:
+            reports = cluster.resync()
+            assert [(reports[node].why, reports[node].removed_snapshots) for node in MASTERS] == [("", [])] * 3
+        with opened(disks, master) as cluster:
+            cluster.put("small", b"")
+    [label] = {*view_of(disks[SOFT_MASTER]).labels()} - {b"nightly"}
+    assert [label in view_of(disks[node]).labels() for node in MASTERS] == [False] * 3
 
 
 def test_the_kept_files_can_be_deleted_while_only_the_soft_master_has_them():
@@ -98,6 +177,7 @@ def test_the_kept_files_can_be_deleted_while_only_the_soft_master_has_them():
         soft = cluster.soft(SOFT_MASTER)
         soft.merge()
         [label] = cluster.snapshots()
+        assert cluster.status().healthy
         cluster.delete_snapshot(label)
         with pytest.raises(NotFoundError):
             cluster.delete_snapshot(label)

@@ -12,8 +12,10 @@ from hammer2_cluster.store.files.directory import FilesystemError, NotFoundError
 from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.service import Service
 from hammer2_spec.vocabulary import PfsType
+from tests.support.soft_kit import copy_of, view_of
 from tests.support.store_kit import Ids
 from tests.support.stress import read_all
+from tests.support.waiting import wait_until
 
 MASTER, SLAVE = 3, 4
 
@@ -102,3 +104,16 @@ def test_refused_soft_write_leaves_the_member_following(devices):
         with pytest.raises(FilesystemError, match="a name"):
             service.soft[MASTER].put(b"", b"x")
         assert put(service, b"hard") == []
+
+
+def test_restored_masters_do_not_erase_a_node_that_is_opened_late(devices):
+    backups = [*map(copy_of, devices[:MASTER])]
+    for name in (b"first", b"thesis"):
+        with closing(Service(devices)) as service:
+            assert put(service, name) == []
+    with closing(Service([*backups, devices[MASTER]], faults=[[], [], [], [Fault(Kind.READ_ERROR)]])) as service:
+        put(service, b"after the restore")
+        service.devices[MASTER].faults.clear()
+        service.failures.returned(MASTER)
+        wait_until(lambda: service.is_in_sync(MASTER) or "restored" in service.why(MASTER))
+    assert [*view_of(devices[MASTER]).listing().sizes] == [b"first", b"thesis"]

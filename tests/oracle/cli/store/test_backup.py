@@ -161,3 +161,16 @@ def test_the_copy_of_the_images_waits_for_the_writer(store, tmp_path):
             cluster.put_many(version(number))
         assert not (tmp_path / "images").exists()
     assert version_in(tmp_path / "images") == 20
+
+
+@pytest.mark.slow
+def test_a_restore_from_a_soft_master_includes_its_pending_writes(store, tmp_path):
+    with h2.create(tmp_path / "laptop", masters=1, soft_masters=1, size=4 << 20) as cluster:
+        cluster.put_many(version(0) | {"removed": b""})
+    with h2.open(tmp_path / "laptop", auto_resync=False) as cluster:
+        cluster.soft(1).remove("removed")
+        for name, content in version(1).items():
+            cluster.soft(1).put(name, content)
+    h2.create(tmp_path / "restored", size=4 << 20).close()
+    runpy.run_path(str(store.parent / "copy_store.py"))["main"](tmp_path / "laptop" / "1.img", tmp_path / "restored")
+    assert version_in(tmp_path / "restored") == 1

@@ -230,7 +230,7 @@ def commit_removal(name: bytes, connection: Connection) -> None:
         if _is_short_of_tables(connection) and view.lost_range(name) is None:
             written_tid = leading(view.find(name)).mirror_tid
             for label, copies in view.catalog.snapshots.values():
-                if copies and leading(copies).mirror_tid >= written_tid:
+                if copies.keys() - connection.engine.soft_types.keys() and leading(copies).mirror_tid >= written_tid:
                     raise NoSpaceError(f"no room to remove a file that the snapshot {shown(label)} keeps; delete that")
         return change
 

@@ -1,6 +1,7 @@
 """A client's observations of its nodes, worded as errors, as warnings, and as the notes that ``status`` reads."""
 
 import logging
+from collections.abc import Collection
 from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
@@ -17,10 +18,6 @@ from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.protocol.state import majority
 
 _LOG: Final = logging.getLogger("hammer2_cluster.api.client.diagnosis")  # the released name
-_MOUNT_ADVICE: Final = (
-    "; 'store replace' revives a master with a lost root or freemap; for lost headers or promises, "
-    "see 'Restore the files' in docs/how-to/back-up-a-store.md"
-)
 _WARNINGS: Final = {
     Problem.FULL: "was not written",
     Problem.UNWRITABLE: "was not written",
@@ -37,6 +34,13 @@ def agreed_version(engine: Engine[Inline]) -> int | None:
 def warning(kind: Problem, cause: str) -> str:
     """Return the warning about a node with a problem."""
     return f"{_WARNINGS.get(kind, 'takes no part')}: {cause}"
+
+
+def advice_on_mounts(candidates: Collection[int]) -> str:
+    """Return the remedies for masters whose disks answer, but do not mount. ``candidates`` may be revivable."""
+    restore = "see 'Restore the files' in docs/how-to/back-up-a-store.md"
+    nodes = " or ".join(map(str, sorted(candidates)))
+    return f"'store replace' can revive node {nodes} from a whole master; otherwise {restore}" if nodes else restore
 
 
 def _kind_of(error: DeviceError) -> Problem:
@@ -146,8 +150,8 @@ class Diagnosis:
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}{remedies}{self._advice_on_mounts()}")
 
     def _advice_on_mounts(self) -> str:
-        """Return the remedies for masters whose disks answer, but do not mount."""
-        return _MOUNT_ADVICE if self._nodes.unmountable_masters() - {*self._unwritable_masters()} else ""
+        masters = self._nodes.unmountable_masters() - {*self._unwritable_masters()}
+        return f"; {advice_on_mounts(masters if self._nodes.engine else ())}" if masters else ""
 
     def _unwritable_masters(self) -> list[int]:
         """Return the masters whose disks refuse writes."""

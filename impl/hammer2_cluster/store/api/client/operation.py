@@ -16,6 +16,7 @@ from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.content import File
 from hammer2_cluster.store.api.errors import DamagedError, ExistsError, NotFoundError, StoreError
 from hammer2_cluster.store.network import views
+from hammer2_cluster.store.replication.outbox.memory import ClusterMemory
 
 Result = TypeVar("Result")
 
@@ -36,8 +37,7 @@ class SharedConnection:
         """The operations that have begun and not ended."""
         self.downloads: Final[list[Operation]] = []
         """The operations that read frozen views of served nodes, followed by those that wait for views."""
-        self.soft_nodes: Final[dict[int, dict[bytes, bytes]]] = {}
-        """The nodes that were found to be soft members, each with the digests that were last read or written there."""
+        self.memory: Final = ClusterMemory()
         self.ended: Final = Signal()
         self.is_open = True
         self._process: Final = os.getpid()

@@ -8,7 +8,6 @@ from hammer2_cluster.core import contracts
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.client.long_work import (
     catch_up,
@@ -22,7 +21,7 @@ from hammer2_cluster.store.api.client.soft_access import ConnectedMember, merge_
 from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots
 from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
 from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
-from hammer2_cluster.store.api.maintenance.reviving import revive
+from hammer2_cluster.store.api.maintenance.reviving import RefusedError, revive
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
@@ -200,8 +199,6 @@ class Repair:
         elif not copy_in_slices(self._turn, self._worked):
             self._turn.was_displaced = True
             self._connection.open_session()
-            return
-        engine.run(0, engine.clients[0].session.leave_receipts, FAIL)
 
     def _on_media(self, work: Callable[[], object]) -> None:
         """Write past the engine, and see the result of each write."""
@@ -340,6 +337,8 @@ class Repair:
                 return f"it may have the only good copy of a file; node {number}: {view.cause}"
         for (label, name), is_whole in readable.items():
             if is_whole and not remaining.get((label, name)):
+                if label.startswith(kept.PREFIX):
+                    return f"it has the only good copy of the snapshot {shown(label)}; save its files, and delete it"
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
         if has_older_copies:
             return HAS_OLDER_COPIES
@@ -382,7 +381,11 @@ class Repair:
             is_larger = size and device and size > device.size
             if isinstance(error, NoQuorumError) and is_larger and node in connection.diagnosis.full_laggards():
                 self._enlarge(node, deref(size))
-            elif revive(connection, node, size):
+            elif node in connection.nodes.unmountable_masters():
+                try:
+                    revive(connection, node, size)
+                except RefusedError as why:
+                    raise type(error)(f"node {node} cannot be replaced without a quorum, or revived: {why}") from None
                 try:
                     connection.open_session()
                 except (NoQuorumError, DamagedError) as other:

@@ -11,10 +11,12 @@ from dataclasses import replace
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.client.diagnosis import advice_on_mounts
 from hammer2_cluster.store.api.errors import DamagedError, StoreError
 from hammer2_cluster.store.api.monitoring.health import missing_snapshots
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.device.device import MIN_BLOCK_BYTES, Device, DeviceError
+from hammer2_cluster.store.files.directory import with_name
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.disks import tree_diff
@@ -30,20 +32,27 @@ from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 
 
-def revive(connection: Connection, node: int, size: int | None) -> bool:
-    """Give a master that does not mount a copy of a peer's image. Return False if that is unsafe. Raises StoreError."""
-    if connection.nodes.engine is None or node not in connection.nodes.unmountable_masters():
-        return False
-    engine = connection.engine
-    peers = [peer for peer in range(engine.control.setup.masters) if not engine.trouble[peer]]
+class RefusedError(StoreError):
+    """A revival would be unsafe, or would not help."""
+
+
+def revive(connection: Connection, node: int, size: int | None) -> None:
+    """Give a master that does not mount a copy of a peer's image. Raises RefusedError, StoreError."""
+    if (engine := connection.nodes.engine) is None:
+        raise RefusedError(f"no master can be mounted; {advice_on_mounts(())}")
+    masters = range(engine.control.setup.masters)
+    candidates = connection.nodes.unmountable_masters() - {node}
     connection.nodes.unmount()
-    if (own := _certain(connection, node)) is None or not _has_lost_blocks(own):
-        return False
-    for peer in peers:
-        if (twin := _certain(connection, peer)) is not None and _can_stand_in(twin, own):
-            break
-    else:
-        return False
+    try:
+        own, twin = _with_twin(connection, node, masters)
+    except RefusedError as refusal:
+        revivable = []
+        for other in candidates:
+            with suppress(RefusedError):
+                _with_twin(connection, other, masters)
+                revivable.append(other)
+        raise RefusedError(f"{refusal}; {advice_on_mounts(revivable)}") from None
+    peer = twin.hmp
     if size is not None and size < twin.header.size:
         raise StoreError(f"the size is too small: node {node} needs a copy of node {peer}, {twin.header.size} bytes")
     size = size or max(own.header.size, twin.header.size)
@@ -54,19 +63,39 @@ def revive(connection: Connection, node: int, size: int | None) -> bool:
     connection.media.note(notes.UNREADABLE, {}, [node])
     connection.nodes.reopen([node])
     connection.nodes.retry()
-    return True
 
 
-def _certain(connection: Connection, node: int) -> Volume | None:
-    """Return a node's volume for reading, if its version and its promise are beyond doubt."""
+def _with_twin(connection: Connection, node: int, masters: range) -> tuple[Volume, Volume]:
+    """Return a node's volume, and a whole one with the same version and snapshots. Raises RefusedError."""
+    own = _certain(connection, node)
+    if not _has_lost_blocks(own):
+        raise RefusedError(f"node {node} has lost no block")
+    obstacles = []
+    for peer in (master for master in masters if master != node):
+        try:
+            twin = _certain(connection, peer)
+            _require_stand_in(twin, own)
+        except RefusedError as obstacle:
+            obstacles.append(str(obstacle))
+        else:
+            return own, twin
+    raise RefusedError(f"no other master can be copied ({', '.join(obstacles) or 'there is none'})")
+
+
+def _certain(connection: Connection, node: int) -> Volume:
+    """Return a node's volume for reading. Raises RefusedError unless its version and its promise are beyond doubt."""
     if (device := connection.devices[node]) is None:
-        return None
-    with suppress(BadVolumeError, DeviceError):
+        raise RefusedError(f"node {node} is not there")
+    try:
         found = at_once(generations(device))
-        has_promise = at_once(read_promise(device)) or not found.highest_tid >> EPOCH_BITS  # zeros read as none
-        if found.is_confirmed and not found.doubt and has_promise:
-            return Volume(device, found.newest, node)
-    return None
+        promise = at_once(read_promise(device))
+    except (BadVolumeError, DeviceError) as error:
+        raise RefusedError(with_name(f"node {node}", error)) from None
+    if found.doubt or not found.is_confirmed:
+        raise RefusedError(f"node {node} has no certain version: {found.doubt or 'its last write is unconfirmed'}")
+    if not promise and found.highest_tid >> EPOCH_BITS:  # zeros read as none
+        raise RefusedError(f"node {node} has lost its promise")
+    return Volume(device, found.newest, node)
 
 
 def _has_lost_blocks(volume: Volume) -> bool:
@@ -77,11 +106,13 @@ def _has_lost_blocks(volume: Volume) -> bool:
     return at_once(is_damaged(volume, check_deadline))
 
 
-def _can_stand_in(twin: Volume, own: Volume) -> bool:
-    """Return whether a volume is whole, and has another's version and snapshots."""
+def _require_stand_in(twin: Volume, own: Volume) -> None:
     if (twin.header.mirror_tid, twin.header.lineage) != (own.header.mirror_tid, own.header.lineage):
-        return False
-    return not _has_lost_blocks(twin) and twin.hmp not in missing_snapshots(View({twin.hmp: twin, own.hmp: own}))
+        raise RefusedError(f"node {twin.hmp} has another version")
+    if _has_lost_blocks(twin):
+        raise RefusedError(f"node {twin.hmp} is damaged too")
+    if lack := missing_snapshots(View({twin.hmp: twin, own.hmp: own})).get(twin.hmp):
+        raise RefusedError(f"node {twin.hmp} {lack}")
 
 
 async def _fill(device: Device, twin: Volume, own: Volume) -> None:

@@ -15,6 +15,7 @@ from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.changes import changes_since
 from hammer2_cluster.store.files.directory import about, shown
 from hammer2_cluster.store.files.file_data import room_on
+from hammer2_cluster.store.files.kept import snapshots_for
 from hammer2_cluster.store.files.pfs import LABEL, Root
 from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.local import NodeStatus, Store, labels_in
@@ -103,11 +104,10 @@ class Look(NamedTuple):
 
 def missing_snapshots(view: View) -> dict[int, str]:
     """Return a message for each node that has the live tree and lacks a snapshot."""
-    snapshots = view.catalog.snapshots.values()
     return {
         node: f"lacks the snapshot {shown(snapshot.label)}"
-        for snapshot in snapshots
         for node in view.live
+        for snapshot in at_once(snapshots_for(node, view.replicas, view.live, view.catalog))
         if node not in snapshot.copies
     }
 

@@ -17,7 +17,7 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.store.device.device import Device, FullError, WriteError
 from hammer2_cluster.store.device.queued import queue_of
 from hammer2_cluster.store.files.directory import UnavailableError, shown
-from hammer2_cluster.store.files.pfs import Root, find_root, make_root, root_chain, roots_of
+from hammer2_cluster.store.files.pfs import LABEL, Root, find_root, make_root, root_chain, roots_of
 from hammer2_cluster.store.replication.failure import replacements
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors
 from hammer2_cluster.store.replication.failure.restores import Evidence
@@ -28,11 +28,13 @@ from hammer2_cluster.store.runners.nodes import Nodes
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, own
 from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.store.tree.lineage import committed_tid
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.promises import read_promise
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import ANY_TID
 from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.store.protocol.state import Phase
 from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag
 
 Point = tuple[int, ...]
@@ -386,6 +388,8 @@ class Failures:
         has_forgotten = is_certain and root.mirror_tid < known_tid  # it lost a durable version: treat it as new
         self._leave_old_media_out()
         if not is_known:
+            if self.label == LABEL:
+                self._heed_receipt(n, await committed_tid(volume))
             control.learn(n, chain.bref.mirror_tid, await read_promise(device))
         if is_new:
             chain.pmp = self._pmp  # a chain created below the super-root has no PFS until it is reloaded
@@ -398,6 +402,15 @@ class Failures:
         self._shared.reconnect(n)
         if not control.state.nodes[n].connected:  # another thread has just evicted it
             self._shared.disconnect(n)
+
+    def _heed_receipt(self, node: int, tid: int) -> None:
+        """Add a late node's receipt to the evidence. Raises DivergedError if a session has adopted an older version."""
+        if tid > self.evidence.committed:
+            self.evidence = self.evidence._replace(committed=tid, witness=node)
+        now = self._control.now
+        if any(client.phase not in (Phase.IDLE, Phase.ELECT) for client in now.clients()):
+            masters = now.nodes()[: self._control.setup.masters]
+            Evidence(committed=tid, witness=node).require(max(master.volatile_tid for master in masters))
 
     def _prepare_queue(self, node: int, device: Device) -> None:
         """Let a mount see the disk behind a node's queue. Raises UnavailableError if a failed queue may not resume."""

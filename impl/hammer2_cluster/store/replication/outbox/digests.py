@@ -10,7 +10,6 @@ from hammer2_cluster.store.files.file_data import BLOCK_BYTES, Hole, hole_of
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.tree.chains import UUID_BYTES
 from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
-from hammer2_spec.vocabulary import KEY_MAX
 
 NO_FILE: Final = bytes(UUID_BYTES)
 """The digest of a missing file."""
@@ -73,13 +72,13 @@ async def summary_of(replicas: Replicas, file: Copies) -> Summary:
     return Summary(digest.finish(), hole_bytes)
 
 
-async def outline_of(replicas: Replicas, file: Copies, last_key: int = KEY_MAX) -> object:
+async def outline_of(replicas: Replicas, file: Copies) -> object:
     """Return all that the copies of a file share, short of reading its data blocks. Raises DamagedError.
 
-    The key and the tid alone are not enough, because masters that were restored use their tids a second time.
+    The key and the tid alone are not enough, because releases up to 0.7.0 use tids a second time after a restore.
     """
     inode = await replicas.inode(file)
-    found, gaps = await replicas.children(file, 0, last_key)
+    found, gaps = await replicas.children(file)
     if gaps:
         raise DamagedError("a block table of the file is lost")
     blocks = [identity(leading(block)) for block in found.values()]

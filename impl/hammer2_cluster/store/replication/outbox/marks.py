@@ -33,7 +33,7 @@ class Conflict(NamedTuple):
 
 
 class Unread(NamedTuple):
-    """A range of keys in a batch, whose writes a merge could not read."""
+    """A range of keys in a batch, whose writes a merge could not read, or has left out together with such writes."""
 
     batch_key: int
     first: int

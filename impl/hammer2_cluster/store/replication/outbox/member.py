@@ -212,11 +212,11 @@ class Member(ABC):
         if pfs_type is None and purpose is Purpose.LAST:
             return []
         self._require_quorum()  # first, or each attempt without one would end a batch
-        if pfs_type is None and not self.is_stray():  # a stray tree may have the quorum's tid, until the next commit
+        if pfs_type is None:
             if purpose is Purpose.REQUESTED:
                 self._follow()
             return []
-        merged = self._commit_batches(purpose, pfs_type or PfsType.SOFT_MASTER)
+        merged = self._commit_batches(purpose, pfs_type)
         if merged.is_restored:
             RESTORE_LOG.warning("node %d: %s; its writes have replaced no file", self.node, RESTORED)
         for conflict in merged.conflicts if purpose is Purpose.LAST else merged.new_conflicts:

@@ -68,7 +68,9 @@ class _Plan(NamedTuple):
     steps: dict[bytes, _Step]
     conflicts: list[Conflict]
     unread: dict[Unread, bytes]
-    """The writes to leave out, with their names."""
+    """The writes that cannot be read, with their names."""
+    waiting: dict[Unread, bytes]
+    """The whole writes that are left out with them, because a file to replace may be the last copy of their content."""
 
 
 async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | None, pfs_type: int) -> Merged:
@@ -82,7 +84,10 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
         sealed = source.batches[: max(merged, covered(source.ids, last_id))]
         batches = [batch for batch in source.unmerged(old_mark) if sealed and batch.key <= sealed[-1].key]
         is_restored = restores.is_restored(source.batches, source.mark, old_mark)
-        plan = await _plan(version, source, await _writes_by_name(source, batches), is_restored=is_restored)
+        later = source.batches[len(sealed) :]
+        writes = await _writes_by_name(source, batches)
+        has_lost_batch = any(batch.id == LOST_ID for batch in later)
+        plan = await _plan(version, source, writes, is_restored=is_restored, has_lost_batch=has_lost_batch)
         for batch in sealed[merged:]:
             plan.conflicts.extend(await _released_removals(version, source, batch))
     for name, old_key, write in plan.steps.values():
@@ -93,22 +98,31 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
     mark = old_mark or Mark(pfs_type)
     if batches:
         untold = mark.conflicts[-MAX_UNTOLD:] if merged else ()
-        mark = Mark(pfs_type, sealed[-1].id, (*untold, *plan.conflicts), (*plan.unread,), mark.stray_id)
+        mark = Mark(pfs_type, sealed[-1].id, (*untold, *plan.conflicts), (*plan.unread, *plan.waiting), mark.stray_id)
     if restores.is_stray(source.batches, source.mark, old_mark):
         mark = mark._replace(stray_id=deref(source.mark).batch_id)
     if mark != old_mark:
         await write_mark(filesystem, source.node, mark)
     lost = {*plan.unread.values()}
-    for batch in source.batches[len(sealed) :]:
+    for batch in later:
         names = {name for name, _, _ in source.writes_in(batch)}
         lost = lost | names if batch.id == LOST_ID else lost - names
     conflicts = mark.conflicts if sealed else ()
-    return Merged(mark, conflicts, plan.conflicts if batches else conflicts, _damage(source, lost), is_restored)
+    damage = _damage(source, lost, {*plan.waiting.values()})
+    return Merged(mark, conflicts, plan.conflicts if batches else conflicts, damage, is_restored)
 
 
-def _damage(source: SoftView, names: Collection[bytes]) -> str:
-    listed = ", ".join(map(shown, sorted(names)))
-    return listed and f"node {source.node}: {listed} cannot be read, all other writes are merged; {source.remedy}"
+def _damage(source: SoftView, lost: Collection[bytes], waiting: Collection[bytes]) -> str:
+    def listed(names: Collection[bytes]) -> str:
+        return ", ".join(map(shown, sorted(names)))
+
+    outcome = "all other writes are merged"
+    if waiting:
+        outcome = (
+            f"so the writes that replace or remove {listed(waiting)} wait too; "
+            "if the lost content came from those files, get it from the masters first"
+        )
+    return f"node {source.node}: {listed(lost)} cannot be read, {outcome}; {source.remedy}" if lost else ""
 
 
 async def _writes_by_name(source: SoftView, batches: Sequence[Batch]) -> dict[bytes, list[_SoftWrite]]:
@@ -133,10 +147,16 @@ async def _read_write(source: SoftView, batch_id: bytes, place: Unread, file: Co
 
 
 async def _plan(
-    version: Flushed, source: SoftView, writes_by_name: dict[bytes, list[_SoftWrite]], *, is_restored: bool
+    version: Flushed,
+    source: SoftView,
+    writes_by_name: dict[bytes, list[_SoftWrite]],
+    *,
+    is_restored: bool,
+    has_lost_batch: bool,
 ) -> _Plan:
     """Decide about each write, with at most one step for each name. Raises DamagedError."""
-    steps, conflicts, unread = plan = _Plan({}, [], {})
+    steps, conflicts, unread, waiting = plan = _Plan({}, [], {}, {})
+    decisions = []
     for name, writes in sorted(writes_by_name.items()):
         file = await _find(version, name)
         present = None if file is None else await _digest_of(version, source, file, is_restored=is_restored)
@@ -149,9 +169,18 @@ async def _plan(
                 break
             unread[lost.place] = name
             writes.remove(lost)
+        decisions.append((name, None if file is None else leading(file).key, needed))
+    for name, old_key, needed in decisions:
+        if (
+            (unread or has_lost_batch)
+            and old_key is not None
+            and any(verdict is Verdict.APPLY for _, verdict in needed)
+        ):
+            waiting.update((write.place, name) for write in writes_by_name[name])
+            continue
         for write, verdict in needed:
             if verdict is Verdict.APPLY:
-                steps[name] = _Step(name, None if file is None else leading(file).key, write)
+                steps[name] = _Step(name, old_key, write)
             elif write.rule_input.content is None:
                 conflicts.append(Conflict(name, None))
             else:

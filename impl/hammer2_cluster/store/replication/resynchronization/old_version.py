@@ -16,17 +16,13 @@ from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.outbox import restores
 from hammer2_cluster.store.replication.outbox.batches import read_batches
-from hammer2_cluster.store.replication.outbox.digests import outline_of
 from hammer2_cluster.store.replication.outbox.marks import read_mark
 from hammer2_cluster.store.replication.outbox.writing import root_of
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.inode_data import FileId
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, KEY_MAX, BrefFlag, BrefType
-
-_SAMPLED_BYTES: Final = 1 << 20
-"""Every pass to a soft member compares the block tables of one file. That traffic must not grow with its size."""
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefFlag, BrefType
 
 
 class _OwnedBlock(NamedTuple):
@@ -123,45 +119,27 @@ class OldVersion:
         steps = self._steps
         if (root := await self._root()) is None or (own := await read_mark(self._replicas, root, steps.target)) is None:
             return
-        unchanged = await self._unchanged_files(root)
-        # A restore may leave both marks equal. If it has reused the tid of any of these files, then of the newest.
-        await self._require_same_files(sources, unchanged[-1:], _SAMPLED_BYTES)
         mark = await read_mark(sources, live, steps.target)
         if mark is None or mark.batch_id == own.batch_id:
             return
         batches = []
         with suppress(DamagedError):
             batches = await read_batches(self._replicas, steps.root.volume)
-        if restores.is_stray(batches, own, mark):
-            await self._require_same_files(sources, unchanged)
-            if await kept.has_whole_file(self._replicas, await self._changed_files()):
-                label = (await self._add_snapshot()).decode()
-                restores.RESTORE_LOG.warning(
-                    "node %d: %s; the snapshot %r keeps its files", steps.target, restores.RESTORED, label
-                )
+        if restores.is_stray(batches, own, mark) and await kept.has_whole_file(
+            self._replicas, await self._changed_files()
+        ):
+            label = (await self._add_snapshot()).decode()
+            restores.RESTORE_LOG.warning(
+                "node %d: %s; the snapshot %r keeps its files, on that node alone",
+                steps.target,
+                restores.RESTORED,
+                label,
+            )
         # A batch of 0.6.0 has no parent. The own mark stands in for that, and this pass replaces it.
         for batch in batches[:1] if restores.is_restored(batches, own, mark) else ():
             if batch.parent is None and await self._replicas.content(batch.root):
                 inode = root_of(batch._replace(parent=own.batch_id))
                 await steps.at(steps.target, partial(tree_diff.edit_root, steps.root.volume, batch.key, inode))
-
-    async def _unchanged_files(self, root: Copies) -> list[Copies]:
-        """Return the entries that the pass would skip, the oldest first."""
-        files = (await self._replicas.children(root)).found
-        changed = kept.changed_files(files, self._files)
-        unchanged = [file for key, file in files.items() if key not in changed]
-        return sorted(unchanged, key=lambda file: leading(file).mirror_tid)
-
-    async def _require_same_files(self, sources: Replicas, files: list[Copies], last_key: int = KEY_MAX) -> None:
-        """Raise Interrupted if two histories have given one tid to different files. Any copy would confuse them."""
-        for file in files:
-            with suppress(DamagedError):
-                theirs = await outline_of(sources, self._files[leading(file).key], last_key)
-                if await outline_of(self._replicas, file, last_key) != theirs:
-                    raise Interrupted(
-                        "the masters have given the tid of one of its files to other content, so they were restored "
-                        "from a backup; save its files with 'store rescue', move its image away, and replace it"
-                    )
 
     def _free_label(self, roots: Mapping[int, Copies], tid: int) -> bytes:
         """Return a label that no other snapshot has, and that was never deleted."""

@@ -13,6 +13,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Pfs
 from hammer2_cluster.store.device.device import DeviceError, FullError
 from hammer2_cluster.store.files.catalog import read_catalog
+from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Copies, leading, with_lenders
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.failure.failures import Cause, Failures, Point
@@ -32,8 +33,8 @@ from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import StoredChains
-from hammer2_cluster.store.tree.lineage import Version, committed_tid, last_write, shared_tid
+from hammer2_cluster.store.tree.chains import StoredChains, dirhash
+from hammer2_cluster.store.tree.lineage import Version, committed_tid, last_write, shared_tid, write_receipt
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.modification import modify
 from hammer2_cluster.store.tree.promises import SOFT_WRITE
@@ -171,7 +172,7 @@ class Resync:
             top = await steps.at(primary, partial(self._begin, client, sources))
             await steps.at_target(self._resume)
             snapshots = await self._copy(client, sources, {primary: top})
-            await steps.at(self.target, partial(self._switch, client, steps.root, sources.lineage, snapshots))
+            await steps.at(self.target, partial(self._switch, client, steps.root, sources, snapshots))
         except BaseException as error:
             self._abandon_pass(error)
             raise
@@ -285,15 +286,12 @@ class Resync:
 
     async def _copy(self, client: int, sources: Sources, live: Copies) -> SnapshotCopy | None:
         """Copy the live tree, and stage the snapshots if there are any."""
-        session = self.control.now.client(client)
-        is_served = session.phase is Phase.READY and session.tid == leading(live).mirror_tid
-        has_receipt = 0 < last_write(sources.lineage) <= self.failures.evidence.committed
-        sources.is_committed = is_served or has_receipt
+        sources.committed_tid = await self._committed_tid(client, sources, leading(live).mirror_tid)
         has_space = self.reclaimer.has_space
         if self._has_met_damage or self.target in self.failures.unreadable:
             await sources.add_unwritable()
             live = with_lenders(live, (await sources.pin_all()).get(leading(live).key, {}))
-        if not has_space and sources.has_snapshots and sources.is_committed:
+        if not has_space and sources.has_snapshots and sources.committed_tid:
             await self.reclaimer.drop_deleted(await read_catalog(sources.replicas(), live, await sources.pin_all()))
         await TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space).copy(live)
         if not (sources.has_snapshots or sources.are_all):
@@ -302,21 +300,29 @@ class Resync:
         self.progress.copied += snapshots.copied
         return snapshots
 
-    async def _switch(self, client: int, root: StoredChain, lineage: bytes, snapshots: SnapshotCopy | None) -> None:
+    async def _committed_tid(self, client: int, sources: Sources, tid: int) -> int:
+        """Return the tid of a committed version with the same content as the copied one, or 0 if none is known."""
+        session = self.control.now.client(client)
+        if session.phase is Phase.READY and session.tid == tid:
+            return tid
+        on_receipt = max(self.failures.evidence.committed, await sources.receipt_of(sources.primary))
+        return on_receipt if 0 < last_write(sources.lineage) <= on_receipt <= tid else 0
+
+    async def _switch(self, client: int, root: StoredChain, sources: Sources, snapshots: SnapshotCopy | None) -> None:
         """Switch to the copied version, atomically and durably, unless the pass was overtaken. Runs at the target."""
         volume = root.volume
         tid = self.control.now.node(self.target).copied_tid
         if not self.control.may(Action.SYNC_FINISH, self.target) or self._is_overtaken(client):
             raise RestartPass(Restart.OVERTAKEN)
         old = Version(root.bref.mirror_tid, volume.header.lineage)
-        trusted_tid = min(old.tid, shared_tid(old, Version(tid, lineage), [await committed_tid(volume)]))
+        trusted_tid = min(old.tid, shared_tid(old, Version(tid, sources.lineage), [await committed_tid(volume)]))
         await checkpoint.remove(root)
         async with to_be_flushed(root):
             self._steps.require_active_pass()
             await modify(root)
             await tree_diff.renew_tables(root, trusted_tid)
             volume.pins.pop(self._steps, None)
-            volume.header.lineage = lineage
+            volume.header.lineage = sources.lineage
             try:
                 if snapshots is not None:
                     await snapshots.install()
@@ -327,6 +333,8 @@ class Resync:
             await flush.sync(volume, tid)
             if volume.failed is not None:
                 raise volume.failed
+            if sources.committed_tid and root.bref.key == dirhash(LABEL):
+                await write_receipt(volume, tid, sources.committed_tid)
             if not self._admit(root, tid, lambda: not self._is_overtaken(client)):
                 self.failures.disconnected(self.target, Cause.STALL)  # the remount undoes this flush
                 raise RestartPass(Restart.OVERTAKEN)

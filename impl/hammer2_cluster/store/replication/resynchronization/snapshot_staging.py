@@ -7,6 +7,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.device.device import ReadError
 from hammer2_cluster.store.files.catalog import Snapshot, read_catalog
 from hammer2_cluster.store.files.directory import DamagedError, shown
+from hammer2_cluster.store.files.kept import snapshots_for
 from hammer2_cluster.store.files.replicas import Copies, leading, with_lenders
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.store.replication.resynchronization.reclaim import Reclaimer
@@ -34,10 +35,11 @@ async def stage_snapshots(
         roots = _versions_of(sources.primary, roots)
         copy.obsolete.extend(key for key in held if target not in roots.get(key, {}))
     catalog = await read_catalog(sources.replicas(), live, roots)
-    if sources.is_committed:
+    if sources.committed_tid:
         copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if target in copies)
 
-    wanted = [snapshot for snapshot in catalog.snapshots.values() if await _is_needed(steps, snapshot, copy)]
+    due = await snapshots_for(target, sources.replicas(), live, catalog)
+    wanted = [snapshot for snapshot in due if await _is_needed(steps, snapshot, copy)]
     if wanted and not reclaimer.has_space:
         wanted = await reclaimer.indispensable(wanted)
     if wanted:

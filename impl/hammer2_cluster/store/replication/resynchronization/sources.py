@@ -46,13 +46,13 @@ class Sources:
         self._unpinned: Final[dict[int, Volume]] = {}
         """The nodes that take no writes, and so cannot stay mounted. They are read as of their disks."""
         self._disks: Final[dict[int, Disk]] = {}
-        self._lenders: Final = Lenders(self._read_quietly, self._disks.copy, self._receipt_of)
+        self._lenders: Final = Lenders(self._read_quietly, self._disks.copy, self.receipt_of)
         """Its first use comes after ``pin_all``, because until then an unreadable block ends the pass."""
         self.is_released = False
         self.lineage = b""
         """The lineage of the copied version."""
-        self.is_committed = False
-        """Whether the copied version is known to be committed. A deletion in any other may never take effect."""
+        self.committed_tid = 0
+        """A committed version with the copied content, or 0. Without one, a deletion may never take effect."""
         self.are_all = False
         """Whether every mounted node was asked, so that a block without a good copy is lost."""
         self.has_snapshots = False
@@ -124,7 +124,7 @@ class Sources:
     def require_all(self) -> None:
         """Raise Interrupted unless a block may be given up. A node that was left out could outvote this version."""
         self.require_no_outage()
-        if not (self.is_committed or self._steps.failures.has_asked_all):
+        if not (self.committed_tid or self._steps.failures.has_asked_all):
             raise Interrupted("a block is damaged, and not all nodes were asked")
 
     def include_a_majority(self) -> bool:
@@ -163,7 +163,8 @@ class Sources:
             raise RestartPass(Restart.SECONDARY_FAILED)
         return Block(bytes(data), not error)
 
-    async def _receipt_of(self, node: int) -> int:
+    async def receipt_of(self, node: int) -> int:
+        """Return the tid on a source's receipt, or 0."""
         if node not in self._unpinned:
             return await self._at_source(node, partial(committed_tid, self._volumes[node]))
         with suppress(TooLate):

@@ -50,6 +50,7 @@ class Control:
         replacements: int = REPLACEMENTS,
         judged: bool = False,
         mutex: AbstractContextManager[Any] | None = None,
+        first_sequence: Callable[[], int] = numbering.zero_sequence,
     ) -> None:
         """Start with the opened nodes, and with clients that have no session.
 
@@ -62,6 +63,7 @@ class Control:
             replacements: how many disks may be replaced.
             judged: check the protocol's invariants after every action.
             mutex: held during each action, if there are several threads.
+            first_sequence: chooses the sequence number of each session's first tid.
         """
         if min(masters, clients, writes, replacements) < 0:
             raise ValueError("the numbers of masters, clients, writes and replacements cannot be negative")
@@ -89,6 +91,7 @@ class Control:
         self.changed: Callable[[], None] = lambda: None
         """Called after every action, to wake waiting clients."""
         self._judged: Final = judged
+        self._first_sequence: Final = first_sequence
         self._mutex: Final = nullcontext() if mutex is None else mutex
         self._unknown: Final = {node for node, tid in enumerate(media_tids) if tid is None}
         promise = max(promised[:masters], default=0)  # raising every promise to the highest is safe, and saves numbers
@@ -115,7 +118,7 @@ class Control:
             if after is None:
                 return False
             self.is_half_done = _is_half_done(self.state.clients, after.clients, self.is_half_done)
-            self._now = numbering.compacted(self.setup, numbering.advanced(self._now, after))
+            self._now = numbering.compacted(self.setup, numbering.advanced(self._now, after, self._first_sequence))
             self.taken[action] += 1
             if self._judged:
                 self._judge(action)

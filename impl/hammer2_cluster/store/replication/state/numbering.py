@@ -8,7 +8,8 @@ converts between them: the rest of the store sees values as on disk.
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from hammer2_cluster.store.tree.promises import EPOCH_BITS
+from hammer2_cluster.core import host
+from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_spec.store.protocol.ranks import ranked
 from hammer2_spec.store.protocol.reading import answer_tid, quorum_answers
 from hammer2_spec.store.protocol.sessions import EPOCHS
@@ -134,8 +135,21 @@ def with_node(now: Moment, index: int, disk_tid: int, promised: int) -> Moment:
     return Moment(after, new_epochs, new_tids)
 
 
-def advanced(now: Moment, after: State) -> Moment:
-    """Return the moment after an action. New epochs and tids get the values on disk that follow their predecessors."""
+def random_sequence() -> int:
+    """Return a sequence number for a session to begin with. It leaves room for 2**30 writes below SOFT_WRITE.
+
+    Restored masters use their lost epochs again, so the epoch alone does not keep an old tid from naming new content.
+    """
+    return int.from_bytes(host.current().random_bytes(4)) % (SOFT_WRITE // 2)
+
+
+def zero_sequence() -> int:
+    """Return the sequence number to begin with on disks that are never restored."""
+    return 0
+
+
+def advanced(now: Moment, after: State, first_sequence: Callable[[], int]) -> Moment:
+    """Return the moment after an action. New epochs and tids get values on disk above those of their predecessors."""
     _, epochs, tids = now
     for client in after.clients:
         if client.phase == Phase.IDLE:
@@ -144,7 +158,7 @@ def advanced(now: Moment, after: State) -> Moment:
             below = max(epoch for epoch in epochs if epoch < client.epoch)
             epochs[client.epoch] = epochs[below] + client.epoch - below
         if client.phase == Phase.RECOVER and client.tid not in tids:
-            tids[client.tid] = epochs[client.epoch] << EPOCH_BITS
+            tids[client.tid] = epochs[client.epoch] << EPOCH_BITS | first_sequence()
         if client.phase == Phase.WRITE and client.tid not in tids:
             tids[client.tid] = tids[client.prior_tid] + 1
     return Moment(after, epochs, tids)
