@@ -8,7 +8,9 @@ from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.device.file import FileDevice
 from hammer2_cluster.store.local import LABEL, Store
+from hammer2_cluster.store.replication import _released_writer
 from hammer2_cluster.store.replication.disks.comparison import Difference, differences, files_on
+from hammer2_cluster.store.replication.state.numbering import zero_sequence
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType
@@ -66,7 +68,8 @@ def test_differing_file_is_reported_with_its_node_groups(name: bytes, data: byte
     assert {*found} == {name, b"small"}, "a file rewritten with the same content does not differ"
 
 
-def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path) -> None:
+def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(_released_writer, "random_sequence", zero_sequence)  # as releases up to 0.7.0 reused tids
     images = tmp_path / "store"
     images.mkdir()
     devices: list[Device] = [FileDevice.make(images / f"{n}.img", 1 << 20) for n in range(3)]

@@ -24,7 +24,6 @@ from tests.support.paths import ROOT
 from tests.support.store_command_kit import COMMAND, good, refused, run
 from tests.support.waiting import wait_until
 
-FIRST = 2**32 + 1
 """The tid of the first write of the first session."""
 HOW_TO = ROOT / "docs" / "how-to" / "run-a-cluster-on-files.md"
 
@@ -99,26 +98,33 @@ def test_status_shows_quorum_and_focus(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"x")
     status = json.loads(good("status", store, "--json"))
     assert [node["type"] for node in status["nodes"]] == ["master", "master", "master", "slave"]
-    assert [node["tid"] for node in status["nodes"]] == [FIRST, FIRST, FIRST, FIRST - 1]
-    assert status["quorum"] == {"reached": True, "tid": FIRST, "votes": 3, "needed": 2}
+    tid = status["quorum"]["tid"]
+    assert [node["tid"] for node in status["nodes"]] == [tid, tid, tid, tid - 1]
+    assert status["quorum"] == {"reached": True, "tid": tid, "votes": 3, "needed": 2}
     assert (status["focus"], status["readable"], status["writable"]) == (0, True, True)
     text = good("status", store).decode()
-    assert f"reached: 3 for tid {FIRST}, 2 needed" in text
+    assert f"reached: 3 for tid {tid}, 2 needed" in text
     assert "focus     slot 0" in text
 
 
 def test_only_resync_writes_to_a_slave_unless_the_repair_is_disabled(tmp_path: Path) -> None:
     """The original writes to every member. The slave's status must be correct under both semantics."""
-    said = {}
+    said, tids = {}, []
     for semantics in ("repaired", "-believed_writes"):
         directory = tmp_path / semantics
         for command in (["init", "--masters", "2", "--slaves", "1", "--size", "1M"], ["put", "/dev/null"]):
             arguments = ["store", f"--semantics={semantics}", command[0], str(directory), *command[1:]]
             assert CliRunner().invoke(main, arguments).exit_code == 0
-        slave = json.loads(good("status", directory, "--json"))["nodes"][2]
+        master, _, slave = json.loads(good("status", directory, "--json"))["nodes"]
+        tids.append(master["tid"])
         said[semantics] = (slave["type"], slave["tid"], slave["counted"], slave["state"])
-    behind = ("slave", FIRST - 1, False, f"at tid {FIRST - 1}, behind the quorum's tid {FIRST} (L495)")
-    assert [*said.values()] == [behind, ("slave", FIRST, True, f"at the quorum's tid {FIRST} (L493-495)")]
+    behind = ("slave", tids[0] - 1, False, f"at tid {tids[0] - 1}, behind the quorum's tid {tids[0]} (L495)")
+    assert [*said.values()] == [behind, ("slave", tids[1], True, f"at the quorum's tid {tids[1]} (L493-495)")]
+
+
+def with_epochs(text):
+    """Cut the random sequence number from each tid."""
+    return re.sub(r"\b\d{10,}\b", lambda tid: f"epoch {int(tid[0]) >> 32}", text.rstrip())
 
 
 @pytest.mark.slow
@@ -133,7 +139,7 @@ def test_how_to_matches_the_output_of_the_commands(tmp_path: Path) -> None:
         finished = subprocess.run(
             ["/bin/bash", "-c", command], cwd=tmp_path, stdout=subprocess.PIPE, text=True, check=False
         )
-        assert finished.stdout.rstrip() == output.rstrip(), command
+        assert with_epochs(finished.stdout) == with_epochs(output), command
 
 
 def test_panic_of_the_original_is_reported(tmp_path: Path) -> None:

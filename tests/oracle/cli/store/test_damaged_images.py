@@ -47,7 +47,7 @@ def test_reading_commands_work_on_read_only_images(store: Path, monkeypatch: pyt
         patch.setattr(os, "open", read_only)  # simulated, because root may always write
         assert good("get", store, "a") == b"flushed"
         assert good("ls", store) == b"           7 a\n"
-        assert b"reached: 3 for tid 4294967297" in good("status", store)
+        assert b"reached: 3 for tid" in good("status", store)
         assert good("fsck", store).count(b" 0 problems") == 4
         assert "0.img: Permission denied; " in refused("rm", store, "a")
     good("fsck", store)
@@ -138,7 +138,7 @@ def test_status_reports_a_node_with_a_damaged_root(store: Path, what: str) -> No
     assert result.exit_code == 0
     row = next(line for line in result.stdout.splitlines() if line.startswith("node 2 "))
     assert re.search(rf"  inode 0x[0-9a-f]+ at block {offset:#x}: CHECK error$", row)
-    assert "reached: 2 for tid 8589934593, 2 needed" in result.stdout
+    assert re.search(r"reached: 2 for tid \d+, 2 needed", result.stdout)
     assert "snapshots then" in result.stdout
     result = run("get", store, "a")
     assert (result.exit_code, result.stdout_bytes) == (0, b"content")

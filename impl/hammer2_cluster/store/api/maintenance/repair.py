@@ -385,7 +385,7 @@ class Repair:
                 try:
                     revive(connection, node, size)
                 except RefusedError as why:
-                    raise type(error)(f"node {node} cannot be replaced without a quorum, or revived: {why}") from None
+                    raise type(error)(f"node {node} cannot be replaced: no quorum, and no revival: {why}") from None
                 try:
                     connection.open_session()
                 except (NoQuorumError, DamagedError) as other:

@@ -190,7 +190,8 @@ class PageRun:
         tid = flushed.tid
         if tid not in self._writers:
             self._last_writes[tid] = flushed.last_write
-            self._writers[tid] = self._begin(flushed) if tid.sequence else self._win(flushed)
+            is_won = any(earlier.epoch == tid.epoch for earlier in self._writers)
+            self._writers[tid] = self._begin(flushed) if is_won else self._win(flushed)
         c = self._writers[tid]
         if self.state.masters[n].blank:
             self._commit(c)
