@@ -70,6 +70,10 @@ class Host:
         """Return unpredictable bytes."""
         return os.urandom(count)
 
+    def random_below(self, limit: int) -> int:
+        """Return an unpredictable number from 0 up to a limit, which is a power of two up to 2**64."""
+        return int.from_bytes(self.random_bytes(8)) % limit
+
     def start_thread(self, function: Callable[[], None], name: str) -> None:
         """Call a function in a daemon thread. Raises RuntimeError if the process may have no more threads."""
         earlier = sys.exception()

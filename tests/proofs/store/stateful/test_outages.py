@@ -65,7 +65,7 @@ def test_an_unknown_outcome_is_a_failure_if_no_other_client_has_written():
 @pytest.mark.slow
 def test_only_an_unknown_outcome_is_permitted_after_another_client_has_merged():
     times_out = Edit(f"{Connection.__module__}:Connection._has_taken_effect", "UnknownOutcomeError", "TimedOutError")
-    with injected(times_out), closing(System(1, 1, 18808, "network", "laptop")) as system:
+    with injected(times_out), closing(System(1, 1, 18817, "network", "laptop")) as system:
         system.soft_write(client=1, which=0, size=700)
         system.change("put", "aa", 700, client=1)
         with pytest.raises(Violation, match="TimedOutError"):

@@ -567,7 +567,7 @@ REGRESSIONS = {
         Setup(5, 0, 22399, "network", "slow"), (("outage", (0, "get", "aa", 513, 0, "away", 9, 0.3, 2)),)
     ),
     "another client's healer merges a soft write before a change that waits for a quorum is settled": Program(
-        Setup(1, 1, 18808, "network", "laptop", 0, "tolerated"),
+        Setup(1, 1, 18817, "network", "laptop", 0, "tolerated"),
         (
             ("soft_write", (1, 0, 700)),
             ("change", ("put", "aa", 700, 1, "bytes")),

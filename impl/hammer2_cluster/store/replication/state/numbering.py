@@ -140,7 +140,7 @@ def random_sequence() -> int:
 
     Restored masters use their lost epochs again, so the epoch alone does not keep an old tid from naming new content.
     """
-    return int.from_bytes(host.current().random_bytes(4)) % (SOFT_WRITE // 2)
+    return host.current().random_below(SOFT_WRITE // 2)
 
 
 def zero_sequence() -> int:

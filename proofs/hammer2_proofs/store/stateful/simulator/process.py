@@ -142,6 +142,10 @@ class Process(Host):
         """See ``Host``."""
         return self.scheduler.rng.randbytes(count)
 
+    def random_below(self, limit: int) -> int:
+        """See ``Host``."""
+        return self.scheduler.number_rng.randrange(limit)
+
     def start_thread(self, function: Callable[[], None], name: str) -> None:  # noqa: ARG002 - a program names the thread
         """See ``Host``."""
         if self.is_dead:

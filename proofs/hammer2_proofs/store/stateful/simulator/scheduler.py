@@ -55,6 +55,8 @@ class Scheduler:
     def __init__(self, rng: Random) -> None:
         """Draw all schedules from ``rng``."""
         self.rng: Final = rng
+        self.number_rng: Final = Random(repr(rng.getstate()))  # noqa: S311 - reproducible, not secret
+        """Draws the numbers in tids. They leave ``rng`` alone, so that stored programs keep their schedules."""
         self.now = 0.0
         self.threads: Final[list[Thread]] = []
         self.running: Thread | None = None
