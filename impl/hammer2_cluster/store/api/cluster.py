@@ -148,7 +148,7 @@ class Cluster(Reader):
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
         memory = self._shared.memory
-        digest = Digest() if label is None and memory.saved(name) else None
+        digest = Digest() if label is None and memory.is_saved(name) else None
 
         def deliver(piece: bytes) -> None:
             write(piece)
@@ -266,12 +266,16 @@ class Cluster(Reader):
 
         return self._deadline(timeout).run(lambda: self._with_quorum(attempt))
 
-    def _change(self, timeout: float | None, commit: Callable[[Connection], None], blocks: int = 0) -> None:
-        def work(_: Operation) -> None:
-            commit(self._connection)
-            self._catch_up(blocks)
+    def _change(self, timeout: float | None, commit: Callable[[Connection], None], blocks: int = 0) -> int:
+        """Commit a change, and return its tid."""
 
-        self._run(timeout, work)
+        def work(_: Operation) -> int:
+            commit(self._connection)
+            tid = self._connection.written_tid
+            self._catch_up(blocks)
+            return tid
+
+        return self._run(timeout, work)
 
     def write(
         self, name: Name, offset: int, data: bytes | bytearray | memoryview, *, timeout: float | None = None
@@ -301,8 +305,9 @@ class Cluster(Reader):
             raise TypeError(f"the data is bytes, or an object like them, not {type(data).__name__}") from None
         content = within_memory(partial(bytes, buffer), "a copy of the data", "write it in parts")
         commit = partial(commit_write, sought(name), offset, content)
-        self._change(timeout, commit, blocks=1 + len(content) // BLOCK_BYTES)
-        self._shared.memory.changed(encoded(name), None)
+        tid = self._change(timeout, commit, blocks=1 + len(content) // BLOCK_BYTES)
+        if content:
+            self._shared.memory.changed(encoded(name), None, tid)
 
     def rename(self, old: Name, new: Name, *, timeout: float | None = None) -> None:
         """Give the file ``old`` the name ``new``, atomically replacing any file there, even a damaged one.
@@ -318,11 +323,12 @@ class Cluster(Reader):
             DamagedError: the inode of ``old`` has no good copy.
         """
         check_name(encoded(new))
-        self._change(timeout, partial(commit_rename, sought(old), encoded(new)))
-        memory = self._shared.memory
-        digest = memory.saved(encoded(old))
-        memory.changed(encoded(old), NO_FILE)
-        memory.changed(encoded(new), digest)
+        source, target = sought(old), encoded(new)
+        tid = self._change(timeout, partial(commit_rename, source, target))
+        if source != target:
+            memory = self._shared.memory
+            memory.changed(target, memory.last_seen(source), tid)
+            memory.changed(source, NO_FILE)
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one.

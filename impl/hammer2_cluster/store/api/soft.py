@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 from hammer2_cluster.core.deadline import Deadline
@@ -82,8 +83,13 @@ class SoftMember(Reader):
             super()._copy(name, write, label, timeout)
 
     def _write(self, name: bytes, file: NewFile | None) -> None:
-        operation = SoftOperation(self._shared, self.node, is_urgent=True)
-        operation.write(lambda turn: ConnectedMember(turn, self.node).write(name, file, self._seen))
+        def write(turn: Operation) -> None:
+            member = ConnectedMember(turn, self.node)
+            if name in self._shared.memory.unhashed:
+                member.read(partial(self._shared.memory.recognize, name))
+            member.write(name, file, self._seen)
+
+        SoftOperation(self._shared, self.node, is_urgent=True).write(write)
 
     def put(
         self, name: Name, data: Content, *, timeout: float | None = None, progress: Callable[[int], None] | None = None

@@ -120,6 +120,8 @@ def test_lost_headers_may_hide_a_write():
     with opened(damaged("headers")[0]) as cluster:
         soft = cluster.soft(SOFT_MASTER)
         assert (readable(soft), soft.get("file 18", snapshot="ROOT")) == ({}, NEW["file 18"])
+        with pytest.raises(h2.DamagedError, match="rescue"):
+            soft.merge()
         with pytest.raises(h2.StoreError, match="volume header"):
             cluster.replace(SOFT_MASTER)
         assert files_of(cluster) == {name: NEW[name] for name in NEW if name != "file 19"} | OLD

@@ -457,6 +457,8 @@ ONLINE_SAVES = {
     "put_many": lambda cluster: cluster.put_many({"other": b"", "file": b"online"}),
     "rename to": save_by_rename,
     "rename from": lambda cluster: cluster.rename("file", "other"),
+    "rename back": lambda cluster: (cluster.rename("file", "other"), cluster.rename("other", "file")),
+    "write and read": lambda cluster: (cluster.write("file", 1, b"online"), cluster.get("file")),
     "remove": lambda cluster: cluster.remove("file"),
     "write": lambda cluster: cluster.write("file", 1, b"online"),
 }
@@ -478,11 +480,11 @@ def test_a_program_that_saves_online_and_offline_does_not_conflict_with_itself(d
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_read", [False, True])
-def test_an_online_save_lets_a_program_overwrite_only_what_it_has_seen(disks, is_read):
+@pytest.mark.parametrize(("save", "is_read"), [("put", False), ("put", True), ("write", False), ("remove", False)])
+def test_an_online_save_lets_a_program_overwrite_only_what_it_has_seen(disks, save, is_read):
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
-        cluster.put("file", b"online")
+        ONLINE_SAVES[save](cluster)
         put_as_another_program(cluster, "file", b"theirs")
         soft.merge()
         if is_read:

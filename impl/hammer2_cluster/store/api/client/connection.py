@@ -87,6 +87,8 @@ class Connection:
         """Bounds the wait for locks in simulated ticks, if the engine has other clients."""
         self.quorum_wait: QuorumWait | None = None
         """Set if operations wait for a lost quorum to return."""
+        self.written_tid = 0
+        """The tid under which the last change was made."""
         self.nodes: Final = NodeSet(media, semantics, read_only=read_only, clients=clients)
         self.diagnosis: Final = Diagnosis(self.nodes)
         self.warnings: Final = self.diagnosis.warnings
@@ -270,7 +272,7 @@ class Connection:
             nonlocal made_as
             tid = engine.control.now.client(0).tid
             await change(engine.clients[0].filesystem)
-            made_as = tid
+            self.written_tid = made_as = tid
 
         try:
             try:

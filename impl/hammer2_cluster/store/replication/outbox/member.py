@@ -298,6 +298,8 @@ def _type_to_merge(volume: Volume, purpose: Purpose) -> int | None:
         view = SoftView(volume)
     except BlankError:
         return None
+    if view.doubt and view.has_writes and purpose is not Purpose.LAST:
+        raise DamagedError(f"node {view.node}: all its writes stay pending: {view.remedy}")
     if view.has_writes or (view.batches and purpose is not Purpose.AUTOMATIC):
         return PfsType.SOFT_MASTER
     return view.pfs_type if view.mark is None else None

@@ -1,11 +1,14 @@
 """A writer's memory of the contents that it has seen, which are the bases of its writes."""
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from typing import Final
 
-from hammer2_cluster.core.errors import NotFoundError
+from hammer2_cluster.core.errors import DamagedError, NotFoundError
+from hammer2_cluster.store.files.replicas import leading
+from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.outbox.batches import SoftView, pieces_of
-from hammer2_cluster.store.replication.outbox.digests import NO_FILE, Digest
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, Digest
 
 _ONLINE: Final = -1
 """Stands for the cluster's own methods, in place of a node."""
@@ -20,19 +23,37 @@ class ClusterMemory:
         self.soft_nodes: Final[set[int]] = set()
         """The nodes that were found to be soft members."""
         self.by_name: Final[dict[bytes, _Digests]] = {}
+        self.unhashed: Final[dict[bytes, int]] = {}
+        """The tids of the online changes whose results the cluster has not read."""
 
-    def changed(self, name: bytes, digest: bytes | None) -> None:
-        """Let an online change supersede all that was seen under its name. None stands for an unknown content."""
+    def changed(self, name: bytes, digest: bytes | None, tid: int = 0) -> None:
+        """Let an online change supersede all that was seen under its name. Without a digest, its tid identifies it."""
         if self.soft_nodes:
-            self.by_name[name] = {} if digest is None else {_ONLINE: digest}
+            self.by_name[name] = {_ONLINE: digest or UNREADABLE}
+            self.unhashed.pop(name, None)
+            if digest is None:
+                self.unhashed[name] = tid
 
-    def saved(self, name: bytes) -> bytes | None:
-        """Return the digest of the content that the cluster has last written or read, if it has changed the name."""
-        return self.by_name.get(name, {}).get(_ONLINE)
+    def last_seen(self, name: bytes) -> bytes | None:
+        """Return the digest of a content that the program has seen since its last online change of a name, if any."""
+        digests = self.by_name.get(name, {}).copy().values()
+        return next((digest for digest in reversed(digests) if digest != UNREADABLE), None)
+
+    def is_saved(self, name: bytes) -> bool:
+        """Return whether the cluster has changed a name online."""
+        return _ONLINE in self.by_name.get(name, ())
 
     def reread(self, name: bytes, digest: bytes) -> None:
-        """Record an online read of a name that was ``saved``. The bases of soft writes since then stay."""
+        """Record a read of the quorum's file, which ``is_saved``. The bases of soft writes since then stay."""
         self.by_name[name][_ONLINE] = digest
+        self.unhashed.pop(name, None)
+
+    def recognize(self, name: bytes, view: SoftView) -> None:
+        """Read the result of an ``unhashed`` change, if a soft member has received just that."""
+        with suppress(NotFoundError, DamagedError):
+            file = View.find(view, name)
+            if leading(file).mirror_tid == self.unhashed.get(name):
+                self.reread(name, view.hash_of(file))
 
 
 class SharedMemory(Mapping[bytes, bytes]):
