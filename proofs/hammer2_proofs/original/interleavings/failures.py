@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from hammer2_proofs.original.interleavings.faults import simpler_faults
 from hammer2_proofs.original.interleavings.subject import Step
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, rule_broken_by
 
@@ -26,11 +27,11 @@ class Failure(NamedTuple):
         details = str(self.error).splitlines()[1:]
         return "\n".join([f"{BROKEN_RULE}{rule_broken_by(self.error)}", *details, f"# {where}", self.program])
 
-    def annotated(self) -> BaseException:
-        """Attach the program to the error, and return the error."""
-        note = f"\n# This program repeats the failure.\n{self.program}\n"
-        if note not in getattr(self.error, "__notes__", ()):
-            self.error.add_note(note)
+    def annotated(self, heading: str = "This program repeats the failure.") -> BaseException:
+        """Attach the program to the error, in place of an earlier note with it, and return the error."""
+        ending = f"\n{self.program}\n"
+        others = [note for note in getattr(self.error, "__notes__", ()) if not note.endswith(ending)]
+        self.error.__notes__ = [*others, f"\n# {heading}{ending}"]
         return self.error
 
 
@@ -66,3 +67,5 @@ def _simplifications(steps: tuple[Step, ...], position: int) -> Iterator[tuple[S
     arguments = dict(step.arguments)
     if arguments.get("size") is not None:  # the text of a plain write is easier to read
         yield (*before, Step.of("modify", client=arguments["client"], size=None), *after)
+    for simpler in simpler_faults(step):
+        yield (*before, simpler, *after)

@@ -3,7 +3,7 @@
 import random
 import secrets
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import Final, NamedTuple
 
@@ -12,18 +12,35 @@ from hypothesis.stateful import initialize
 from hammer2_cluster.reference.arguments import check_number
 from hammer2_proofs.original.interleavings import invariants
 from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Bounds, check_bounds
+from hammer2_proofs.original.interleavings.catching_up import ResyncRounds, must_catch_up
 from hammer2_proofs.original.interleavings.expectations import Expectations, PlainRegister, Register
+from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.faults import HEAL, Fault, Kind
 from hammer2_proofs.original.interleavings.implementation_subject import Implementation, ImplementationSubject
 from hammer2_proofs.original.interleavings.machine import EMPTY_CONTENTS, Machine
 from hammer2_proofs.original.interleavings.rounds import Round
-from hammer2_proofs.original.interleavings.subject import Step
+from hammer2_proofs.original.interleavings.storms import ROUNDS_PER_RUN, StormyRound
+from hammer2_proofs.original.interleavings.subject import Feature, Refusal, Step
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Factory = Callable[[int], Implementation]
 MAX_RUNS: Final = 10**9
 TICKET_BYTES: Final = 8
 EXCLUSION: Final = invariants.an_exclusive_lock_excludes.__name__
-NOT_TRIED: Final = "not tried: partitions, and crashes inside a call; `hammer2-cluster conform` tries both on a cluster"
+FAULT_NAMES: Final = {
+    Kind.PARTITION: "partitions",
+    Kind.CRASH: "crashes inside a call",
+    Kind.LOSS: "lost messages",
+    Kind.DELAY: "delayed messages",
+    Kind.REPEAT: "repeated messages",
+}
+NEVER_TRIED: Final = "never tried: lost or damaged disks, changes of membership, clock errors, and calls that overlap"
+REPLAYS: Final = 3
+"""How often a program must fail before the error says that it repeats the failure."""
+NOT_REPEATED: Final = (
+    "The same steps do not always fail again. Let the design draw only from the module `random` or from a generator "
+    "with a fixed seed, and let it keep no state between instances."
+)
 LOST_UPDATE: Final = (
     "This allows a lost update: a commit overwrites a write that it did not see. "
     "If the design is a plain register with no guarantee against that, pass register=True."
@@ -39,6 +56,8 @@ class Report(NamedTuple):
     """The runs with at least two acknowledged changes and two crashes."""
     unchecked: dict[str, str]
     """The name of each invariant that was not checked, with the method or argument that it needs."""
+    injected: Mapping[str, int] | None = None
+    """For each kind of fault inside a call: the messages or disk writes that it has hit. None without ``use_faults``."""
 
     def __str__(self) -> str:
         lines = [
@@ -49,29 +68,46 @@ class Report(NamedTuple):
                 lines.append(f"not checked with register=True: {name}, so locks may overlap and updates may be lost")
             else:
                 lines.append(f"not checked without the method {needed}: {name}")
-        return "\n".join([*lines, NOT_TRIED])
+        return "\n".join([*lines, *self._lines_on_faults(), NEVER_TRIED])
+
+    def _lines_on_faults(self) -> Iterator[str]:
+        hits = {name: (self.injected or {}).get(kind, 0) for kind, name in FAULT_NAMES.items()}
+        if tried := [f"{name} ({count:,})" for name, count in hits.items() if count]:
+            yield f"injected, with the messages or writes that were hit: {', '.join(tried)}"
+            yield "not checked while those faults lasted: that calls succeed, and that a lock keeps others out"
+        if not_tried := ", ".join(name for name, count in hits.items() if not count):
+            if self.injected is None:
+                yield f"not tried: {not_tried}; add the method use_faults, or run `hammer2-cluster conform` on a cluster"
+            else:
+                yield f"not tried: {not_tried}; they hit no call of faults.delays or faults.crashes"
 
 
 class ImplementationMachine(Machine):
-    """The machine on another implementation. It has the same steps as ``InterleavingMachine``.
+    """The machine on another implementation. It has the steps of ``InterleavingMachine``, and two for faults.
 
     Args:
         factory: creates an ``Implementation``, given the number of masters.
         masters: the number of masters in a random run.
         register: as for ``check_implementation``.
+        seed: if given, ``start`` seeds the module ``random`` with it, so that the implementation repeats its choices.
     """
 
     rules_per_run = 30  # each is a round of several steps
 
-    def __init__(self, factory: Factory, masters: int = 3, *, register: bool = False) -> None:
+    def __init__(self, factory: Factory, masters: int = 3, *, register: bool = False, seed: int | None = None) -> None:
         super().__init__()
         self._factory: Final = factory
         self._masters: Final = masters
         self._is_register: Final = register
+        self._seed = seed
         self._history: Final[list[invariants.Situation]] = []
+        self._resync_rounds = ResyncRounds()
+        self._last_refusal: Refusal | None = None
 
     @initialize()
     def _start_without_limits(self) -> None:
+        if self._seed is None:  # under Hypothesis, whose own seed the program could not show
+            self._seed = 0
         self.start(Bounds(self._masters, writes=MAX_STEPS, faults=MAX_STEPS, phases=(), extras=EXTRAS))
 
     def start(self, bounds: Bounds) -> None:
@@ -79,12 +115,65 @@ class ImplementationMachine(Machine):
         check_bounds(bounds)
         name = getattr(self._factory, "__name__", "")
         options = ", register=True" if self._is_register else ""
+        if self._seed is not None:
+            random.seed(self._seed)
+            options += f", seed={self._seed!r}"
         opening_lines = [
             "from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine",
             f"machine = ImplementationMachine({name if name.isidentifier() else 'factory'}{options})",
         ]
         subject = ImplementationSubject(self._factory(bounds.masters), bounds.masters)
+        self._injector = subject.injector
         self._begin(subject, bounds, opening_lines, PlainRegister if self._is_register else Register)
+
+    def inject(
+        self,
+        kind: str,
+        nodes: tuple[int, ...],
+        others: tuple[int, ...] = (),
+        *,
+        one_way: bool = False,
+        ticks: int | range = 0,
+        after: int = 0,
+        times: int | None = None,
+        chance: float = 1,
+    ) -> None:
+        """A fault begins inside the calls of an implementation that has ``use_faults``. It lasts until ``heal``.
+
+        Args:
+            kind: "partition", "loss", "delay" or "repeat" for messages, or "crash" for disk writes.
+            nodes: the nodes that crash, or those at one end of the messages.
+            others: the nodes at the other end.
+            one_way: whether it hits only the messages from ``nodes`` to ``others``.
+            ticks: how late a delayed message is, or the second copy of a repeated one. Each hit draws from a range.
+            after: the number of those messages or writes that pass first.
+            times: the most that it hits; by default there is no limit.
+            chance: the probability that it hits each.
+        """
+        self.take(Fault(kind, nodes, others, one_way, ticks, after, times, chance).as_step())
+
+    def heal(self) -> None:
+        """All injected faults end. The messages that are already delayed still arrive."""
+        self.take(HEAL)
+
+    def take(self, step: Step) -> None:
+        """Take one step. Raises AssertionError if it shows that a running majority does not catch up."""
+        before = self._now.seen
+        super().take(step)
+        for answer, _ in self._now.answers:
+            self._last_refusal = answer.refusal or self._last_refusal
+        if step.rule == "resync" and must_catch_up(before) and not self._injector.is_active:
+            self._resync_rounds.add(dict(step.arguments)["node"], before)
+            self._require_progress()
+        else:
+            self._resync_rounds = ResyncRounds()
+
+    def _require_progress(self) -> None:
+        seen, refusal = self._now.seen, self._last_refusal
+        if refusal and self._resync_rounds.have_failed(seen):
+            self.check()  # an earlier violation comes first
+            reason = f"masters {seen.running_masters} are a majority, but do not catch up in two rounds of resync"
+            raise invariants.violation(invariants.HEALING, f"{reason}; {refusal}") from refusal.error
 
     def _error_of_a_random_run(self, rng: random.Random) -> BaseException | None:
         """Hypothesis would make most runs near copies of earlier ones. Independent runs find more."""
@@ -92,7 +181,7 @@ class ImplementationMachine(Machine):
             self._start_without_limits()
             try:
                 self.check()
-                for _ in range(self.rules_per_run):
+                for _ in range(ROUNDS_PER_RUN if Feature.FAULTS in self._features else self.rules_per_run):
                     self._take_drawn_step(rng.randbytes(TICKET_BYTES))
             finally:
                 self.teardown()
@@ -102,15 +191,34 @@ class ImplementationMachine(Machine):
             return None
         return self.shortened_error() or found  # outside the handler, or pytest would also show the long run
 
+    def shortened_error(self) -> BaseException | None:
+        """After a failed run, return the error of a shorter one. It says whether its program repeats the failure."""
+        if self._failure is None:
+            return None
+        failure = self._shortened(self._failure)
+        if all(self._repeated(failure) for _ in range(REPLAYS)):
+            return failure.annotated()
+        return failure.annotated(heading=NOT_REPEATED)
+
     def _steps_for(self, ticket: bytes) -> Iterator[Step]:
-        return Round(ticket, lambda: self._now.seen, self._enabled_rules).steps(self.bounds.clients)
+        if Feature.FAULTS in self._features:
+            drawn: Round = StormyRound(ticket, lambda: self._now.seen, self._enabled_rules, self._injector)
+        else:
+            drawn = Round(ticket, lambda: self._now.seen, self._enabled_rules)
+        return drawn.steps(self.bounds.clients)
+
+    def _is_enabled(self, step: Step) -> bool:
+        return step.rule in ("inject", "heal") or super()._is_enabled(step)
 
     def _check_situation(self, now: invariants.Situation) -> None:
         try:
-            super()._check_situation(now)
+            invariants.check(now, shows_disks=Feature.DISKS in self._features)
         except AssertionError as error:
             if self._is_legal_for_a_plain_register([*self._history, now]):
                 raise AssertionError(f"{error}. {LOST_UPDATE}") from None
+            for answer, _ in now.answers:
+                if answer.refusal:
+                    raise error from answer.refusal.error
             raise
         self._history.append(now)
 
@@ -125,9 +233,17 @@ class ImplementationMachine(Machine):
         return True
 
     def _restarted(self) -> Machine:
-        machine = ImplementationMachine(self._factory, register=self._is_register)
+        machine = ImplementationMachine(self._factory, register=self._is_register, seed=self._seed)
         machine.start(self.bounds)
         return machine
+
+    def _failure_of_recovery(self) -> Failure | None:
+        failure = super()._failure_of_recovery()
+        if failure is None:
+            return None
+        hidden_steps = [f"#   {step}" for step in self.steps[len(failure.steps) :]]
+        heading = "# recover() ends all faults, and takes these steps:"
+        return failure._replace(program="\n".join([failure.program, heading, *hidden_steps]))
 
 
 def check_implementation(
@@ -163,27 +279,32 @@ def check_implementation(
     if not isinstance(register, bool):
         raise TypeError(f"register must be True or False, not {register!r}")
     seed = secrets.randbits(32) if seed is None else seed
-    with closing(ImplementationSubject(factory(masters[0]), masters[0])) as subject:
+    with _seeded_random_module(seed), closing(ImplementationSubject(factory(masters[0]), masters[0])) as subject:
         unchecked = invariants.unchecked(subject.offers)
     if register:
         unchecked[EXCLUSION] = "register=False"
     counts = Counter[str]()
+    injected = Counter[str]()
     rng = random.Random(seed)  # noqa: S311 - no secret
+    seeds_of_runs = random.Random(f"runs of {seed}")  # noqa: S311 - no secret
     with _seeded_random_module(seed):
         for run in range(runs * len(masters)):
-            machine = ImplementationMachine(factory, masters[run // runs], register=register)
+            machine = ImplementationMachine(factory, masters[run // runs], register=register, seed=seeds_of_runs.getrandbits(32))
             if error := machine._error_of_a_random_run(rng):  # noqa: SLF001 - private to this module
                 error.add_note(f"Reproduce with: seed={seed}")
                 raise error
             counts += machine.counts
+            injected += machine._injector.injected  # noqa: SLF001 - private to this module
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
+    if Feature.FAULTS in subject.offers:
+        report = report._replace(injected={str(kind): injected[kind] for kind in Kind})
     print(report)
     return report
 
 
 @contextmanager
 def _seeded_random_module(seed: int) -> Iterator[None]:
-    """Let the seed also repeat a design's own choices, such as its timeouts."""
+    """Let the seed also repeat a design's own choices, and leave the caller's sequence as it was."""
     state = random.getstate()
     random.seed(seed)
     try:

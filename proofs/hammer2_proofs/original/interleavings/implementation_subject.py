@@ -10,6 +10,8 @@ from typing import Any, Final, Protocol
 
 from hammer2_cluster import UnknownOutcomeError
 from hammer2_cluster.reference import Decision, NodeState
+from hammer2_proofs.original.interleavings.faults import Fault
+from hammer2_proofs.original.interleavings.injector import Injector
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
     Feature,
@@ -17,6 +19,7 @@ from hammer2_proofs.original.interleavings.subject import (
     Member,
     Node,
     Observation,
+    Refusal,
     Reply,
     Step,
     Vote,
@@ -31,6 +34,7 @@ OPTIONAL_METHODS: Final = (
     Feature.DISKS,
     Feature.VOTES,
     Feature.LEAKS,
+    Feature.FAULTS,
 )
 CRASHES: Final = (AssertionError, AttributeError, IndexError, KeyError, NameError, TypeError, ZeroDivisionError)
 """The exceptions by which a bug usually shows. No refusal may cover one."""
@@ -83,9 +87,24 @@ class ImplementationSubject:
         self._sound: Final = set(range(masters))
         """The nodes that have met no fault since they were last known to be up to date."""
         self._just_resynced: int | None = None
+        self._disturbed: Final = set[int]()
+        """The running nodes that a fault inside the calls may have hit since their last resync."""
+        self.injector: Final = Injector(masters)
+        if Feature.FAULTS in optional:
+            self._implementation.use_faults(self.injector)
 
     def take(self, step: Step) -> Sequence[Answer]:
         """See ``Subject``."""
+        answers = self._answers_to(step)
+        if self.injector.is_active:  # only safety is required
+            self._sound.clear()
+            self._just_resynced = None
+            self._disturbed.update(self._running)
+        if self._disturbed:  # for example, a node that was cut off deposes a leader
+            self._let_locks_end()
+        return answers
+
+    def _answers_to(self, step: Step) -> list[Answer]:
         arguments = dict(step.arguments)
         client = arguments.get("client")
         sound_masters = self._masters_that_must_serve(client, shared=arguments.get("shared", False))
@@ -97,10 +116,11 @@ class ImplementationSubject:
                 raise
             if client is not None:
                 self._locks.pop(client, None)
+            reply = Reply.REFUSED
             if isinstance(error, UnknownOutcomeError):
                 self._sound.clear()
-                return [Answer(Reply.UNKNOWN, client, sound_masters=sound_masters)]
-            return [Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
+                reply = Reply.UNKNOWN
+            return [Answer(reply, client, sound_masters=sound_masters, refusal=Refusal(_call_of(step), error))]
         return answers
 
     def observe(self) -> Observation:
@@ -117,7 +137,8 @@ class ImplementationSubject:
         return seen
 
     def cancel_planned_faults(self) -> None:
-        """Do nothing: its nodes fail only between steps."""
+        """End the faults inside the calls."""
+        self.injector.heal()
 
     def close(self) -> None:
         """See ``Subject``."""
@@ -149,6 +170,7 @@ class ImplementationSubject:
         self._implementation.fail(node)
         self._running.discard(node)
         self._sound.discard(node)
+        self._disturbed.discard(node)
         self._let_locks_end()  # any node may be the one that a lock depends on
         return []
 
@@ -164,6 +186,7 @@ class ImplementationSubject:
         self._implementation.resync(node)
         if not self._locks:  # the commit of an earlier lock may leave the node out
             self._sound.add(node)
+            self._disturbed.discard(node)
             self._just_resynced = node
         return []
 
@@ -173,6 +196,16 @@ class ImplementationSubject:
         self._locks.clear()
         self._sound.clear()
         return answers
+
+    def _inject(self, **arguments: Any) -> list[Answer]:  # noqa: ANN401 - the injector checks them
+        if Feature.FAULTS not in self.offers:
+            raise TypeError(f"{type(self._implementation).__name__} must have the method use_faults for this step")
+        self.injector.inject(Fault(**arguments))
+        return []
+
+    def _heal(self) -> list[Answer]:
+        self.injector.heal()
+        return []
 
     # ---- the books
 
@@ -202,6 +235,14 @@ class ImplementationSubject:
         tid, content = self._implementation.disk(number)
         # A design may write to a bare majority, so only a resync promises that a given node is up to date.
         return Node(PfsType.MASTER, state, tid, (_as_content(content, "disk"),), may_lag=number != self._just_resynced)
+
+
+def _call_of(step: Step) -> str:
+    """Return the call that the implementation gets for a step of one client or node."""
+    arguments = dict(step.arguments)
+    method = "lock_shared" if arguments.get("shared") else step.rule
+    subject = "client" if "client" in arguments else "node"
+    return f"{method}({subject}={arguments[subject]})"
 
 
 def _has_method(implementation: object, name: str) -> bool:

@@ -176,7 +176,8 @@ def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
             and len(answer.sound_masters) >= now.majority
         ):
             call = "a resync or a merge" if answer.client is None else f"a call of client {answer.client}"
-            yield f"{call} has failed, although masters {sorted(answer.sound_masters)} are in sync"
+            failure = answer.refusal or f"{call} has failed"
+            yield f"{failure}, although masters {sorted(answer.sound_masters)} are in sync"
     seen = now.seen
     waiting = [lock.client for lock in seen.locks if lock.is_waiting]
     if not waiting or seen.nodes_in(NodeState.RESYNCING):
@@ -408,14 +409,15 @@ def check_parent(parent: Cluster, child: Cluster) -> None:
             raise violation("a_parent_is_above_its_child", f"on node {node}")
 
 
-def check(now: Situation) -> None:
+def check(now: Situation, *, shows_disks: bool = True) -> None:
     """Raise AssertionError for the first invariant that is violated."""
     for vote in now.votes:
         check_vote(vote)
     has_soft_writes = any(node.soft_content is not None for node in now.seen.nodes)
     for invariant in (*OF_THE_CLIENTS, *OF_SOFT_WRITES) if has_soft_writes else OF_THE_CLIENTS:
         require(invariant, now)
-    _check_disks(now.seen.nodes, now.expected.registers, now.expected.snapshots)
+    if shows_disks:
+        _check_disks(now.seen.nodes, now.expected.registers, now.expected.snapshots)
 
 
 @lru_cache(maxsize=1 << 14)  # most steps change no disk

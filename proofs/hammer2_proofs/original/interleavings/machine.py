@@ -142,6 +142,9 @@ class Machine(MachineThatMustRun):
         """Yield every step that Hypothesis could draw next."""
         return rules.enabled_steps(self._now.seen, self._limits())
 
+    def _is_enabled(self, step: Step) -> bool:
+        return step in self.enabled_steps()
+
     @rule(ticket=TICKETS)
     def _take_drawn_step(self, ticket: bytes) -> None:
         if ticket != BLANK:
@@ -291,7 +294,7 @@ class Machine(MachineThatMustRun):
                     self.take(step)
                     self.check()
                 for step in steps:
-                    if step in self.enabled_steps():
+                    if self._is_enabled(step):
                         self.take(step)
                         self.check()
             except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from random import Random
 from typing import Final
 
+from hammer2_proofs.original.interleavings.catching_up import must_catch_up
 from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Observation, Step, majority_of
 
@@ -87,6 +88,9 @@ class Round:
     def _resync_all(self) -> Iterator[Step]:
         for node in self._shuffled(self._observe().lagging_nodes):
             yield from self._if_enabled("resync", node=node)
+        if must_catch_up(self._observe()):  # it may need a second round
+            for node in self._observe().lagging_nodes:
+                yield Step.of("resync", node=node, halfway=False)
 
     def _arbitrary_steps(self) -> Iterator[Step]:
         while self._happens(MOSTLY):

@@ -32,6 +32,7 @@ class Feature(StrEnum):
     RESTART = "restart"
     SOFT_WRITES = "soft_writes"
     OPERATIONS = "operations"
+    FAULTS = "use_faults"
 
     DISKS = "disk"
     VOTES = "vote"
@@ -109,6 +110,16 @@ class Merge(NamedTuple):
     """The conflict copies that the call has named."""
 
 
+class Refusal(NamedTuple):
+    """A call of another implementation, and the exception by which it has declined."""
+
+    call: str
+    error: BaseException
+
+    def __str__(self) -> str:
+        return f"{self.call} has raised {self.error!r}"
+
+
 class Answer(NamedTuple):
     """The result of a call."""
 
@@ -122,6 +133,8 @@ class Answer(NamedTuple):
     """For a failure: the masters that no fault and no other lock kept from serving the call."""
     is_final: bool = False
     """For a new lock: the promise that no earlier commit of unknown outcome takes effect any more."""
+    refusal: Refusal | None = None
+    """For a failure of another implementation."""
 
 
 class Member(NamedTuple):
