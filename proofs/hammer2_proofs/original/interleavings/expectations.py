@@ -136,6 +136,9 @@ class Expectations(NamedTuple):
             case Reply.ACKNOWLEDGED | Reply.UNKNOWN if attempt and attempt.written is not None:
                 register = register.after_commit(attempt, is_acknowledged=answer.reply is Reply.ACKNOWLEDGED)
                 attempt = None
+            case Reply.REFUSED if attempt and answer.may_leave_traces:
+                register = register._replace(submitted=register.submitted | {attempt.written})
+                attempt = None
             case _:
                 attempt = None
         is_read = answer.reply is Reply.GRANTED and answer.target is Target.FILE

@@ -8,15 +8,16 @@ from random import Random
 from typing import Final
 
 from hammer2_proofs.original.interleavings.faults import MAX_DELAY_TICKS, Fault, Kind
-from hammer2_proofs.original.interleavings.rounds import HALF_THE_TIME, MOSTLY, RARELY
+from hammer2_proofs.original.interleavings.rounds import HALF_THE_TIME, MOSTLY, RARELY, SOMETIMES
 from hammer2_proofs.original.interleavings.subject import majority_of
 
-SOMETIMES: Final = 0.3
 CHANCES: Final = (0.2, 0.3, 0.5)
 CHANCES_OF_A_CRASH: Final = (0.05, 0.15, 0.3)
 WRITES_IN_A_CALL: Final = (1, 2, 3, 5)
 """Guesses, for each node."""
 LONGEST_DELAYS: Final = (4, 10, 30, 60, MAX_DELAY_TICKS)
+SHORTEST_HOLD: Final = 15
+LONGEST_HOLDS: Final = (50, 50, MAX_DELAY_TICKS)
 MAX_SPARED: Final = 16
 """The most messages that pass before a fault begins."""
 MAX_REPEATS: Final = 200
@@ -33,48 +34,63 @@ class FaultDrawing:
         self._all: Final = tuple(range(masters))
         self._busiest: Final = busiest
 
-    def fault(self, kind: Kind) -> Fault:
-        """Return a fault of one kind. A partition needs two nodes."""
-        match kind:
-            case Kind.PARTITION:
-                return self._between_two_sides(kind)._replace(after=self._spared())
-            case Kind.LOSS:
-                fault = self._of_messages(kind)
-                return fault if fault.chance < 1 else fault._replace(times=self._up_to(MAX_SPARED))
-            case Kind.DELAY:
-                return self._of_messages(kind)._replace(ticks=self._ticks())
-            case Kind.REPEAT:
-                ticks = 0 if self._happens(SOMETIMES) else self._ticks()
-                fault = self._of_messages(kind)
-                return fault._replace(ticks=ticks, times=fault.times or MAX_REPEATS)
-            case Kind.CRASH:
-                return self._crash()
+    def partition(self) -> Fault:
+        """Cut the links between two sides. It needs two nodes."""
+        return self._between_two_sides(Kind.PARTITION, chance_of_one_way=SOMETIMES)._replace(after=self._spared())
 
-    def node(self) -> int:
-        """Return the victim of a fault."""
+    def hold(self) -> Fault:
+        """Keep the messages between two sides back for so long that they are stale. It needs two nodes."""
+        ticks = self._rng.randint(SHORTEST_HOLD, self._rng.choice(LONGEST_HOLDS))
+        return self._between_two_sides(Kind.DELAY, chance_of_one_way=MOSTLY)._replace(ticks=ticks, after=self._spared())
+
+    def loss(self) -> Fault:
+        """Lose some messages."""
+        fault = self._of_messages(Kind.LOSS)
+        return fault if fault.chance < 1 or fault.times else fault._replace(times=self._up_to(MAX_SPARED))
+
+    def delay(self) -> Fault:
+        """Delay some messages, so that others overtake them."""
+        return self._of_messages(Kind.DELAY)._replace(ticks=self._ticks())
+
+    def repeat(self) -> Fault:
+        """Deliver messages twice."""
+        fault = self._of_messages(Kind.REPEAT)
+        ticks = 0 if self._happens(SOMETIMES) else self._ticks()
+        return fault._replace(ticks=ticks, times=fault.times or MAX_REPEATS)
+
+    def crash(self) -> Fault:
+        """Crash nodes at random disk writes, or from one write on."""
+        nodes = self._all if self._happens(MOSTLY) else (self._victim(),)
+        if self._happens(HALF_THE_TIME):
+            return Fault(Kind.CRASH, nodes, times=MAX_CRASHES, chance=self._rng.choice(CHANCES_OF_A_CRASH))
+        spared = self._rng.randrange(len(nodes) * self._rng.choice(WRITES_IN_A_CALL))
+        return Fault(Kind.CRASH, nodes, after=spared, times=self._up_to(len(nodes)))
+
+    def _victim(self) -> int:
         return self._busiest if self._happens(HALF_THE_TIME) else self._rng.choice(self._all)
 
-    def _between_two_sides(self, kind: Kind) -> Fault:
+    def _between_two_sides(self, kind: Kind, chance_of_one_way: float) -> Fault:
         """Mostly a minority is apart from the rest. Otherwise some nodes reach both sides, or one link is hit."""
-        victim = self.node()
+        victim = self._victim()
         rest = [node for node in self._all if node != victim]
         self._rng.shuffle(rest)
-        companions = max(0, len(self._all) - majority_of(len(self._all)) - 1)  # the rest is a bare majority
-        if not self._happens(MOSTLY):
+        if self._happens(MOSTLY):  # the rest is a bare majority
+            companions = max(0, len(rest) - majority_of(len(self._all)))
+        else:
             companions = self._rng.randrange(len(self._all) // 2)
         nodes, others = [victim, *rest[:companions]], rest[companions:]
         if self._happens(RARELY):
             nodes, others = [victim], others[:1]
         elif self._happens(RARELY):
             others = others[: self._rng.randint(1, len(others))]
-        one_way = not self._happens(MOSTLY if kind is Kind.PARTITION else RARELY)
+        one_way = self._happens(chance_of_one_way)
         if one_way and self._happens(HALF_THE_TIME):
             nodes, others = others, nodes
         return Fault(kind, tuple(sorted(nodes)), tuple(sorted(others)), one_way)
 
     def _of_messages(self, kind: Kind) -> Fault:
         if len(self._all) > 1 and self._happens(SOMETIMES):
-            fault = self._between_two_sides(kind)
+            fault = self._between_two_sides(kind, chance_of_one_way=MOSTLY)
         else:
             fault = Fault(kind, self._all, self._all)
         if self._happens(RARELY):
@@ -83,13 +99,6 @@ class FaultDrawing:
         if kind is not Kind.REPEAT and (is_everywhere or self._happens(RARELY)):
             return fault._replace(chance=self._rng.choice(CHANCES))
         return fault._replace(after=self._spared())
-
-    def _crash(self) -> Fault:
-        nodes = self._all if self._happens(MOSTLY) else (self.node(),)
-        if self._happens(HALF_THE_TIME):
-            return Fault(Kind.CRASH, nodes, times=MAX_CRASHES, chance=self._rng.choice(CHANCES_OF_A_CRASH))
-        spared = self._rng.randrange(len(nodes) * self._rng.choice(WRITES_IN_A_CALL))
-        return Fault(Kind.CRASH, nodes, after=spared, times=self._up_to(len(nodes)))
 
     def _ticks(self) -> int | range:
         """A short delay reorders the messages of one call. A long one carries them over elections and later calls."""

@@ -75,7 +75,7 @@ class Fault(NamedTuple):
         check_number("after", self.after, 0, MAX_COUNT)
         if self.times is not None:
             check_number("times", self.times, 1, MAX_COUNT)
-        if not isinstance(self.chance, int | float) or not 0 < self.chance <= 1:
+        if type(self.chance) not in (int, float) or not 0 < self.chance <= 1:
             raise ValueError(f"chance must be above 0 and at most 1, not {self.chance!r}")
 
 

@@ -57,7 +57,7 @@ class Report(NamedTuple):
     unchecked: dict[str, str]
     """The name of each invariant that was not checked, with the method or argument that it needs."""
     injected: Mapping[str, int] | None = None
-    """For each kind of fault inside a call: the messages or disk writes that it has hit. None without ``use_faults``."""
+    """For each kind of fault: the messages or disk writes that it has hit. None without ``use_faults``."""
 
     def __str__(self) -> str:
         lines = [
@@ -74,10 +74,10 @@ class Report(NamedTuple):
         hits = {name: (self.injected or {}).get(kind, 0) for kind, name in FAULT_NAMES.items()}
         if tried := [f"{name} ({count:,})" for name, count in hits.items() if count]:
             yield f"injected, with the messages or writes that were hit: {', '.join(tried)}"
-            yield "not checked while those faults lasted: that calls succeed, and that a lock keeps others out"
+            yield "not checked from such a fault to the resyncs: service, overlapping locks, votes and leaks"
         if not_tried := ", ".join(name for name, count in hits.items() if not count):
             if self.injected is None:
-                yield f"not tried: {not_tried}; add the method use_faults, or run `hammer2-cluster conform` on a cluster"
+                yield f"not tried: {not_tried}; add the method use_faults, or run `hammer2-cluster conform`"
             else:
                 yield f"not tried: {not_tried}; they hit no call of faults.delays or faults.crashes"
 
@@ -289,7 +289,9 @@ def check_implementation(
     seeds_of_runs = random.Random(f"runs of {seed}")  # noqa: S311 - no secret
     with _seeded_random_module(seed):
         for run in range(runs * len(masters)):
-            machine = ImplementationMachine(factory, masters[run // runs], register=register, seed=seeds_of_runs.getrandbits(32))
+            machine = ImplementationMachine(
+                factory, masters[run // runs], register=register, seed=seeds_of_runs.getrandbits(32)
+            )
             if error := machine._error_of_a_random_run(rng):  # noqa: SLF001 - private to this module
                 error.add_note(f"Reproduce with: seed={seed}")
                 raise error

@@ -91,7 +91,7 @@ class ImplementationSubject:
         """The running nodes that a fault inside the calls may have hit since their last resync."""
         self.injector: Final = Injector(masters)
         if Feature.FAULTS in optional:
-            self._implementation.use_faults(self.injector)
+            getattr(implementation, Feature.FAULTS)(self.injector)
 
     def take(self, step: Step) -> Sequence[Answer]:
         """See ``Subject``."""
@@ -112,7 +112,7 @@ class ImplementationSubject:
         try:
             answers: list[Answer] = getattr(self, f"_{step.rule}")(**arguments)
         except self._refusals as error:
-            if step.rule in ("fail", "reconnect", "restart"):
+            if step.rule in ("fail", "reconnect", "restart", "inject"):
                 raise
             if client is not None:
                 self._locks.pop(client, None)
@@ -120,13 +120,16 @@ class ImplementationSubject:
             if isinstance(error, UnknownOutcomeError):
                 self._sound.clear()
                 reply = Reply.UNKNOWN
-            return [Answer(reply, client, sound_masters=sound_masters, refusal=Refusal(_call_of(step), error))]
+            failure = Answer(reply, client, sound_masters=sound_masters, refusal=Refusal(_call_of(step), error))
+            return [failure._replace(may_leave_traces=step.rule == "unlock" and bool(self._disturbed))]
         return answers
 
     def observe(self) -> Observation:
         """See ``Subject``."""
         nodes = tuple(map(self._node, range(self._masters)))
         seen = Observation(nodes, tuple(self._locks[client] for client in sorted(self._locks)))
+        if self._disturbed:  # a node may not have heard of another, or of the end of a lock
+            return seen
         if Feature.VOTES in self.offers:
             members = tuple(Member(node, PfsType.MASTER, nodes[node].tid) for node in sorted(self._running))
             quorum, focus, flags = self._implementation.vote()

@@ -13,6 +13,7 @@ from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Observation, Step, majority_of
 
 RARELY: Final = 0.15
+SOMETIMES: Final = 0.3
 HALF_THE_TIME: Final = 0.5
 MOSTLY: Final = 0.7
 MAX_CALM_TURNS: Final = 8

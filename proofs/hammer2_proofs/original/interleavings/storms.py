@@ -10,23 +10,24 @@ take turns. It has only some kinds of fault, because one kind often hides the ef
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
-from hammer2_proofs.original.interleavings.fault_drawing import SOMETIMES, FaultDrawing
-from hammer2_proofs.original.interleavings.faults import HEAL, Kind
+from hammer2_proofs.original.interleavings.fault_drawing import FaultDrawing
+from hammer2_proofs.original.interleavings.faults import HEAL
 from hammer2_proofs.original.interleavings.injector import Injector
-from hammer2_proofs.original.interleavings.rounds import HALF_THE_TIME, MOSTLY, RARELY, Round
+from hammer2_proofs.original.interleavings.rounds import HALF_THE_TIME, MOSTLY, RARELY, SOMETIMES, Round
 from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Observation, Step
 
-ROUNDS_PER_RUN: Final = 10
+ROUNDS_PER_RUN: Final = 9
 """Fewer than without faults, because a storm takes about as long as ten ordinary rounds."""
 SHARE_OF_STORMS: Final = 0.4
 COMMITS_IN_A_ROUND: Final = 3
 MAX_PHASES: Final = 6
-TURNS_IN_A_PHASE: Final = (1, 1, 1, 1, 2, 2, 3, 8)
+TURNS_IN_A_PHASE: Final = (1, 1, 2, 2, 3, 3, 8)
 """A design's clock runs only in its calls, so only a long phase lets the timeouts of a silent node expire."""
-NOISES: Final = (Kind.LOSS, Kind.DELAY, Kind.DELAY, Kind.REPEAT, Kind.CRASH)
-"""A second delay differs in its length and its links."""
-NOISES_AT_ONCE: Final = (0, 1, 1, 2, 2, 3)
+SEPARATIONS: Final = (FaultDrawing.partition, FaultDrawing.hold)
+NOISES: Final = (FaultDrawing.loss, FaultDrawing.delay, FaultDrawing.repeat, FaultDrawing.crash)
+NOISES_AT_ONCE: Final = (0, 0, 1, 1, 1, 2)
+"""Beside a separation. A storm without one has one more."""
 
 
 class StormyRound(Round):
@@ -41,9 +42,11 @@ class StormyRound(Round):
     ) -> None:
         super().__init__(ticket, observe, enabled_rules)
         self._injector: Final = injector
-        self._kinds: Final = self._rng.sample(NOISES, self._rng.choice(NOISES_AT_ONCE))
-        if not self._kinds or self._happens(HALF_THE_TIME):
-            self._kinds.insert(0, Kind.PARTITION if len(self._masters) > 1 else Kind.LOSS)
+        self._has_sides: Final = len(self._masters) > 1 and self._happens(MOSTLY)
+        noises = self._rng.choice(NOISES_AT_ONCE) + (0 if self._has_sides else 1)
+        self._kinds: Final = self._rng.sample(NOISES, noises)
+        if self._has_sides:
+            self._kinds.insert(0, self._rng.choice(SEPARATIONS))
 
     def steps(self, clients: int) -> Iterator[Step]:
         """See ``Round``. No fault outlasts the steps."""
@@ -66,9 +69,11 @@ class StormyRound(Round):
             yield from self._resync_all()
             yield from self._begin_write(client)
         if self._happens(HALF_THE_TIME):
-            yield self._drawing().fault(Kind.CRASH).as_step()
+            yield self._drawing().crash().as_step()
         else:
             yield from self._inject_all()
+            if self._happens(SOMETIMES):  # so that only stale or repeated replies can make up a quorum
+                yield from self._run_only(self._minority())
         yield from self._unlock_all()
         running, victims = self._observe().running_masters, self._injector.victims
         busiest = self._injector.busiest_node()
@@ -81,7 +86,7 @@ class StormyRound(Round):
 
     def _storm(self, clients: int) -> Iterator[Step]:
         yield from self._unlock_all()
-        if Kind.PARTITION in self._kinds or len(self._observe().running_masters) < self._majority:
+        if self._has_sides or len(self._observe().running_masters) < self._majority:
             yield from self._run_only(self._masters)
         for _ in range(self._rng.randint(2, MAX_PHASES)):
             yield from self._phase(clients)
@@ -120,33 +125,35 @@ class StormyRound(Round):
 
     def _change_faults(self) -> Iterator[Step]:
         if self._injector.is_active and self._happens(SOMETIMES):
-            yield self._drawing().fault(self._rng.choice(self._kinds)).as_step()
+            draw = self._rng.choice(self._kinds)
+            yield draw(self._drawing()).as_step()
         else:
             yield from self._heal()
             yield from self._inject_all()
 
     def _inject_all(self) -> Iterator[Step]:
-        for kind in self._kinds:
+        for draw in self._kinds:
             if not self._happens(RARELY):
-                yield self._drawing().fault(kind).as_step()
+                yield draw(self._drawing()).as_step()
 
     def _heal(self) -> Iterator[Step]:
         if self._injector.is_active:
             yield HEAL
 
     def _change_nodes(self) -> Iterator[Step]:
-        """Nodes that stay down during a partition would mostly leave no side with a majority."""
-        if Kind.PARTITION not in self._kinds and self._happens(HALF_THE_TIME):
+        """Nodes that stay down while the others are apart would mostly leave no side with a majority."""
+        if not self._has_sides and self._happens(HALF_THE_TIME):
             yield from self._change_majority()
-        elif self._happens(SOMETIMES):
+        elif self._happens(HALF_THE_TIME):
             yield from self._restart_nodes()
 
     def _restart_nodes(self) -> Iterator[Step]:
         """They forget what they have not stored, and old messages reach their new lives."""
         if self._happens(HALF_THE_TIME):
-            survivors = set(self._observe().running_masters) - {self._drawing().node()}
+            survivors = set(self._observe().running_masters) - {self._injector.busiest_node()}
         else:
-            survivors = set(self._minority())
+            running = self._shuffled(self._observe().running_masters)
+            survivors = set(running[: self._rng.randrange(len(running))])
         yield from self._run_only(survivors)
         yield from self._run_only(self._masters)
 

@@ -135,6 +135,8 @@ class Answer(NamedTuple):
     """For a new lock: the promise that no earlier commit of unknown outcome takes effect any more."""
     refusal: Refusal | None = None
     """For a failure of another implementation."""
+    may_leave_traces: bool = False
+    """For a refused commit: whether a fault may have left its change on a disk, from which it never takes effect."""
 
 
 class Member(NamedTuple):

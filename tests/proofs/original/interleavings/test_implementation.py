@@ -216,7 +216,7 @@ def test_wrong_use_is_an_error_and_not_a_finding(factory, options):
 @pytest.mark.long
 def test_the_example_passes_and_says_what_was_not_tried():
     output = subprocess.check_output([sys.executable, "-m", "pytest", "examples/register"], cwd=ROOT, text=True)
-    assert re.search("not tried: partitions, and crashes inside a call.*conform", output)
+    assert re.search("not tried: partitions, crashes inside a call, lost messages.*conform", output)
 
 
 @pytest.mark.slow
