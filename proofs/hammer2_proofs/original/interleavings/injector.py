@@ -24,7 +24,6 @@ class _ActiveFault:
 
     def __init__(self, fault: Fault) -> None:
         self.fault: Final = fault
-        self.links: Final = fault.links()
         self._occasions = 0
         self._hits = 0
         # Its own generator keeps its choices when the shrinker removes another fault.
@@ -54,22 +53,29 @@ class Injector:
         self.victims: Final = set[int]()
         """The nodes that have crashed, or lack a message, because of the active faults."""
         self._nodes: Final = range(masters)
-        self._active: Final[list[_ActiveFault]] = []
+        self._on_links: Final[dict[tuple[int, int], list[_ActiveFault]]] = {}
+        self._on_disks: Final[dict[int, list[_ActiveFault]]] = {}
         self._recent_links: Final = deque[tuple[int, int]](maxlen=RECENT_MESSAGES_PER_NODE * masters)
 
     @property
     def is_active(self) -> bool:
         """Whether a fault was injected since the last ``heal``."""
-        return bool(self._active)
+        return bool(self._on_links or self._on_disks)
 
     def inject(self, fault: Fault) -> None:
         """Add a fault to those that are active."""
         fault.check(len(self._nodes))
-        self._active.append(_ActiveFault(fault))
+        active = _ActiveFault(fault)
+        if fault.kind == Kind.CRASH:
+            for node in set(fault.nodes):
+                self._on_disks.setdefault(node, []).append(active)
+        for link in fault.links():
+            self._on_links.setdefault(link, []).append(active)
 
     def heal(self) -> None:
         """End all faults. The messages that are already delayed still arrive."""
-        self._active.clear()
+        self._on_links.clear()
+        self._on_disks.clear()
         self.victims.clear()
 
     def busiest_node(self) -> int:
@@ -89,8 +95,8 @@ class Injector:
             self._recent_links.append(link)
         delay = 0
         repeats = []
-        for active in self._active:
-            if link not in active.links or not active.hits():
+        for active in self._on_links.get(link, ()):
+            if not active.hits():
                 continue
             kind = active.fault.kind
             if kind == Kind.DELAY:
@@ -110,8 +116,8 @@ class Injector:
         """See ``Faults``."""
         if node not in self._nodes:
             raise ValueError(f"faults.crashes must get a node number below {len(self._nodes)}, not {node!r}")
-        for active in self._active:
-            if active.fault.kind == Kind.CRASH and node in active.fault.nodes and active.hits():
+        for active in self._on_disks.get(node, ()):
+            if active.hits():
                 self._record(Kind.CRASH, node)
                 return True
         return False

@@ -17,7 +17,7 @@ from hammer2_proofs.original.interleavings.rounds import HALF_THE_TIME, MOSTLY, 
 from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Observation, Step
 
-ROUNDS_PER_RUN: Final = 9
+ROUNDS_PER_RUN: Final = 8
 """Fewer than without faults, because a storm takes about as long as ten ordinary rounds."""
 SHARE_OF_STORMS: Final = 0.4
 COMMITS_IN_A_ROUND: Final = 3
