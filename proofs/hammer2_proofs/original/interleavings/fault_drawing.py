@@ -11,7 +11,7 @@ from hammer2_proofs.original.interleavings.faults import MAX_DELAY_TICKS, Fault,
 from hammer2_proofs.original.interleavings.rounds import HALF_THE_TIME, MOSTLY, RARELY, SOMETIMES
 from hammer2_proofs.original.interleavings.subject import majority_of
 
-CHANCES: Final = (0.2, 0.3, 0.5)
+CHANCES_FOR_A_MESSAGE: Final = (0.2, 0.3, 0.5)
 CHANCES_OF_A_CRASH: Final = (0.05, 0.15, 0.3)
 WRITES_IN_A_CALL: Final = (1, 2, 3, 5)
 """Guesses, for each node."""
@@ -97,7 +97,7 @@ class FaultDrawing:
             return fault._replace(after=self._up_to(MAX_SPARED) - 1, times=1)
         is_everywhere = fault.nodes == self._all  # a loss or delay of all those messages would only stop the cluster
         if kind is not Kind.REPEAT and (is_everywhere or self._happens(RARELY)):
-            return fault._replace(chance=self._rng.choice(CHANCES))
+            return fault._replace(chance=self._rng.choice(CHANCES_FOR_A_MESSAGE))
         return fault._replace(after=self._spared())
 
     def _ticks(self) -> int | range:

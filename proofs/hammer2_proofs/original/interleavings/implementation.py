@@ -74,7 +74,8 @@ class Report(NamedTuple):
         hits = {name: (self.injected or {}).get(kind, 0) for kind, name in FAULT_NAMES.items()}
         if tried := [f"{name} ({count:,})" for name, count in hits.items() if count]:
             yield f"injected, with the messages or writes that were hit: {', '.join(tried)}"
-            yield "not checked from such a fault to the resyncs: service, overlapping locks, votes and leaks"
+        if self.injected is not None:
+            yield "not checked from an injected fault to the resyncs: service, overlapping locks, votes and leaks"
         if not_tried := ", ".join(name for name, count in hits.items() if not count):
             if self.injected is None:
                 yield f"not tried: {not_tried}; add the method use_faults, or run `hammer2-cluster conform`"

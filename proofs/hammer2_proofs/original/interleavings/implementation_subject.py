@@ -88,7 +88,7 @@ class ImplementationSubject:
         """The nodes that have met no fault since they were last known to be up to date."""
         self._just_resynced: int | None = None
         self._disturbed: Final = set[int]()
-        """The running nodes that a fault inside the calls may have hit since their last resync."""
+        """The nodes that a fault inside the calls may have hit since their last resync."""
         self.injector: Final = Injector(masters)
         if Feature.FAULTS in optional:
             getattr(implementation, Feature.FAULTS)(self.injector)
@@ -99,8 +99,8 @@ class ImplementationSubject:
         if self.injector.is_active:  # only safety is required
             self._sound.clear()
             self._just_resynced = None
-            self._disturbed.update(self._running)
-        if self._disturbed:  # for example, a node that was cut off deposes a leader
+            self._disturbed.update(range(self._masters))
+        if self._is_disturbed:  # for example, a node that was cut off deposes a leader
             self._let_locks_end()
         return answers
 
@@ -121,14 +121,14 @@ class ImplementationSubject:
                 self._sound.clear()
                 reply = Reply.UNKNOWN
             failure = Answer(reply, client, sound_masters=sound_masters, refusal=Refusal(_call_of(step), error))
-            return [failure._replace(may_leave_traces=step.rule == "unlock" and bool(self._disturbed))]
+            return [failure._replace(may_leave_traces=step.rule == "unlock" and self._is_disturbed)]
         return answers
 
     def observe(self) -> Observation:
         """See ``Subject``."""
         nodes = tuple(map(self._node, range(self._masters)))
         seen = Observation(nodes, tuple(self._locks[client] for client in sorted(self._locks)))
-        if self._disturbed:  # a node may not have heard of another, or of the end of a lock
+        if self._is_disturbed:  # a node may not have heard of another, or of the end of a lock
             return seen
         if Feature.VOTES in self.offers:
             members = tuple(Member(node, PfsType.MASTER, nodes[node].tid) for node in sorted(self._running))
@@ -173,7 +173,6 @@ class ImplementationSubject:
         self._implementation.fail(node)
         self._running.discard(node)
         self._sound.discard(node)
-        self._disturbed.discard(node)
         self._let_locks_end()  # any node may be the one that a lock depends on
         return []
 
@@ -211,6 +210,10 @@ class ImplementationSubject:
         return []
 
     # ---- the books
+
+    @property
+    def _is_disturbed(self) -> bool:
+        return not self._disturbed.isdisjoint(self._running)
 
     def _let_locks_end(self) -> None:
         """The present locks need not exclude others any more. Their commits must still lose no update."""

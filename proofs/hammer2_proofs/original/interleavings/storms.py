@@ -18,7 +18,7 @@ from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Observation, Step
 
 ROUNDS_PER_RUN: Final = 8
-"""Fewer than without faults, because a storm takes about as long as ten ordinary rounds."""
+"""Fewer than without faults, because a storm takes much longer than an ordinary round."""
 SHARE_OF_STORMS: Final = 0.4
 COMMITS_IN_A_ROUND: Final = 3
 MAX_PHASES: Final = 6

@@ -8,7 +8,7 @@ import pytest
 from examples.paxos.test_paxos import Paxos
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
 from hammer2_proofs.original.interleavings.injector import Injector
-from tests.proofs.original.interleavings.test_implementation import Plain
+from tests.proofs.original.interleavings.test_implementation import OffersEverything, Plain
 from tests.support.paths import ROOT
 
 KINDS = {"partition", "loss", "delay", "repeat", "crash"}
@@ -282,6 +282,21 @@ def test_locks_exclude_again_after_the_resyncs():
         machine.check()
 
 
+def test_a_vote_may_be_wrong_only_until_the_resyncs():
+    class VotesWrongly(OffersEverything, NeverAsks):
+        def vote(self):
+            return ([], None, []) if self.newest().number else super().vote()
+
+    machine = started(VotesWrongly)
+    machine.inject("loss", ALL, ALL)
+    write(machine)
+    machine.heal()
+    machine.check()
+    resync_all(machine)
+    with pytest.raises(AssertionError, match=r"^the_focus_is_at_the_quorums_tid"):
+        machine.check()
+
+
 def test_a_lock_may_leak_only_until_the_resyncs():
     class Leaks(NeverAsks):
         def leaks(self):
@@ -290,9 +305,13 @@ def test_a_lock_may_leak_only_until_the_resyncs():
     machine = started(Leaks)
     machine.inject("loss", ALL, ALL)
     write(machine)
+    machine.fail(2)
     machine.heal()
+    machine.reconnect(2)
+    machine.resync(0)
+    machine.resync(1)
     machine.check()
-    resync_all(machine)
+    machine.resync(2)
     with pytest.raises(AssertionError, match=r"^unlocking_releases_everything"):
         machine.check()
 
