@@ -47,17 +47,28 @@ LOST_UPDATE: Final = (
 )
 
 
-class Report(NamedTuple):
-    """The result of ``check_implementation``. Printing it says what was not checked or tried."""
-
+class _ReportFields(NamedTuple):
     seed: int
     runs: int
     productive_runs: int
-    """The runs with at least two acknowledged changes and two crashes."""
     unchecked: dict[str, str]
-    """The name of each invariant that was not checked, with the method or argument that it needs."""
+
+
+class Report(_ReportFields):
+    """The result of ``check_implementation``. Printing it says what was not checked or tried.
+
+    Attributes:
+        seed: repeats the runs.
+        runs: their number.
+        productive_runs: the runs with at least two acknowledged changes and two crashes.
+        unchecked: the name of each invariant that was not checked, with the method or argument that it needs.
+    """
+
     injected: Mapping[str, int] | None = None
-    """For each kind of fault: the messages or disk writes that it has hit. None without ``use_faults``."""
+    """For each kind of fault: the messages or disk writes that it has hit. None without ``use_faults``.
+
+    It is no field, because programs unpack the other four.
+    """
 
     def __str__(self) -> str:
         lines = [
@@ -300,7 +311,7 @@ def check_implementation(
             injected += machine._injector.injected  # noqa: SLF001 - private to this module
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
     if Feature.FAULTS in subject.offers:
-        report = report._replace(injected={str(kind): injected[kind] for kind in Kind})
+        report.injected = {str(kind): injected[kind] for kind in Kind}
     print(report)
     return report
 
