@@ -4,6 +4,7 @@ The machine knows nothing of a design's roles, messages or timeouts. So it aims 
 the others, and draws each number from several orders of magnitude.
 """
 
+from collections.abc import Sequence
 from random import Random
 from typing import Final
 
@@ -65,6 +66,12 @@ class FaultDrawing:
             return Fault(Kind.CRASH, nodes, times=MAX_CRASHES, chance=self._rng.choice(CHANCES_OF_A_CRASH))
         spared = self._rng.randrange(len(nodes) * self._rng.choice(WRITES_IN_A_CALL))
         return Fault(Kind.CRASH, nodes, after=spared, times=self._up_to(len(nodes)))
+
+    def lasting_crash(self, nodes: Sequence[int]) -> Fault:
+        """Crash one of these nodes at one write. It stays cut off, or the same call would repair its disk."""
+        node = self._rng.choice(nodes)
+        others = tuple(other for other in self._all if other != node)
+        return Fault(Kind.CRASH, (node,), others, after=self._up_to(max(WRITES_IN_A_CALL)) - 1, times=1)
 
     def _victim(self) -> int:
         return self._busiest if self._happens(HALF_THE_TIME) else self._rng.choice(self._all)

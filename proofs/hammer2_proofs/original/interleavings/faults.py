@@ -66,8 +66,8 @@ class Fault(NamedTuple):
                 raise TypeError(f"{name} must be a tuple of node numbers, not {nodes!r}")
             for node in nodes:
                 check_number(f"each of {name}", node, 0, masters - 1)
-        if not self.nodes or bool(self.others) == (self.kind == Kind.CRASH):
-            raise ValueError("a crash must have only nodes, and a fault of messages must have nodes and others")
+        if not self.nodes or not (self.others or self.kind == Kind.CRASH):
+            raise ValueError("every fault must have nodes, and a fault of messages must have others too")
         if not self.possible_ticks():
             raise ValueError(f"ticks must be a number or a range that is not empty, not {self.ticks!r}")
         for ticks in self.possible_ticks():
@@ -87,6 +87,8 @@ def simpler_faults(step: Step) -> Iterator[Step]:
     candidates = [fault._replace(chance=1), fault._replace(after=0), fault._replace(ticks=fault.possible_ticks()[-1])]
     if fault.kind != Kind.PARTITION:
         candidates.append(fault._replace(times=1))
+    if fault.kind == Kind.CRASH:
+        candidates.append(fault._replace(others=()))
     candidates += [fault._replace(nodes=nodes) for nodes in _without_one(fault.nodes)]
     candidates += [fault._replace(others=others) for others in _without_one(fault.others)]
     yield from (candidate.as_step() for candidate in candidates if candidate != fault)

@@ -155,7 +155,7 @@ class ImplementationMachine(Machine):
         Args:
             kind: "partition", "loss", "delay" or "repeat" for messages, or "crash" for disk writes.
             nodes: the nodes that crash, or those at one end of the messages.
-            others: the nodes at the other end.
+            others: the nodes at the other end, or those from which a node stays cut off after its crash.
             one_way: whether it hits only the messages from ``nodes`` to ``others``.
             ticks: how late a delayed message is, or the second copy of a repeated one. Each hit draws from a range.
             after: the number of those messages or writes that pass first.

@@ -69,8 +69,9 @@ class Injector:
         if fault.kind == Kind.CRASH:
             for node in set(fault.nodes):
                 self._on_disks.setdefault(node, []).append(active)
-        for link in fault.links():
-            self._on_links.setdefault(link, []).append(active)
+        else:
+            for link in fault.links():
+                self._on_links.setdefault(link, []).append(active)
 
     def heal(self) -> None:
         """End all faults. The messages that are already delayed still arrive."""
@@ -119,6 +120,8 @@ class Injector:
         for active in self._on_disks.get(node, ()):
             if active.hits():
                 self._record(Kind.CRASH, node)
+                if others := tuple(other for other in active.fault.others if other != node):
+                    self.inject(Fault(Kind.PARTITION, (node,), others))
                 return True
         return False
 

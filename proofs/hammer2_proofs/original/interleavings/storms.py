@@ -1,6 +1,6 @@
 """How a round is drawn for an implementation that asks for faults inside its calls.
 
-Some rounds are ordinary ones, and some aim faults at single commits.
+Some rounds are ordinary ones, and some aim faults at single commits or at takeovers.
 
 The others are *storms*. Most bugs of a protocol need several things at once: an old message, a new leader, and a
 client on each side. So a storm has phases, between which the faults move and nodes restart, and in which the clients
@@ -55,6 +55,8 @@ class StormyRound(Round):
         elif self._happens(SOMETIMES):
             for _ in range(COMMITS_IN_A_ROUND):
                 yield from self._faulty_commit(clients)
+        elif self._happens(SOMETIMES):
+            yield from self._faulty_takeover(clients)
         else:
             yield from super().steps(clients)
 
@@ -75,6 +77,26 @@ class StormyRound(Round):
             if self._happens(SOMETIMES):  # so that only stale or repeated replies can make up a quorum
                 yield from self._run_only(self._minority())
         yield from self._unlock_all()
+        yield from self._let_the_least_informed_serve(clients)
+
+    def _faulty_takeover(self, clients: int) -> Iterator[Step]:
+        """A bare majority commits. A node that has missed this crashes while it catches up with another majority."""
+        yield from self._unlock_all()
+        nodes = self._shuffled(self._masters)
+        yield from self._run_only(nodes[: self._majority])
+        yield from self._begin_write(self._rng.randrange(clients))
+        yield from self._unlock_all()
+        if not (absent := nodes[self._majority :]):
+            return
+        busiest = self._injector.busiest_node()
+        writers = sorted(nodes[: self._majority], key=lambda node: node == busiest)
+        yield self._drawing().lasting_crash(absent).as_step()
+        yield from self._run_only([*absent, *writers][: self._majority])
+        yield from self._if_enabled("lock", client=self._rng.randrange(clients))
+        yield from self._unlock_all()
+        yield from self._let_the_least_informed_serve(clients)
+
+    def _let_the_least_informed_serve(self, clients: int) -> Iterator[Step]:
         running, victims = self._observe().running_masters, self._injector.victims
         busiest = self._injector.busiest_node()
         nodes = self._shuffled(self._masters)

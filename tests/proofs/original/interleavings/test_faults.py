@@ -170,6 +170,14 @@ def test_a_crash_can_hit_the_nth_write_of_one_node():
     assert [faults.crashes(node) for node in (0, 1, 0, 1, 1)] == [False, False, False, True, False]
 
 
+def test_a_node_can_stay_cut_off_after_its_crash():
+    machine, faults = injecting("crash", (1,), (0, 2), times=1)
+    assert (faults.delays(0, 1), faults.crashes(1)) == ((0,), True)
+    assert (faults.delays(0, 1), faults.delays(1, 2), faults.delays(0, 2)) == ((), (), (0,))
+    machine.heal()
+    assert faults.delays(0, 1) == (0,)
+
+
 def test_a_fault_with_a_chance_spares_some_messages_and_draws_its_delays():
     _, faults = injecting("delay", ALL, ALL, ticks=range(3, 5), chance=0.5)
     assert {faults.delays(0, 1) for _ in range(50)} == {(0,), (3,), (4,)}
@@ -182,7 +190,7 @@ def test_a_fault_with_a_chance_spares_some_messages_and_draws_its_delays():
         (("loss", 0, (1,)), {}),
         (("loss", (0,), (3,)), {}),
         (("loss", (0,)), {}),
-        (("crash", (0,), (1,)), {}),
+        (("crash", (), (1,)), {}),
         (("delay", (0,), (1,)), {}),
         (("delay", (0,), (1,)), {"ticks": range(0)}),
         (("delay", (0,), (1,)), {"ticks": 101}),
