@@ -18,8 +18,10 @@ from hammer2_oracle.conform.port.messages import Answer, answer
 from hammer2_oracle.decision.rules import broken, rules
 from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.original.semantics import BASES, REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 DECISION_REPAIRS: Final = (*RESOLVE_REPAIRS, "counted_masters")
+_TYPES_IN_USE: Final = frozenset({*range(PfsType.MASTER + 1), PfsType.SUPROOT})
 
 
 class CaseResult(Enum):
@@ -54,6 +56,21 @@ def size(configuration: Configuration) -> tuple[object, ...]:
     return len(slots), number_or_last, (prior is not None, prior or 0), members, flags
 
 
+def is_real_pfs(types: Sequence[int], pfs_nmasters: int | None) -> bool:
+    """Return whether a PFS can be set up like this: as the super-root, or with at least the masters that it has."""
+    if pfs_nmasters is None or not {*types} <= _TYPES_IN_USE:
+        return False
+    if PfsType.SUPROOT in types:
+        return {*types} <= {PfsType.SUPROOT, PfsType.NONE}
+    return max(1, types.count(PfsType.MASTER)) <= pfs_nmasters <= MAXCLUSTER
+
+
+def is_real(configuration: Configuration) -> bool:
+    """Return whether a cluster has members, and belongs to a PFS that can be set up."""
+    types = [slot.type for slot in configuration.slots if slot.present]
+    return bool(types) and PfsType.NONE not in types and is_real_pfs(types, configuration.pfs_nmasters)
+
+
 class Judgement(NamedTuple):
     """A call of resolve and its result."""
 
@@ -81,9 +98,14 @@ class Judgement(NamedTuple):
         return tuple(name for name, semantics in known.items() if resolve(*self.configuration, semantics) == got)
 
     @property
+    def is_real(self) -> bool:
+        """Whether the cluster can occur in a PFS that can be set up."""
+        return is_real(self.configuration)
+
+    @property
     def size(self) -> tuple[object, ...]:
-        """The sort key of the cluster."""
-        return size(self.configuration)
+        """The sort key of the cluster, which puts real configurations first."""
+        return not self.is_real, *size(self.configuration)
 
     @property
     def kind(self) -> tuple[object, ...]:
@@ -255,17 +277,21 @@ def bad(counts: Counter[CaseResult]) -> int:
 def inferred(asked: Sequence[tuple[Configuration, Reply]]) -> tuple[Semantics, int]:
     """Return the best-fitting repairs of resolve, and the number of answers that they do not explain.
 
-    Ties go to the set with the fewest repairs.
+    An assertion explains any answer. Ties go to the set that predicts the most answers, then to the fewest repairs.
     """
     answers = [(configuration, reply.verdict) for configuration, reply in asked if isinstance(reply, Answer)]
     choices = sorted(product([False, True], repeat=len(DECISION_REPAIRS)), key=sum)
     candidates = [SEED._replace(**dict(zip(DECISION_REPAIRS, choice, strict=True))) for choice in choices]
 
-    def unexplained(semantics: Semantics) -> int:
-        return sum(resolve(*configuration, semantics) != verdict for configuration, verdict in answers)
+    def misfits(semantics: Semantics) -> tuple[int, int]:
+        """Count the answers that are wrong, and those that go on where an assertion fails."""
+        pairs = [(resolve(*configuration, semantics), verdict) for configuration, verdict in answers]
+        wrong = sum(expected != got for expected, got in pairs if expected.outcome is Outcome.OK)
+        go_on = sum(got.outcome is Outcome.OK for expected, got in pairs if got and expected.outcome is not Outcome.OK)
+        return wrong, go_on
 
-    best = min(candidates, key=unexplained)
-    return best, unexplained(best)
+    best = min(candidates, key=misfits)
+    return best, misfits(best)[0]
 
 
 def described(semantics: Semantics) -> str:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from hypothesis.errors import Flaky
 from hypothesis.internal.conjecture.providers import AVAILABLE_PROVIDERS, HypothesisProvider
 
-from hammer2_oracle.conform.judging import GOOD, Judged
+from hammer2_oracle.conform.judging import GOOD, CaseResult, Judged
 from hammer2_oracle.conform.port.examination import GivenUp
 
 J = TypeVar("J", bound=Judged)
@@ -48,15 +48,15 @@ class Notes(Generic[J]):
 
     def __init__(self, note: Callable[[J], None]) -> None:
         self.note = note
-        self.bad = False
+        self.first_failure: CaseResult | None = None
 
     def take(self, judgement: J) -> J:
-        """Forward a passing result, or raise Found."""
-        if judgement.standing not in GOOD:
-            self.bad = True
-            raise Found(judgement)
-        if not self.bad:
+        """Forward a passing result, or raise Found. Shrinking must not turn a wrong answer into a crash."""
+        if self.first_failure is None and judgement.standing in GOOD:
             self.note(judgement)
+        elif self.first_failure in (None, judgement.standing):
+            self.first_failure = judgement.standing
+            raise Found(judgement)
         return judgement
 
 

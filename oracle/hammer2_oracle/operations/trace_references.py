@@ -15,6 +15,8 @@ from hammer2_spec.vocabulary import INODE_BYTES
 
 MAX_DATA: Final = 2**20
 """The maximum size of a chain's data. HAMMER2's largest block has 2^16 bytes."""
+MAX_TOTAL_DATA: Final = 2**27
+"""The maximum size of the data of all chains together. A few bytes of JSON can stand for MAX_DATA."""
 
 
 def _refuse(path: str, found: object, expected: str) -> NoReturn:
@@ -24,14 +26,16 @@ def _refuse(path: str, found: object, expected: str) -> NoReturn:
 class Objects:
     """The objects that exist at some point of a trace."""
 
-    def __init__(self, world: records.World) -> None:
+    def __init__(self, world: records.World, path: str = "world") -> None:
         self._pmps = len(world.pmps)
         self._inodes = len(world.inodes)
         self._clusters = 0
         self._bytes: list[int] = []
-        self.add_chains(world.chains, "world.chains")
+        self._data_sizes: dict[int, int] = {}
+        self._total_data = 0
+        self.add_chains(world.chains, f"{path}.chains")
         for i, cluster in enumerate(world.clusters):
-            self.add_cluster(cluster, f"world.clusters[{i}]")
+            self.add_cluster(cluster, f"{path}.clusters[{i}]")
 
     def _expect(self, number: int | None, count: int, path: str) -> None:
         if number is not None and number >= count:
@@ -41,20 +45,25 @@ class Objects:
         """Reject a reference to a chain that does not exist."""
         self._expect(number, len(self._bytes), path)
 
-    def _data(self, runs: records.Runs | None, size: int, path: str) -> None:
-        if runs is not None:
-            total = sum(count for count, _ in runs)
-            least = max(INODE_BYTES, size)
-            if not least <= total <= MAX_DATA:
-                raise ValidationError(f"Expected counts that sum to {least}..{MAX_DATA}, got {total} - at `$.{path}`")
+    def _data(self, runs: records.Runs | None, number: int, path: str) -> None:
+        size = sum(count for count, _ in runs or ())
+        least = max(INODE_BYTES, self._bytes[number])
+        if runs is not None and not least <= size <= MAX_DATA:
+            expected = f"{least}..{MAX_DATA}" if least <= MAX_DATA else f"at most {MAX_DATA}, for a smaller chain"
+            raise ValidationError(f"Expected counts that sum to {expected}, got {size} - at `$.{path}`")
+        self._total_data += size - self._data_sizes.get(number, 0)
+        self._data_sizes[number] = size
+        if self._total_data > MAX_TOTAL_DATA:
+            raise ValidationError(f"Expected at most {MAX_TOTAL_DATA >> 20} MiB of data in all chains - at `$.{path}`")
 
     def add_chains(self, chains: Sequence[records.ChainRecord], path: str) -> None:
         """Add chains, which may be each other's parents."""
+        first = len(self._bytes)
         self._bytes.extend(chain.bytes for chain in chains)
         for i, chain in enumerate(chains):
             self.chain(chain.parent, f"{path}[{i}].parent")
             self._expect(chain.pmp, self._pmps, f"{path}[{i}].pmp")
-            self._data(chain.data, chain.bytes, f"{path}[{i}].data")
+            self._data(chain.data, first + i, f"{path}[{i}].data")
 
     def add_cluster(self, cluster: records.ClusterRecord, path: str) -> None:
         """Add a cluster."""
@@ -81,6 +90,10 @@ class Objects:
         """Validate an operation's arguments."""
         for name in ("cluster", "cparent"):
             self._expect(getattr(args, name, None), self._clusters, f"{path}.{name}")
+        self.other_arguments(args, path)
+
+    def other_arguments(self, args: Any, path: str) -> None:  # noqa: ANN401 - the same
+        """Validate the arguments that are not clusters."""
         self.chain(getattr(args, "chain", None), f"{path}.chain")
         self._expect(getattr(args, "ip", None), self._inodes, f"{path}.ip")
         pmp = getattr(args, "pmp", UNSET)
@@ -99,7 +112,7 @@ class Objects:
         self.assign(fx.set or (), f"{path}.set")
         for i, (number, runs) in enumerate(fx.data or ()):
             self.chain(number, f"{path}.data[{i}][0]")
-            self._data(runs, self._bytes[number], f"{path}.data[{i}][1]")
+            self._data(runs, number, f"{path}.data[{i}][1]")
         for name in ("parent", "chain"):
             self.chain(getattr(fx, name, None) or None, f"{path}.{name}")
         if isinstance(fx, records.Found):

@@ -408,13 +408,13 @@ def test_a_nondeterministic_answer_is_marked_unstable() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("after", "shrunk"), [("50", True), ("1500", False)])
+@pytest.mark.parametrize(("after", "shrunk"), [("20", True), ("1500", False)])
 def test_a_failure_that_needs_many_earlier_requests_is_marked_unstable(after: str, shrunk: bool) -> None:
     """The case is shrunk only if shrinking sends enough requests to trigger the failure again."""
     found = json_report("seed", "seed", "tires", after, options=["--examples", "0"])
     assert found["divergences"]
     assert not any(divergence["stable"] for divergence in found["divergences"])
-    assert any(divergence["question"]["s"] == [] for divergence in found["divergences"]) == shrunk
+    assert any(divergence["question"]["f"] == 0 for divergence in found["divergences"]) == shrunk
 
 
 @pytest.mark.slow
@@ -560,7 +560,7 @@ def test_numbers_shrink_to_the_smallest_failing_value() -> None:
     large = Configuration((ABSENT, *[Slot(True, PfsType.MASTER, 2**63 + 5, -9)] * 3), 200, 2, 2**32 - 1)
     [reply] = Port().ask([large])
     found = smallest(judge(large, reply, SEED), Port(), SEED)  # type: ignore[arg-type]  # only ask is called
-    assert found.configuration == Configuration((Slot(True, 0, 1001, 0),), 0, None, 0x40)
+    assert found.configuration == Configuration((Slot(True, PfsType.CACHE, 1001, 0),), 1, None, 0x40)
 
 
 def test_the_smoke_test_reaches_every_assertion() -> None:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 import click
 
 from hammer2_oracle.cli.reports.conform import Outputs, deliver
+from hammer2_oracle.conform.judging import HOLDS
 from hammer2_oracle.conform.output import vote_report
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.port.examination import Examination, GivenUp, Skipped
@@ -66,10 +67,16 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
     try:
         for report in reports:
             port = Port(examination, profile)
-            _test(port, report, plan, options.properties_only, baseline.allowed)
+            given_up = None
+            try:
+                _test(port, report, plan, options.properties_only, baseline.allowed)
+            except GivenUp as reason:  # the failures so far are saved all the same
+                given_up = reason
             of_the_answers += port.restrictions()
             for counterexample in report.counterexamples:
                 kept.append(vote_report.record(counterexample, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
+            if given_up:
+                raise given_up
             if report.counterexamples and not profile.one_node:
                 report.like_one_node = votes.is_like_one_node(Port(examination, profile), report.decision, plan.seed)
                 cases = partial(_cases, report.decision, plan, options.properties_only)
@@ -108,20 +115,40 @@ def _cases(decision: str, plan: Plan, by_properties: bool, profile: Profile) -> 
 
 def _test(port: Port, report: VoteReport, plan: Plan, by_properties: bool, allowed: dict[str, str] | None) -> None:
     cases = _cases(report.decision, plan, by_properties, port.profile)
-    try:
-        with progress_display(report.decision, len(cases)) as update:
+    unanswered = None
+    with progress_display(report.decision, len(cases)) as update:
+        try:
             if plan.infer:
-                inferred = votes.infer(port, cases)
-                report.matches = inferred is not None
-                report.profile = port.profile = inferred or votes.nearest(port, cases)
+                _infer(port, cases, report)
+        except NoAnswer as error:
+            unanswered = error
+            if cases := port.answered(cases):
+                _infer(port, cases, report)
+            if report.matches:  # the cases that were left out might not fit
+                report.matches = None
+        try:
             if by_properties:
                 votes.judge_properties(port, cases, report, update, allowed)
             else:
                 votes.compare(port, cases, report, update)
-    except NoAnswer as error:
-        report.stopped = str(error)
-        if not isinstance(error.reply, Skipped):
-            report.misbehaved = True
-            died = isinstance(error.reply, ProtocolError) and error.reply.kind is ProtocolErrorKind.DIED
-            case = port.smallest(error.case, port.crashes) if died else error.case
-            report.counterexamples.append(port.unanswered(case, error))
+        except NoAnswer as error:
+            unanswered = unanswered or error
+    if unanswered:
+        _note_missing_answer(port, report, unanswered)
+
+
+def _infer(port: Port, cases: Sequence[Case], report: VoteReport) -> None:
+    inferred = votes.infer(port, cases)
+    report.matches = inferred is not None
+    report.profile = port.profile = inferred or votes.nearest(port, cases)
+
+
+def _note_missing_answer(port: Port, report: VoteReport, error: NoAnswer) -> None:
+    report.stopped = str(error)
+    # An unfinished test shows no property to hold.
+    report.properties = {name: verdict for name, verdict in report.properties.items() if verdict != HOLDS}
+    if not isinstance(error.reply, Skipped):
+        report.misbehaved = True
+        died = isinstance(error.reply, ProtocolError) and error.reply.kind is ProtocolErrorKind.DIED
+        case = port.smallest(error.case, port.crashes) if died else error.case
+        report.counterexamples.append(port.unanswered(case, error))

@@ -7,11 +7,17 @@ starts. The *calls* are those that the operation makes of the chain layer, and t
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
+import msgspec
+from msgspec import ValidationError
+
+from hammer2_oracle.conform.judging import is_real_pfs
 from hammer2_oracle.conform.port.messages import Done, GivenWorld, OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import RecordedWorld
+from hammer2_oracle.operations.trace_references import MAX_DATA, Objects
 
 OK: Final = "ok"
+UNINITIALIZED: Final = "uninit"
 
 
 class OperationCase(NamedTuple):
@@ -25,9 +31,18 @@ class OperationCase(NamedTuple):
     @property
     def asserts(self) -> bool:
         """Whether the original asserts, faults, or returns an uninitialized value here."""
-        result = self.expected.result
-        is_uninitialized = isinstance(result, dict) and result.get("error") == "uninit"
-        return self.expected.outcome != OK or is_uninitialized or any(map(_faults_below, self.calls))
+        return is_undefined(self.expected, self.calls)
+
+    @property
+    def is_real(self) -> bool:
+        """Whether the operation's clusters belong to a PFS that can be set up."""
+        world = self.question.world
+        numbers = {self.question.args.get("cluster"), self.question.args.get("cparent")}
+        return all(
+            cluster.pmp is not None and is_real_pfs(world.pmps[cluster.pmp].types, world.pmps[cluster.pmp].nmasters)
+            for number, cluster in world.clusters.items()
+            if number in numbers
+        )
 
     @property
     def size(self) -> tuple[int, int]:
@@ -35,9 +50,50 @@ class OperationCase(NamedTuple):
         return len(self.question.world.chains), len(self.calls)
 
 
+def is_undefined(expected: Done, calls: Sequence[records.AnyCall]) -> bool:
+    """Return whether the original asserts, faults, or returns an uninitialized value, so that anything is right."""
+    return expected.outcome != OK or _is_uninitialized(expected.result) or any(map(_faults_below, calls))
+
+
+def _is_uninitialized(result: object) -> bool:
+    return isinstance(result, dict) and result.get("error") == UNINITIALIZED
+
+
+def with_undefined_values(expected: Done, got: Done) -> Done:
+    """Return a reply with the mark of an uninitialized value wherever one is expected. C can only send a number."""
+    if _is_uninitialized(expected.result) and isinstance(got.result, dict) and "error" in got.result:
+        return Done(got.outcome, got.result | {"error": UNINITIALIZED}, got.state)
+    return got
+
+
 def _faults_below(call: records.AnyCall) -> bool:
     """Return whether a call hands the chain layer a NULL parent, which the real one dereferences."""
-    return isinstance(call, records.ChainCreate | records.ChainRename | records.ChainDelete) and call.parent is None
+    needs_a_parent = call.__struct_config__.tag in ("chain_create", "chain_rename", "chain_delete")
+    return needs_a_parent and getattr(call, "parent", None) is None
+
+
+def validate(question: OperationQuestion, calls: Sequence[records.AnyCall]) -> None:
+    """Validate the types, references and sizes of a saved case. Raise msgspec.ValidationError."""
+    world = question.world
+    if question.op not in records.OPERATIONS:
+        raise ValidationError(f"Expected the name of an operation, got {question.op!r} - at `$.question.op`")
+    try:
+        arguments = msgspec.convert(question.args, records.STEPS[question.op].__annotations__["args"])
+    except ValidationError as error:
+        raise ValidationError(f"{error}, in `$.question.args`") from None
+    if any(chain.bytes > MAX_DATA for chain in world.chains):
+        raise ValidationError(f"Expected chains of at most {MAX_DATA} bytes - at `$.question.world.chains`")
+    if max(world.clusters, default=-1) >= world.next_cluster:
+        raise ValidationError("Expected a number above those of all clusters - at `$.question.world.next_cluster`")
+    objects = Objects(records.World(world.pmps, world.inodes, world.chains, []), "question.world")
+    for number, cluster in world.clusters.items():
+        objects.add_cluster(cluster, f"question.world.clusters.{number}")
+    for name in ("cluster", "cparent"):
+        if getattr(arguments, name, None) not in (None, *world.clusters):
+            raise ValidationError(f"Expected a cluster of the world - at `$.question.args.{name}`")
+    objects.other_arguments(arguments, "question.args")
+    for index, call in enumerate(calls):
+        objects.call(call, f"calls[{index}]")
 
 
 def world_of(given: GivenWorld) -> RecordedWorld:

@@ -17,15 +17,16 @@ from hammer2_oracle.conform.operation.case import (
     MAX_LOST,
     NOTHING,
     OperationCase,
+    with_undefined_values,
 )
 from hammer2_oracle.conform.operation.hypotheses import like, normalized_reply
+from hammer2_oracle.conform.operation.states import changes_in, compare_states, compare_values
 from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
-from hammer2_oracle.operations.replay import compare_result, compare_state
 
 OperationReply: TypeAlias = Done | Skipped | Failed | ProtocolError | Diverged
 
@@ -44,9 +45,14 @@ class OperationJudgement(NamedTuple):
     """The known semantics that would give this reply. None if it agrees or did not finish."""
 
     @property
+    def is_real(self) -> bool:
+        """Whether the case can occur in a PFS that can be set up."""
+        return self.performance.is_real
+
+    @property
     def size(self) -> tuple[object, ...]:
-        """The sort key, which puts operations after decisions."""
-        return (math.inf, *self.performance.size)
+        """The sort key, which puts operations after decisions, and real configurations first."""
+        return (math.inf, not self.is_real, *self.performance.size)
 
     @property
     def kind(self) -> tuple[object, ...]:
@@ -155,10 +161,7 @@ class Below:
         if type(said) is not ASKED[type(right)]:
             raise Diverged(f"calls[{at}]", wire_format(right), msgspec.to_builtins(said))
         for name in said.__struct_fields__:
-            expected = getattr(right, name)
-            got = getattr(said, name)
-            if expected != got:
-                raise Diverged(f"calls[{at}].{name}", _plain(expected), _plain(got))
+            compare_values(f"calls[{at}].{name}", getattr(right, name), getattr(said, name))
         self.answered += 1
         fx = getattr(right, "fx", UNSET)
         return {} if fx is UNSET else msgspec.to_builtins(fx)
@@ -208,7 +211,9 @@ def judged(performance: OperationCase, reply: OperationReply, below: Below) -> O
 
 
 def _matching_semantics(performance: OperationCase, said: OperationReply, below: Below) -> tuple[str, ...] | None:
-    return like(performance, normalized_reply(below.said, said)) if isinstance(said, Done) else None
+    if not isinstance(said, Done):
+        return None
+    return like(performance, normalized_reply(below.said, said, performance.question.world))
 
 
 def _compare(performance: OperationCase, done: Done, below: Below) -> None:
@@ -216,12 +221,7 @@ def _compare(performance: OperationCase, done: Done, below: Below) -> None:
     if done.outcome != expected.outcome:
         raise Diverged("outcome", expected.outcome, done.outcome)
     below.finish()
-    try:
-        compare_result(done.result, expected.result)
-        compare_state(done.state, expected.state)
-    except Diverged as at:
-        raise Diverged(at.field, _plain(at.expected), _plain(at.got)) from None
-
-
-def _plain(value: object) -> Any:  # noqa: ANN401 - any JSON
-    return None if value is UNSET else msgspec.to_builtins(value)
+    compare_values("result", expected.result, with_undefined_values(expected, done).result)
+    if done.state != expected.state:
+        before = performance.question.world
+        compare_states(before, *(changes_in(reply.state, before, below.said) for reply in (expected, done)))

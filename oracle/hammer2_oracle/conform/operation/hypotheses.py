@@ -9,14 +9,26 @@ from typing import Any, Final, NamedTuple, Self
 import msgspec
 from msgspec import UNSET, structs
 
-from hammer2_oracle.conform.operation.case import MAX_LOST, NOTHING, OperationCase, world_of
-from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done
+from hammer2_oracle.conform.operation.case import (
+    MAX_LOST,
+    NOTHING,
+    OK,
+    OperationCase,
+    is_undefined,
+    with_undefined_values,
+    world_of,
+)
+from hammer2_oracle.conform.operation.states import changes_in
+from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 
 SWITCHES: Final = frozenset(Semantics._fields)
+UNDEFINED: Final = 0.9999
+"""The likeness of any reply to a case that a semantics leaves undefined. One that predicts the reply fits better."""
+_NO_OBJECTS: Final = GivenWorld([], [], [], {}, 0)
 
 
 class Transcript(NamedTuple):
@@ -27,17 +39,21 @@ class Transcript(NamedTuple):
     """None if the operation did not finish."""
 
 
-def normalized_reply(calls: list[AskedCall], done: Done) -> Transcript:
-    """Normalize a reply: omit empty fields and sort the freed clusters."""
-    parts = {name: getattr(done.state, name) or UNSET for name in done.state.__struct_fields__}
-    parts["freed"] = sorted(done.state.freed or ()) or UNSET
-    return Transcript(calls, Done(done.outcome, done.result, records.State(**parts)))
+def normalized_reply(calls: list[AskedCall], done: Done, before: GivenWorld = _NO_OBJECTS) -> Transcript:
+    """Normalize a reply, so that two are equal if they lead from the state ``before`` to the same one."""
+    return Transcript(calls, Done(done.outcome, done.result, changes_in(done.state, before, calls)))
 
 
 def likeness(one: Transcript, other: Transcript) -> float:
-    """Return the share of calls that match before the first difference. 1 means identical."""
-    if one == other:
+    """Return how well a prediction explains another reply: 1 if they match, and at least UNDEFINED if that is allowed.
+
+    Otherwise, return the share of calls that match before the first difference.
+    """
+    if _matches(one, other):
         return 1.0
+    if one.done and is_undefined(one.done, one.calls):
+        both_stop = other.done is not None and OK not in (one.done.outcome, other.done.outcome)
+        return 1.0 if both_stop else UNDEFINED
     longer = max(len(one.calls), len(other.calls))
     same = 0
     for mine, theirs in zip(one.calls, other.calls, strict=False):
@@ -45,6 +61,12 @@ def likeness(one: Transcript, other: Transcript) -> float:
             break
         same += 1
     return same / (longer + 1)
+
+
+def _matches(predicted: Transcript, said: Transcript) -> bool:
+    if predicted.done and said.done:
+        said = said._replace(done=with_undefined_values(predicted.done, said.done))
+    return predicted == said
 
 
 class Watched(Semantics):
@@ -100,13 +122,13 @@ class Listening(Recorded):
 def predicted_reply(semantics: Semantics, performance: OperationCase) -> Transcript:
     """Predict a port's reply to a test case under some repairs."""
     layer, done = _performed(semantics, performance)
-    return Transcript(layer.said, done)
+    return normalized_reply(layer.said, done, performance.question.world) if done else Transcript(layer.said, None)
 
 
 def like(performance: OperationCase, said: Transcript) -> tuple[str, ...]:
     """Return the known semantics that would give this reply."""
     known = {"the original": SEED, "the repaired operations": REPAIRED}
-    return tuple(name for name, semantics in known.items() if predicted_reply(semantics, performance) == said)
+    return tuple(name for name, semantics in known.items() if _matches(predicted_reply(semantics, performance), said))
 
 
 def right_for(semantics: Semantics, performance: OperationCase) -> OperationCase | None:

@@ -16,6 +16,7 @@ from hammer2_oracle.conform.operation.case import OK, OperationCase
 from hammer2_oracle.conform.operation.checker import Below, OperationJudgement, OperationReply, judged, performances
 from hammer2_oracle.conform.operation.generation import fault_free_cases
 from hammer2_oracle.conform.operation.hypotheses import (
+    UNDEFINED,
     Transcript,
     Watched,
     likeness,
@@ -150,7 +151,7 @@ class Inquiry:
     def _observations(self) -> Iterator[tuple[OperationCase, Transcript]]:
         for case, calls, reply in self._replies:
             if isinstance(reply, Done):
-                yield case, normalized_reply(calls, reply)
+                yield case, normalized_reply(calls, reply, case.question.world)
 
     def judged(self, semantics: Semantics) -> Iterator[OperationJudgement]:
         """Yield the result of each case under the given semantics."""
@@ -241,7 +242,7 @@ def infer(heard: Sequence[Observation], claimed: Semantics, known: Sequence[str]
             undetermined.append(name)
             if getattr(best.semantics, name) != getattr(claimed, name):
                 best = other
-    return Inferred(best.semantics, sum(look.likeness < 1 for look in best.looks), tuple(undetermined))
+    return Inferred(best.semantics, sum(look.likeness < UNDEFINED for look in best.looks), tuple(undetermined))
 
 
 def _hill_climb(fit: Fit, scorer: _Scorer, switches: Sequence[str]) -> Fit:

@@ -13,14 +13,13 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.cluster.scenarios import Program, rows, step_in_words
 from hammer2_oracle.conform.cluster.scenarios import in_words as scenario_in_words
 from hammer2_oracle.conform.judging import described
-from hammer2_oracle.conform.operation.case import world_of
+from hammer2_oracle.conform.operation.answers import answers, drawn_objects
 from hammer2_oracle.conform.operation.checker import call_of, in_json, value_of, wire_format
 from hammer2_oracle.conform.output.divergence import AnyDivergence, Divergence, OperationDivergence, ScenarioDivergence
 from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
-from hammer2_oracle.operations.picture import draw as draw_world
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.decision.notation import arguments, format_flags, format_nmasters, format_slot, type_name
@@ -102,13 +101,15 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
     count = max((cluster.nchains for cluster in clusters), default=0)
     homes = {chain: i for cluster in clusters for i, chain in enumerate(cluster.slots[:count]) if chain is not None}
     steps = []
+    answer_lines = [*answers(divergence.question, divergence.calls)]
     for n, call in enumerate(divergence.calls):
         message = wire_format(call)
         name = message.pop("f")
         home = homes.get(getattr(call, "chain", getattr(call, "parent", -1)), -1)
         wrong = divergence.field.startswith(f"calls[{n}]")
         cells = ["●" if i == home else "" for i in range(count)]
-        steps.append(Step(f"{n} {name}", cells, "expected" if wrong else "", in_json(message)))
+        remark = " – ".join([in_json(message), *answer_lines[n]])
+        steps.append(Step(f"{n} {name}", cells, "expected" if wrong else "", remark))
     if divergence.field.startswith("calls["):
         call_name, _, field = divergence.field.partition(".")
         number = int(call_name.removeprefix("calls[").removesuffix("]"))
@@ -124,7 +125,7 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
         value_of(divergence.field, value, divergence.calls) for value in (divergence.right, divergence.got)
     )
     value = Value(divergence.field or "answer", "", right, wrong_value, True)
-    drawn_world = draw_world(world_of(world).clusters.values())
+    drawn_world = drawn_objects(divergence.question, divergence.field)
     what = (divergence.detail or f"differs first at {divergence.field}") + _remarks(divergence)
     columns = [f"node {i}" for i in range(count)]
     return Picture(

@@ -30,7 +30,7 @@ from hammer2_oracle.conform.judging import (
     by_comparison,
     described,
 )
-from hammer2_oracle.conform.operation.case import world_of
+from hammer2_oracle.conform.operation.answers import answers, drawn_objects
 from hammer2_oracle.conform.operation.checker import OperationJudgement, call_of, in_json, value_of, wire_format
 from hammer2_oracle.conform.operation.counts import OperationCounts
 from hammer2_oracle.conform.operation.rules import rules
@@ -52,7 +52,6 @@ from hammer2_oracle.conform.vote.baseline import OF_RESOLVE, Baseline
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
-from hammer2_oracle.operations.picture import draw as draw_world
 from hammer2_oracle.terminal.restrictions import (
     Gap,
     Restriction,
@@ -327,6 +326,8 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
     for judgement, path in zip_longest(report.tally.first, kept):
         yield ""
         yield from drawn(judgement, report.semantics)
+        if not (isinstance(judgement, ScenarioJudgement) or judgement.is_real):
+            yield "    no real PFS is configured like this, and none that was tried fails in this way"
         if path:
             yield f"    $ {pasted('replay', from_here(str(path)))}"
         if more := report.tally.more_like(judgement):
@@ -356,15 +357,16 @@ def drawn(judgement: AnyJudgement, semantics: Semantics) -> Iterator[str]:
 
 
 def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
-    """Yield the initial state, the expected calls and the first difference."""
+    """Yield the initial state, the expected calls with their answers, and the first difference."""
     performance, reply, standing = judgement[:3]
     question = performance.question
     detail = {ProtocolError: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
     yield f"{call_of(question)}: {standing.value}{detail}"
-    yield from (f"    {line}" for line in draw_world(world_of(question.world).clusters.values()))
-    for n, call in enumerate(performance.calls):
+    yield from (f"    {line}" for line in drawn_objects(question, judgement.field))
+    for n, (call, answer_lines) in enumerate(zip(performance.calls, answers(question, performance.calls), strict=True)):
         wrong = judgement.field.startswith(f"calls[{n}]")
         yield f"    {'>' if wrong else ' '} calls[{n}]: {in_json(wire_format(call))}"
+        yield from (f"          {line}" for line in answer_lines)
     if judgement.field:
         expected = value_of(judgement.field, judgement.expected, performance.calls)
         got = value_of(judgement.field, judgement.got, performance.calls)

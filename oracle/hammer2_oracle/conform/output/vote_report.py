@@ -16,7 +16,7 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison
-from hammer2_oracle.conform.port.examination import Examination
+from hammer2_oracle.conform.port.examination import Examination, GivenUp
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port, VoteReport
 from hammer2_oracle.terminal.restrictions import Restriction
@@ -101,10 +101,13 @@ def status_of(report: VoteReport) -> ExitStatus:
 def record(found: Counterexample, report: VoteReport, examination: Examination, reproduce: str) -> VoteDivergence:
     """Convert a counterexample to a divergence record, after repeating it."""
     examination.renew()  # a replay also starts with a new process
+    stable: bool | None
     try:
         stable = Port(examination, report.profile).fails(found.case, found.violates, found.only_here)
     except NoAnswer:
         stable = found.got is None
+    except GivenUp:
+        stable = None
     return VoteDivergence(
         standing="misbehaved" if found.got is None else "differs",
         detail=found.title,

@@ -5,7 +5,7 @@ fixed rule, so a failing case can be shrunk, saved and replayed like any other.
 """
 
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
-from itertools import chain, islice, product
+from itertools import chain, product
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.original.resolve import resolve
@@ -19,7 +19,7 @@ from hammer2_oracle.conform.judging import (
     asserts,
     judge,
 )
-from hammer2_oracle.conform.port.examination import BATCH, Examination, Reply
+from hammer2_oracle.conform.port.examination import BATCH, Examination, GivenUp, Reply
 from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.decision.rules import SINGLE_CALL_PROPERTIES, member_or_foreign, violation_in_words
@@ -119,25 +119,30 @@ class PropertyJudge:
         self, asked: Iterable[tuple[Configuration, Reply]], examination: Examination, semantics: Semantics
     ) -> Iterator[Judgement]:
         """Judge replies, and ask the port for the second calls. Raise GivenUp."""
-        answered = yield from _failures(asked, semantics)  # no request may be in flight when second calls are sent
-        replies = iter(answered)
-        while batch := [*islice(replies, BATCH)]:
-            yield from self._judge_batch(batch, examination, semantics)
+        answered: list[tuple[Configuration, Answer]] = []
+        given_up = yield from _failures(asked, semantics, answered)  # none may be in flight when second calls are sent
+        for start in range(0, len(answered), BATCH):
+            given_up_now = yield from self._judge_batch(answered[start : start + BATCH], examination, semantics)
+            given_up = given_up or given_up_now
+        if given_up:
+            raise given_up
 
     def _judge_batch(
         self, batch: Sequence[tuple[Configuration, Answer]], examination: Examination, semantics: Semantics
-    ) -> Iterator[Judgement]:
+    ) -> Generator[Judgement, None, GivenUp | None]:
         calls = {first: _call(first, reply) for first, reply in batch}
         pairs = {first: _pairs(call, semantics) for first, call in calls.items()}
         seconds = dict.fromkeys(_as_sent(second) for _, second in chain.from_iterable(pairs.values()))
         asked = examination.ask_all(second for second in seconds if not asserts(second, semantics))
-        answered = yield from _failures(asked, semantics)
+        answered: list[tuple[Configuration, Answer]] = []
+        given_up = yield from _failures(asked, semantics, answered)
         answers = dict(answered)
         for first, reply in batch:
             judgement = judge(first, reply, semantics)
             if judgement.standing in (CaseResult.AGREES, CaseResult.DIFFERS):
                 judgement = self._judgement(judgement, _instances(calls[first], pairs[first], answers), semantics)
             yield judgement
+        return given_up
 
     def _judgement(self, compared: Judgement, instances: Iterable[Instance], semantics: Semantics) -> Judgement:
         violated: dict[str, Instance] = {}
@@ -167,16 +172,21 @@ class PropertyJudge:
 
 
 def _failures(
-    asked: Iterable[tuple[Configuration, Reply]], semantics: Semantics
-) -> Generator[Judgement, None, list[tuple[Configuration, Answer]]]:
-    """Judge each reply that is no answer at once, because the examination may give up after it. Return the answers."""
-    answered = []
-    for configuration, reply in asked:
-        if isinstance(reply, Answer):
-            answered.append((configuration, reply))
-        else:
-            yield judge(configuration, reply, semantics)
-    return answered
+    asked: Iterable[tuple[Configuration, Reply]], semantics: Semantics, answered: list[tuple[Configuration, Answer]]
+) -> Generator[Judgement, None, GivenUp | None]:
+    """Judge each reply that is no answer, and collect the answers.
+
+    If the examination gives up, return the reason. The caller raises it once it has judged the answers so far.
+    """
+    try:
+        for configuration, reply in asked:
+            if isinstance(reply, Answer):
+                answered.append((configuration, reply))
+            else:
+                yield judge(configuration, reply, semantics)
+    except GivenUp as reason:
+        return reason
+    return None
 
 
 def _call(configuration: Configuration, reply: Answer) -> Call:

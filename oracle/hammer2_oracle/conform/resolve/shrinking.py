@@ -1,14 +1,14 @@
 """Shrink a failing call of resolve by testing smaller clusters on the implementation.
 
 The search is greedy: it sends the port all clusters that are one step simpler, in batches, and continues from the first
-that fails in the same way. Each step lowers ``size``, so the search ends. Inputs on which the reference asserts are
-left out, because a faithful port may exit on them.
+that fails in the same way. Each step lowers ``size`` or reaches a real configuration, which it never leaves, so the
+search ends. Inputs on which the reference asserts are left out, because a faithful port may exit on them.
 """
 
 from collections.abc import Iterator
 from itertools import islice
 
-from hammer2_oracle.conform.judging import Criterion, Judgement, asserts, by_comparison, size
+from hammer2_oracle.conform.judging import Criterion, Judgement, asserts, by_comparison, is_real, size
 from hammer2_oracle.conform.port.examination import BATCH, Examination
 from hammer2_proofs.support.shrinking import shrink
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
@@ -19,15 +19,28 @@ from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 def smallest(
     bad: Judgement, examination: Examination, semantics: Semantics, criterion: Criterion = by_comparison
 ) -> Judgement:
-    """Shrink a failure until removing a slot or lowering any one number changes its class. Raise GivenUp."""
+    """Shrink a failure until removing a slot or lowering any one number changes its class. Raise GivenUp.
+
+    The result is a real configuration if the failure is one, or if a real one near it fails in the same way.
+    """
 
     def candidates(larger: Judgement) -> Iterator[Judgement]:
-        simpler = (case for case in smaller(larger.configuration) if not asserts(case, semantics))
+        simpler = (case for case in _preferable(larger.configuration) if not asserts(case, semantics))
         while batch := list(islice(simpler, BATCH)):
             asked = zip(batch, examination.ask(batch), strict=True)
             yield from islice(criterion(asked, examination, semantics), len(batch))  # further calls may be larger
 
     return shrink(bad, candidates, lambda judgement: judgement.kind == bad.kind)
+
+
+def _preferable(configuration: Configuration) -> list[Configuration]:
+    """Return the next clusters to try. A real one only gets smaller; any other may also grow to become real."""
+    simpler = smaller(configuration)
+    if is_real(configuration):
+        return [*filter(is_real, simpler)]
+    counts = range(1, MAXCLUSTER + 1)
+    near = {case._replace(pfs_nmasters=count) for case in (configuration, *simpler) for count in counts}
+    return [*sorted(filter(is_real, near), key=size), *simpler]
 
 
 def smaller(configuration: Configuration) -> list[Configuration]:

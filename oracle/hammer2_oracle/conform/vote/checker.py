@@ -6,13 +6,14 @@ a counterexample is a case that the port can really meet.
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice, product
 from typing import Final, NamedTuple
 
-from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS
-from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, Skipped
+from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS, is_real_pfs
+from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, GivenUp, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.vote import references
@@ -100,6 +101,11 @@ class Port:
             self.fetch([case])
         return self._answers[case]
 
+    def answered(self, cases: Sequence[Case], *, reorder: bool = False) -> list[Case]:
+        """Return the cases that can be judged without another request, with their reorderings if ``reorder``."""
+        needed = self.profile.questions if reorder else lambda case: (case,)
+        return [case for case in cases if all(other in self._answers for other in needed(case))]
+
     def restrictions(self) -> Iterator[Restriction]:
         """Yield the checks that the answers so far have switched off, by leaving out an optional field."""
         answers = [answer for case, got in self._answers.items() if isinstance(case, Run) for answer in got]
@@ -132,10 +138,16 @@ class Port:
         return isinstance(reply, ProtocolError) and reply.kind is ProtocolErrorKind.DIED
 
     def smallest(self, case: Case, fails: Callable[[Case], bool]) -> Case:
-        """Shrink a case without leaving the profile, or the assumptions if it is within them."""
-        return shrink(
-            case, lambda smaller: self.profile.admits(smaller) and assumed(smaller) >= assumed(case) and fails(smaller)
-        )
+        """Shrink a case within the profile. One that is real, or meets the assumptions, stays so."""
+
+        def fails_alike(smaller: Case) -> bool:
+            try:
+                is_as_plausible = assumed(smaller) >= assumed(case) and _is_real(smaller) >= _is_real(case)
+                return self.profile.admits(smaller) and is_as_plausible and fails(smaller)
+            except (NoAnswer, GivenUp):  # that is another failure, which must not hide this one
+                return False
+
+        return shrink(case, fails_alike)
 
     def counterexample(self, case: Case, name: str | None = None, only_here: bool = False) -> Counterexample:
         """Describe a case for which ``fails`` is true."""
@@ -180,11 +192,26 @@ class VoteReport:
 
 
 def _fetched(port: Port, cases: Sequence[Case], progress: Callable[[int], None], reorder: bool) -> Iterator[Case]:
+    """Yield the cases as their answers arrive. Raise NoAnswer, after yielding all that were answered before."""
     for start in range(0, len(cases), BATCH):
         batch = cases[start : start + BATCH]
-        port.fetch([other for case in batch for other in port.profile.questions(case)] if reorder else batch)
+        try:
+            port.fetch([other for case in batch for other in port.profile.questions(case)] if reorder else batch)
+        except (NoAnswer, GivenUp):
+            yield from port.answered(batch, reorder=reorder)
+            raise
         yield from batch
         progress(len(batch))
+
+
+@contextmanager
+def _deferring() -> Iterator[list[NoAnswer | GivenUp]]:
+    """Catch the end of a port's answers, so that the caller can report the earlier failures before it raises that."""
+    caught: list[NoAnswer | GivenUp] = []
+    try:
+        yield caught
+    except (NoAnswer, GivenUp) as error:
+        caught.append(error)
 
 
 def infer(port: Port, cases: Sequence[Case]) -> Profile | None:
@@ -236,13 +263,14 @@ def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Cal
     """
     leading: dict[str, Case] = {}
     anywhere: dict[str, Case] = {}
-    for case in _fetched(port, cases, progress, reorder=False):
-        report.cases += 1
-        if kinds := port.kinds(case):
-            report.differed += 1
-            leading[kinds[0]] = min(leading.get(kinds[0], case), case, key=_length)
-            if "code" not in kinds:  # a wrong code explains the other fields
-                anywhere |= {kind: min(anywhere.get(kind, case), case, key=_length) for kind in kinds}
+    with _deferring() as unanswered:
+        for case in _fetched(port, cases, progress, reorder=False):
+            report.cases += 1
+            if kinds := port.kinds(case):
+                report.differed += 1
+                leading[kinds[0]] = min(leading.get(kinds[0], case), case, key=_preference)
+                if "code" not in kinds:  # a wrong code explains the other fields
+                    anywhere |= {kind: min(anywhere.get(kind, case), case, key=_preference) for kind in kinds}
     shown: set[str] = set()
     for kind in KINDS:
         if kind in leading or (kind in anywhere and kind not in shown):
@@ -250,11 +278,18 @@ def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Cal
             shown.update(port.kinds(case))
             if case not in (counterexample.case for counterexample in report.counterexamples):
                 report.counterexamples.append(port.counterexample(case))
+    if unanswered:
+        raise unanswered[0]
 
 
-def _length(case: Case) -> int:
-    """Measure the cost of shrinking a case."""
-    return len(case.events) if isinstance(case, Run) else 0
+def _is_real(case: Case) -> bool:
+    types = case.types if isinstance(case, Run) else [slot.type for slot in case.slots]
+    return is_real_pfs(types, case.nmasters)
+
+
+def _preference(case: Case) -> tuple[bool, bool, int]:
+    """Return a sort key: real configurations first, then cases that meet the assumptions, then short ones."""
+    return not _is_real(case), not assumed(case), len(case.events) if isinstance(case, Run) else 0
 
 
 def is_like_one_node(port: Port, decision: str, seed: int) -> bool:
@@ -311,15 +346,17 @@ def judge_properties(
     unrepaired: set[str] = set()
     first: dict[tuple[str, str], Case] = {}
     counted = False
-    for case in _fetched(port, cases, progress, reorder=True):
-        report.cases += 1
-        counted = counted or any(isinstance(answer, references.Counted) for answer in port.ask(case))
-        if names := port.profile.violated_by(case, port.ask):
-            upstream = port.profile.violated_upstream(case)
-            if allowed is None and not unrepaired.issuperset(names):
-                unrepaired |= port.profile.violated_by_the_reference(case)
-            for name in names:
-                first.setdefault((name, AS_UPSTREAM if name in upstream else ONLY_HERE), case)
+    with _deferring() as unanswered:
+        for case in _fetched(port, cases, progress, reorder=True):
+            report.cases += 1
+            counted = counted or any(isinstance(answer, references.Counted) for answer in port.ask(case))
+            if names := port.profile.violated_by(case, port.ask):
+                upstream = port.profile.violated_upstream(case)
+                if allowed is None and not unrepaired.issuperset(names):
+                    unrepaired |= port.profile.violated_by_the_reference(case)
+                for name in names:
+                    violation = name, AS_UPSTREAM if name in upstream else ONLY_HERE
+                    first[violation] = max(first.get(violation, case), case, key=_is_real)
     if allowed is None:
         allowed = dict.fromkeys(unrepaired, AS_UPSTREAM)
     for name in (*port.profile.properties(report.decision), *(references.PROPERTIES if counted else ())):
@@ -330,3 +367,5 @@ def judge_properties(
             fails = partial(port.fails, name=name, only_here=verdict == ONLY_HERE)
             case = port.smallest(first[name, verdict], partial(_if_judged, port.profile, fails))
             report.counterexamples.append(port.counterexample(case, name, verdict == ONLY_HERE))
+    if unanswered:
+        raise unanswered[0]

@@ -171,11 +171,12 @@ def test_skipped_operations_are_counted_with_their_reason() -> None:
 
 
 @pytest.mark.slow
-def test_the_smallest_random_failure_is_shown() -> None:
+def test_the_smallest_random_failure_of_a_real_configuration_is_shown() -> None:
     plan = QUICK._replace(programs=1, lives=60, seed=1)
     report = conformance_report("repaired", "repaired", "wrong-state", "ref", plan=plan)
-    sizes = [case.size for case in random_cases(REPAIRED, 60, 1, ["ref"])]
-    assert report.tally.counts[CaseResult.DIFFERS] == len(sizes)
+    cases = [*random_cases(REPAIRED, 60, 1, ["ref"])]
+    sizes = [case.size for case in cases if case.is_real]
+    assert report.tally.counts[CaseResult.DIFFERS] == len(cases) > len(sizes)
     assert first_failure(report).performance.size == min(sizes) < max(sizes)
 
 

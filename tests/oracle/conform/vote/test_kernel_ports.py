@@ -333,3 +333,13 @@ def test_advice_for_a_profile_that_fails_too_is_omitted():
     result = run("conform", "--decision", "collect", "--examples", "5", "--", "./port")
     assert result.exit_code == 1
     assert "--profile synchronous" not in result.stdout
+
+
+@pytest.mark.parametrize("mode", [(), ("--properties-only",), ("--semantics", "auto")])
+def test_a_crash_hides_no_earlier_failure(mode):
+    entry = "\tfifo->wi++;\n"
+    build(LEAK, (entry, f"{entry}\tif (clindex > 0 && fifo->wi > 8)\n\t\tabort();\n"))
+    report = conform(*QUICK, "--decision", "collect", *mode)
+    assert {divergence["standing"] for divergence in report["divergences"]} == {"differs", "misbehaved"}
+    assert len([*Path("divergences").iterdir()]) > 1
+    assert "holds" not in report["properties"].values()
