@@ -23,6 +23,7 @@ BYTECODE_FACTOR = 2.6
 PYTHON = shlex.quote(sys.executable)
 COMMANDS = {
     "harness c-port-example": 0,
+    "harness c-operations --source example_cluster.c": 0,
     f"conform --decision check --slots 1 --examples 2 --junit j.xml --html c.html "
     f"-- {PYTHON} {PORTS}/vote_port.py repaired": 1,
     f"conform --slots 0 -- {PYTHON} {PORTS}/faulty_port.py wrong": 1,

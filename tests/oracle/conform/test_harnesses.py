@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import hammer2_cluster.original.resolve
-from hammer2_oracle.cli.commands.harness import COMPANIONS, DIRECTORY, FILES
+from hammer2_oracle.cli.commands.harness import COMPANIONS, DIRECTORY, FILES, SOURCE_MAIN
 from hammer2_oracle.conform.cluster.generation import smoke
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.output.report import Report
@@ -255,7 +255,7 @@ def test_the_command_writes_the_file_that_is_tested(language: str, tmp_path: Pat
 
 
 def test_the_command_offers_every_harness_file() -> None:
-    offered = {*FILES.values(), *(name for names in COMPANIONS.values() for name in names)}
+    offered = {SOURCE_MAIN, *FILES.values(), *(name for names in COMPANIONS.values() for name in names)}
     assert {path.name for path in DIRECTORY.iterdir() if path.is_file()} == offered
 
 

@@ -1,16 +1,21 @@
 """``hammer2-cluster harness``: write the code that connects a port to ``conform``."""
 
+import codecs
+import re
+import shlex
 from pathlib import Path
 from typing import Final
 
 import click
 
+from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.status import ExitStatus
 
 FILES: Final = {
     "c": "hammer2_conform.h",
     "c-cluster": "hammer2_conform_cluster.h",
     "c-example": "resolve_example.c",
+    "c-operations": "hammer2_operations.h",
     "c-port": "hammer2_port.h",
     "c-port-example": "example_main.c",
     "c-vote": "hammer2_vote.h",
@@ -20,6 +25,10 @@ FILES: Final = {
 }
 COMPANIONS: Final = {
     "c-example": ("hammer2_conform.h",),
+    "c-operations": (
+        *("h2o_kernel.h", "h2o_names.h", "h2o_dispatch.h", "h2o_below.h", "h2o_world.h", "h2o_wire.h"),
+        *("sample_hammer2.h", "operations_example.c"),
+    ),
     "c-port": ("hammer2_vote.h",),
     "c-port-example": (
         "example_hammer2.h",
@@ -32,23 +41,38 @@ COMPANIONS: Final = {
 }
 """The files that are written with the main one."""
 DIRECTORY: Final = Path(__file__).parents[2] / "harnesses"
+SOURCE_MAIN: Final = "source_main.c"
+SOURCE_COPY: Final = "source_copy.c"
+_KERNEL_INCLUDE: Final = re.compile(rb'^(?=[ \t]*#[ \t]*include[ \t]*(?:<sys/|"hammer2\.h"))', re.MULTILINE)
 
 
 @click.command("harness")
 @click.argument("language", type=click.Choice(list(FILES)))
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True), default=".")
-def harness(language: str, directory: Path) -> ExitStatus:
+@click.option(
+    "--source",
+    type=click.Path(path_type=Path, dir_okay=False, exists=True),
+    metavar="FILE",
+    help="With c-operations: also connect this file, such as hammer2_cluster.c of 2015. It may be a numbered listing.",
+)
+def harness(language: str, directory: Path, source: Path | None = None) -> ExitStatus:
     """Write the harness that connects a port to `conform` into DIRECTORY (default: the current one).
 
     For current HAMMER2, c-port drives a port's own check, feed and collect, and c-port-example is a port that uses it.
     c-vote and c-vote-example are for a port with other structures, which supplies callbacks. All four need only libc.
-    c is for the 2015 resolve, c-example is the tutorial's port of it, and c-cluster adds whole clusters. perl and
-    python support both.
+    For the 2015 code, c-operations drives a port's own operations, all or some, and comes with sample types and an
+    example. c is for resolve alone, c-example is the tutorial's port of it, and c-cluster adds whole clusters. perl and
+    python support resolve and clusters.
     """
+    if source and language != "c-operations":
+        raise click.UsageError(f"--source does not apply to {language}; leave it out")
     names = (FILES[language], *COMPANIONS.get(language, ()))
     files = {directory / name: (DIRECTORY / name).read_bytes() for name in names}
+    if source:
+        files[directory / SOURCE_MAIN] = (DIRECTORY / SOURCE_MAIN).read_bytes()
+        files[directory / SOURCE_COPY] = _for_userland(source)
     for file, content in files.items():
-        if file.exists() and file.read_bytes().splitlines() != content.splitlines():
+        if file.exists() and not _has_lines_of(file, content):
             raise click.ClickException(f"{file} exists with different content; rename it, or use another directory")
     for file, content in files.items():
         file.write_bytes(content)
@@ -56,4 +80,27 @@ def harness(language: str, directory: Path) -> ExitStatus:
     click.echo(f"wrote {first}; its opening comment explains how to use it")
     if others:
         click.echo(f"also wrote {', '.join(map(str, others))}")
+    if source:
+        build = shlex.join(["cc", "-o", "port", str(directory / SOURCE_MAIN)])
+        click.echo(f"Test {source} with: {build} && {pasted('conform', '--', './port')}")
     return ExitStatus.AGREE
+
+
+def _has_lines_of(file: Path, content: bytes) -> bool:
+    """Return whether a file differs at most in its line ends, which cannot double its size."""
+    is_comparable = file.is_file() and file.stat().st_size <= 2 * len(content)
+    return is_comparable and file.read_bytes().splitlines() == content.splitlines()
+
+
+def _for_userland(source: Path) -> bytes:
+    """Read C as the prover does, and turn the includes of the kernel into comments. Each line keeps its number."""
+    from hammer2_proofs.c_prover.program import Unsupported
+    from hammer2_proofs.c_prover.tokens import read
+
+    try:
+        text = read(source)
+    except Unsupported as error:
+        raise click.ClickException(str(error)) from None
+    if b"hammer2_cluster_" not in text:
+        raise click.ClickException(f"{source} has no function hammer2_cluster_*; name the file with the operations")
+    return _KERNEL_INCLUDE.sub(b"// ", b"\n".join([*text.removeprefix(codecs.BOM_UTF8).splitlines(), b""]))

@@ -1,0 +1,383 @@
+/*
+ * A part of hammer2_operations.h: the objects of a test case. Messages refer to them by number.
+ *
+ * The whole state is reported after each operation, so no copy is needed to find the changes.
+ *
+ * SPDX-License-Identifier: BSD-3-Clause
+ */
+#ifndef H2O_WORLD_H
+#define H2O_WORLD_H
+
+#include "h2o_wire.h"
+
+enum { H2O_SLOTS = 8, H2O_MAX_OBJECTS = 4096 };
+
+/* ---- A narrow or signed type stops the build. The compiler's message has the name of the typedef. */
+
+#define H2O_REQUIRE(name, condition) typedef char name[(condition) ? 1 : -1]
+#define H2O_IS_U64(type) (sizeof(type) == 8 && (type) - 1 > 0)
+#define H2O_SIZE_OF(type, member) sizeof(((type *)0)->member)
+
+H2O_REQUIRE(hammer2_key_t_must_be_unsigned_and_64_bits_wide, H2O_IS_U64(hammer2_key_t));
+H2O_REQUIRE(hammer2_tid_t_must_be_unsigned_and_64_bits_wide, H2O_IS_U64(hammer2_tid_t));
+H2O_REQUIRE(a_cluster_must_have_8_slots,
+            H2O_SIZE_OF(hammer2_cluster_t, array) == H2O_SLOTS * H2O_SIZE_OF(hammer2_cluster_t, array[0]));
+
+/* ---- Numbers and pointers */
+
+struct h2o_table {
+    const char *complaint; /* about a pointer that is not in the table */
+    int count;
+    void *objects[H2O_MAX_OBJECTS]; /* NULL for a cluster that was freed before this operation */
+};
+
+/* What the harness knows of a chain beyond the port's structure. */
+struct h2o_chain {
+    hammer2_chain_t chain;
+    int locks;
+    size_t data_size;
+};
+
+struct h2o_cluster {
+    hammer2_cluster_t cluster;
+    int is_freed;
+};
+
+static struct h2o_table h2o_pfss = {"points to no PFS", 0, {NULL}};
+static struct h2o_table h2o_devices = {"points to no device", 0, {NULL}};
+static struct h2o_table h2o_inodes = {"points to no inode", 0, {NULL}};
+static struct h2o_table h2o_chains = {"points to no chain", 0, {NULL}};
+static struct h2o_table h2o_clusters = {"points to no cluster", 0, {NULL}};
+
+static inline void h2o_forget_world(void) {
+    h2o_pfss.count = 0;
+    h2o_devices.count = 0;
+    h2o_inodes.count = 0;
+    h2o_chains.count = 0;
+    h2o_clusters.count = 0;
+}
+
+static inline void *h2o_add(struct h2o_table *table, void *object) {
+    if (table->count == H2O_MAX_OBJECTS)
+        h2o_fail("the test case", "has more objects than H2O_MAX_OBJECTS");
+    table->objects[table->count++] = object;
+    return object;
+}
+
+static inline void *h2o_object(const struct h2o_table *table, const struct h2o_json *number) {
+    return h2o_is_null(number) ? NULL : table->objects[h2o_index(number, table->count)];
+}
+
+/* Return an object's number, or -1. */
+static inline int h2o_number_of(const struct h2o_table *table, const void *object) {
+    for (int number = 0; object && number < table->count; number++) {
+        if (table->objects[number] == object)
+            return number;
+    }
+    return -1;
+}
+
+static inline void h2o_print_number_of(const char *name, const struct h2o_table *table, const void *object) {
+    int number = h2o_number_of(table, object);
+
+    if (object == NULL)
+        h2o_print("null");
+    else if (number < 0)
+        h2o_fail(name, table->complaint);
+    else
+        h2o_print("%d", number);
+}
+
+static inline void h2o_print_pointer(const char *key, const struct h2o_table *table, const void *object) {
+    h2o_print_key(key);
+    h2o_print_number_of(key, table, object);
+}
+
+/* Return the chain whose data contains an address, or NULL. */
+static inline struct h2o_chain *h2o_owner_of_data(const void *address) {
+    for (int number = 0; number < h2o_chains.count; number++) {
+        struct h2o_chain *known = h2o_chains.objects[number];
+
+        if (known->chain.data && (uintptr_t)address - (uintptr_t)known->chain.data < known->data_size)
+            return known;
+    }
+    return NULL;
+}
+
+/* ---- Reading */
+
+static inline void h2o_set_data(struct h2o_chain *known, const struct h2o_json *runs) {
+    known->chain.data = NULL;
+    known->data_size = 0;
+    if (h2o_is_null(runs))
+        return;
+    H2O_FOR_EACH(run, runs) {
+        known->data_size += h2o_unsigned(h2o_at(run, 0));
+    }
+    unsigned char *data = h2o_allocate(known->data_size);
+
+    known->chain.data = (void *)data;
+    H2O_FOR_EACH(run, runs) {
+        size_t count = h2o_unsigned(h2o_at(run, 0));
+
+        memset(data, h2o_int(h2o_at(run, 1)), count);
+        data += count;
+    }
+}
+
+static inline void h2o_set_field(struct h2o_chain *known, const char *field, const struct h2o_json *value) {
+    hammer2_chain_t *chain = &known->chain;
+
+    if (strcmp(field, "type") == 0)
+        chain->bref.type = (uint8_t)h2o_int(value);
+    else if (strcmp(field, "methods") == 0)
+        chain->bref.methods = (uint8_t)h2o_int(value);
+    else if (strcmp(field, "copyid") == 0)
+        chain->bref.copyid = (uint8_t)h2o_int(value);
+    else if (strcmp(field, "keybits") == 0)
+        chain->bref.keybits = (uint8_t)h2o_int(value);
+    else if (strcmp(field, "vradix") == 0)
+        chain->bref.vradix = (uint8_t)h2o_int(value);
+    else if (strcmp(field, "bflags") == 0)
+        chain->bref.flags = (uint8_t)h2o_int(value);
+    else if (strcmp(field, "key") == 0)
+        chain->bref.key = h2o_unsigned(value);
+    else if (strcmp(field, "mirror_tid") == 0)
+        chain->bref.mirror_tid = h2o_unsigned(value);
+    else if (strcmp(field, "modify_tid") == 0)
+        chain->bref.modify_tid = h2o_unsigned(value);
+    else if (strcmp(field, "data_off") == 0)
+        chain->bref.data_off = h2o_unsigned(value);
+    else if (strcmp(field, "bytes") == 0)
+        chain->bytes = (uint32_t)h2o_unsigned(value);
+    else if (strcmp(field, "flags") == 0)
+        chain->flags = (uint32_t)h2o_unsigned(value);
+    else if (strcmp(field, "error") == 0)
+        chain->error = h2o_int(value);
+    else if (strcmp(field, "parent") == 0)
+        chain->parent = h2o_object(&h2o_chains, value);
+    else if (strcmp(field, "hmp") == 0)
+        chain->hmp = h2o_object(&h2o_devices, value);
+    else if (strcmp(field, "pmp") == 0)
+        chain->pmp = h2o_object(&h2o_pfss, value);
+    else if (strcmp(field, "refs") == 0)
+        chain->refs = h2o_int(value);
+    else if (strcmp(field, "locks") == 0)
+        known->locks = h2o_int(value);
+    else if (strcmp(field, "data") == 0)
+        h2o_set_data(known, value);
+    else
+        h2o_require(0);
+}
+
+/* New chains may be each other's parents, so all exist before any is filled in. */
+static inline void h2o_add_chains(const struct h2o_json *records) {
+    int number = h2o_chains.count;
+
+    H2O_FOR_EACH(record, records) {
+        h2o_add(&h2o_chains, h2o_allocate(sizeof(struct h2o_chain)));
+    }
+    H2O_FOR_EACH(record, records) {
+        struct h2o_chain *known = h2o_chains.objects[number++];
+
+        H2O_FOR_EACH(field, record) {
+            h2o_set_field(known, field->key, field);
+        }
+    }
+}
+
+static inline hammer2_cluster_t *h2o_read_cluster(const struct h2o_json *record) {
+    hammer2_cluster_t *cluster = h2o_allocate(sizeof(struct h2o_cluster));
+
+    cluster->pmp = h2o_object(&h2o_pfss, h2o_get(record, "pmp"));
+    cluster->refs = h2o_int(h2o_get(record, "refs"));
+    cluster->flags = (uint32_t)h2o_unsigned(h2o_get(record, "flags"));
+    cluster->nchains = h2o_int(h2o_get(record, "nchains"));
+    cluster->focus = h2o_object(&h2o_chains, h2o_get(record, "focus"));
+    cluster->error = h2o_int(h2o_get(record, "error"));
+    cluster->ddflag = h2o_int(h2o_get(record, "ddflag"));
+    for (int slot = 0; slot < H2O_SLOTS; slot++) {
+        cluster->array[slot].chain = h2o_object(&h2o_chains, h2o_at(h2o_get(record, "slots"), slot));
+        cluster->array[slot].cache_index = h2o_int(h2o_at(h2o_get(record, "cache"), slot));
+    }
+    return cluster;
+}
+
+static inline void h2o_add_pfs(const struct h2o_json *record) {
+    hammer2_pfs_t *pfs = h2o_add(&h2o_pfss, h2o_allocate(sizeof *pfs));
+
+    pfs->pfs_nmasters = (uint8_t)h2o_int(h2o_get(record, "nmasters"));
+    for (int slot = 0; slot < H2O_SLOTS; slot++)
+        pfs->pfs_types[slot] = (uint8_t)h2o_int(h2o_at(h2o_get(record, "types"), slot));
+}
+
+/* A vnode is opaque, so the inode's own address stands for it. */
+static inline void h2o_add_inode(const struct h2o_json *record) {
+    hammer2_inode_t *inode = h2o_add(&h2o_inodes, h2o_allocate(sizeof *inode));
+
+    inode->flags = (uint32_t)h2o_unsigned(h2o_get(record, "flags"));
+    inode->vp = h2o_int(h2o_get(record, "vp")) ? (void *)inode : NULL;
+}
+
+/* Each device has a super-root, whose inode is where snapshots are created. */
+static inline void h2o_add_device(void) {
+    hammer2_dev_t *device = h2o_add(&h2o_devices, h2o_allocate(sizeof *device));
+
+    device->spmp = h2o_allocate(sizeof *device->spmp);
+    device->spmp->iroot = h2o_allocate(sizeof *device->spmp->iroot);
+}
+
+static inline void h2o_read_world(const struct h2o_json *world) {
+    for (int slot = 0; slot < H2O_SLOTS; slot++)
+        h2o_add_device();
+    H2O_FOR_EACH(record, h2o_get(world, "pmps")) {
+        h2o_add_pfs(record);
+    }
+    H2O_FOR_EACH(record, h2o_get(world, "inodes")) {
+        h2o_add_inode(record);
+    }
+    h2o_add_chains(h2o_get(world, "chains"));
+    while (h2o_clusters.count < h2o_int(h2o_get(world, "next_cluster")))
+        h2o_add(&h2o_clusters, NULL);
+    H2O_FOR_EACH(record, h2o_get(world, "clusters")) {
+        int number = atoi(record->key);
+
+        h2o_require(number >= 0 && number < h2o_clusters.count);
+        h2o_clusters.objects[number] = h2o_read_cluster(record);
+    }
+}
+
+/* ---- Writing */
+
+static inline void h2o_print_blockref_fields(const hammer2_blockref_t *bref) {
+    h2o_print_unsigned("type", bref->type);
+    h2o_print_unsigned("methods", bref->methods);
+    h2o_print_unsigned("copyid", bref->copyid);
+    h2o_print_unsigned("keybits", bref->keybits);
+    h2o_print_unsigned("vradix", bref->vradix);
+    h2o_print_unsigned("bflags", bref->flags);
+    h2o_print_unsigned("key", bref->key);
+    h2o_print_unsigned("mirror_tid", bref->mirror_tid);
+    h2o_print_unsigned("modify_tid", bref->modify_tid);
+    h2o_print_unsigned("data_off", bref->data_off);
+}
+
+static inline void h2o_print_blockref(const hammer2_blockref_t *bref) {
+    if (bref == NULL) {
+        h2o_print("null");
+        return;
+    }
+    h2o_print("{");
+    h2o_print_blockref_fields(bref);
+    h2o_print("}");
+}
+
+/* Return the number of equal bytes at the start. Most blocks end in one long run, which memcmp finds quickly. */
+static inline size_t h2o_run_length(const unsigned char *data, size_t size) {
+    size_t length = 1;
+
+    if (memcmp(data, data + 1, size - 1) == 0)
+        return size;
+    while (data[length] == data[0])
+        length++;
+    return length;
+}
+
+static inline void h2o_print_data(const struct h2o_chain *known) {
+    const unsigned char *data = (const void *)known->chain.data;
+
+    if (data == NULL) {
+        h2o_print("null");
+        return;
+    }
+    h2o_print("[");
+    for (size_t start = 0; start < known->data_size;) {
+        size_t length = h2o_run_length(data + start, known->data_size - start);
+
+        h2o_print_comma();
+        h2o_print("[%zu,%d]", length, data[start]);
+        start += length;
+    }
+    h2o_print("]");
+}
+
+static inline void h2o_print_chain(const struct h2o_chain *known) {
+    const hammer2_chain_t *chain = &known->chain;
+
+    h2o_print("{");
+    h2o_print_blockref_fields(&chain->bref);
+    h2o_print_unsigned("bytes", (uint32_t)chain->bytes);
+    h2o_print_unsigned("flags", (uint32_t)chain->flags);
+    h2o_print_signed("error", chain->error);
+    h2o_print_pointer("parent", &h2o_chains, chain->parent);
+    h2o_print_pointer("hmp", &h2o_devices, chain->hmp);
+    h2o_print_pointer("pmp", &h2o_pfss, chain->pmp);
+    h2o_print_signed("refs", (int)chain->refs);
+    h2o_print_signed("locks", known->locks);
+    h2o_print_key("data");
+    h2o_print_data(known);
+    h2o_print("}");
+}
+
+static inline void h2o_print_cluster(const hammer2_cluster_t *cluster) {
+    h2o_print("{");
+    h2o_print_pointer("pmp", &h2o_pfss, cluster->pmp);
+    h2o_print_signed("refs", (int)cluster->refs);
+    h2o_print_unsigned("flags", (uint32_t)cluster->flags);
+    h2o_print_signed("nchains", cluster->nchains);
+    h2o_print_pointer("focus", &h2o_chains, cluster->focus);
+    h2o_print_signed("error", cluster->error);
+    h2o_print_signed("ddflag", cluster->ddflag);
+    h2o_print(",\"slots\":[");
+    for (int slot = 0; slot < H2O_SLOTS; slot++) {
+        h2o_print_comma();
+        h2o_print_number_of("a slot", &h2o_chains, cluster->array[slot].chain);
+    }
+    h2o_print("],\"cache\":[");
+    for (int slot = 0; slot < H2O_SLOTS; slot++) {
+        h2o_print_comma();
+        h2o_print("%d", (int)cluster->array[slot].cache_index);
+    }
+    h2o_print("]}");
+}
+
+static inline void h2o_print_number_as_key(int number) {
+    h2o_print_comma();
+    h2o_print("\"%d\":", number);
+}
+
+static inline void h2o_print_world(void) {
+    h2o_print("{\"clusters\":{");
+    for (int number = 0; number < h2o_clusters.count; number++) {
+        const struct h2o_cluster *known = h2o_clusters.objects[number];
+
+        if (known && !known->is_freed) {
+            h2o_print_number_as_key(number);
+            h2o_print_cluster(&known->cluster);
+        }
+    }
+    h2o_print("},\"freed\":[");
+    for (int number = 0; number < h2o_clusters.count; number++) {
+        const struct h2o_cluster *known = h2o_clusters.objects[number];
+
+        if (known && known->is_freed) {
+            h2o_print_comma();
+            h2o_print("%d", number);
+        }
+    }
+    h2o_print("],\"chains\":{");
+    for (int number = 0; number < h2o_chains.count; number++) {
+        h2o_print_number_as_key(number);
+        h2o_print_chain(h2o_chains.objects[number]);
+    }
+    h2o_print("},\"inodes\":{");
+    for (int number = 0; number < h2o_inodes.count; number++) {
+        const hammer2_inode_t *inode = h2o_inodes.objects[number];
+
+        h2o_print_number_as_key(number);
+        h2o_print("%" PRIu32, (uint32_t)inode->flags);
+    }
+    h2o_print("}}");
+}
+
+#endif

@@ -1,0 +1,189 @@
+/*
+ * Test a port's cluster operations of 2015, all or some, without an adapter. C99; needs only libc.
+ *
+ *     #include "sample_hammer2.h"     or your own structures and prototypes, compiled in userland
+ *
+ *     #define H2O_OPERATIONS (H2O_REF | H2O_DROP | H2O_COPY)     leave this out if you have all 33
+ *     #include "hammer2_operations.h"
+ *
+ *     int main(void) { return h2o_serve("my port", "1.0", "seed"); }
+ *
+ * Link this with your functions, and run `hammer2-cluster conform -- ./port`. Include this header in one file only,
+ * because it defines the chain layer. operations_example.c is a complete port of some operations.
+ *
+ *     sample_hammer2.h   the members, constants and prototypes that are used; all other members are zero
+ *     h2o_kernel.h       the kernel's services, for your own header to include
+ *     h2o_names.h        the names for H2O_OPERATIONS
+ *     h2o_dispatch.h     the call of each operation
+ *     h2o_below.h        stand-ins for the layers below, which ask the oracle for their effects
+ *     h2o_world.h        the chains, clusters and inodes of a test case
+ *     h2o_wire.h         the messages
+ *
+ * The port may print: its standard output goes to standard error.
+ *
+ * SPDX-License-Identifier: BSD-3-Clause
+ */
+#ifndef HAMMER2_OPERATIONS_H
+#define HAMMER2_OPERATIONS_H
+
+#include "h2o_dispatch.h"
+
+/* ---- One operation */
+
+static inline void h2o_perform_until_assertion(const struct h2o_operation *operation) {
+    strcpy(h2o_outcome, "ok");
+    if (setjmp(h2o_on_assertion) == 0)
+        h2o_perform(operation->bit);
+}
+
+static inline void h2o_answer_operation(const struct h2o_json *request) {
+    const struct h2o_operation *operation = h2o_operation_named(h2o_text(h2o_get(request, "op")));
+
+    if (operation == NULL) {
+        h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"the operation is not in H2O_OPERATIONS\"}", h2o_run);
+        return;
+    }
+    h2o_read_world(h2o_get(request, "world"));
+    h2o_arguments = h2o_get(request, "args");
+    h2o_perform_until_assertion(operation);
+
+    if (h2o_message.length == 0) /* there is no return value */
+        h2o_begin_reply();
+    h2o_print_key("state");
+    h2o_print_world();
+    h2o_print("}}");
+}
+
+/* ---- resolve also gets the calls of the part "resolve", which cover every small cluster */
+
+#if H2O_HAS(H2O_RESOLVE)
+#define H2O_PARTS "\"resolve\",\"operations\""
+
+static struct {
+    hammer2_pfs_t pfs;
+    hammer2_cluster_t cluster;
+    hammer2_chain_t members[H2O_SLOTS];
+    hammer2_chain_t foreign; /* a focus that is no member */
+} h2o_decision;
+
+static inline void h2o_read_decision(const struct h2o_json *question) {
+    const struct h2o_json *masters = h2o_get(question, "m");
+    const struct h2o_json *focus = h2o_get(question, "p");
+    hammer2_cluster_t *cluster = &h2o_decision.cluster;
+
+    memset(&h2o_decision, 0, sizeof h2o_decision);
+    cluster->refs = 1;
+    cluster->error = 99; /* as in the vectors: resolve must overwrite it */
+    cluster->flags = (uint32_t)h2o_unsigned(h2o_get(question, "f"));
+    if (!h2o_is_null(masters)) {
+        h2o_decision.pfs.pfs_nmasters = (uint8_t)h2o_int(masters);
+        cluster->pmp = &h2o_decision.pfs;
+    }
+    H2O_FOR_EACH(member, h2o_get(question, "s")) {
+        int slot = cluster->nchains++;
+
+        h2o_require(slot < H2O_SLOTS);
+        if (h2o_is_null(member))
+            continue;
+        h2o_decision.pfs.pfs_types[slot] = (uint8_t)h2o_int(h2o_at(member, 0));
+        h2o_decision.members[slot].bref.mirror_tid = h2o_unsigned(h2o_at(member, 1));
+        h2o_decision.members[slot].error = h2o_int(h2o_at(member, 2));
+        h2o_decision.members[slot].pmp = cluster->pmp;
+        cluster->array[slot].chain = &h2o_decision.members[slot];
+    }
+    if (focus->kind == H2O_STRING)
+        cluster->focus = &h2o_decision.foreign;
+    else if (!h2o_is_null(focus))
+        cluster->focus = &h2o_decision.members[h2o_index(focus, H2O_SLOTS)];
+}
+
+static inline void h2o_print_focus(const hammer2_chain_t *focus) {
+    for (int slot = 0; slot < H2O_SLOTS; slot++) {
+        if (focus == &h2o_decision.members[slot]) {
+            h2o_print("%d", slot);
+            return;
+        }
+    }
+    h2o_print("%s", focus == NULL ? "null" : "\"foreign\"");
+}
+
+static inline void h2o_answer_decision(const struct h2o_json *question) {
+    h2o_read_decision(question);
+    strcpy(h2o_outcome, "ok");
+    if (setjmp(h2o_on_assertion) == 0)
+        hammer2_cluster_resolve(&h2o_decision.cluster);
+
+    h2o_print("{\"o\":\"%s\",\"F\":", h2o_outcome);
+    h2o_print_focus(h2o_decision.cluster.focus);
+    h2o_print(",\"e\":%d,\"g\":%" PRIu32 "}", (int)h2o_decision.cluster.error, (uint32_t)h2o_decision.cluster.flags);
+}
+
+static inline void h2o_answer_decisions(const struct h2o_json *questions) {
+    h2o_print("{\"run\":%" PRIu64 ",\"result\":[", h2o_run);
+    H2O_FOR_EACH(question, questions) {
+        h2o_print_comma();
+        h2o_answer_decision(question);
+    }
+    h2o_print("]}");
+}
+#else
+#define H2O_PARTS "\"operations\""
+
+static inline void h2o_answer_decisions(const struct h2o_json *questions) {
+    (void)questions;
+    h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"resolve is not in H2O_OPERATIONS\"}", h2o_run);
+}
+#endif
+
+/* ---- The conversation */
+
+static inline void h2o_introduce(const char *name, const char *version, const char *semantics) {
+    h2o_print("{\"started\":{\"protocol\":1,\"language\":\"C\",\"parts\":[" H2O_PARTS "],\"name\":");
+    h2o_print_string(name);
+    h2o_print(",\"version\":");
+    h2o_print_string(version);
+    h2o_print(",\"semantics\":");
+    h2o_print_string(semantics);
+    h2o_print(",\"operations\":[");
+    for (const struct h2o_operation *operation = h2o_operations; operation->name; operation++) {
+        if (H2O_HAS(operation->bit)) {
+            h2o_print_comma();
+            h2o_print_string(operation->name);
+        }
+    }
+    h2o_print("]}}");
+}
+
+static inline void h2o_answer(const struct h2o_json *request) {
+    h2o_run = h2o_unsigned(h2o_get(request, "run"));
+    h2o_forget_world();
+    if (setjmp(h2o_on_error) != 0)
+        return;
+    if (h2o_find(request, "operation"))
+        h2o_answer_operation(h2o_get(request, "operation"));
+    else if (h2o_find(request, "resolve"))
+        h2o_answer_decisions(h2o_get(request, "resolve"));
+    else
+        h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"this port has only the operations of 2015\"}", h2o_run);
+}
+
+/* Answer requests until told to stop. semantics names the port's repairs: "seed" (none), "repaired" or "+name,...". */
+static inline int h2o_serve(const char *name, const char *version, const char *semantics) {
+    h2o_take_stdout();
+    for (;;) {
+        const struct h2o_json *request = h2o_receive();
+
+        if (h2o_find(request, "stop"))
+            break;
+        if (h2o_find(request, "start"))
+            h2o_introduce(name, version, semantics);
+        else
+            h2o_answer(request);
+        h2o_send();
+        h2o_release_all();
+    }
+    h2o_release_all();
+    return 0;
+}
+
+#endif
