@@ -14,7 +14,7 @@ jobs:
   tests:
     runs-on: ubuntu-latest
     container: python:${{ matrix.python }}-bookworm
-    timeout-minutes: 60 # twice the time on two slow cores
+    timeout-minutes: 120 # twice the time on two slow cores
     strategy:
       fail-fast: false
       matrix:
