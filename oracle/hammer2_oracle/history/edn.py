@@ -11,12 +11,11 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import Any, Final
 
-from hammer2_oracle.history.model import DIGIT_LIMIT, NESTING_LIMIT, Opaque, literal
+from hammer2_oracle.history.model import DIGIT_LIMIT, NESTING_LIMIT, TOKEN_LIMIT, Opaque, literal
 from hammer2_oracle.records import reading
 from hammer2_oracle.records.reading import BYTE_ORDER_MARK, Lines, Unreadable
 from hammer2_oracle.terminal.words import shortened
 
-TOKEN_LIMIT: Final = 1_000_000
 CACHED_ATOMS: Final = 4096
 
 _REST: Final = rb'[^ \t-\r,\x1a"\\;()\[\]{}^@`~]'

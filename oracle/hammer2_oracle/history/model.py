@@ -21,6 +21,8 @@ NEMESIS: Final = "nemesis"
 """The process whose events are faults."""
 FUNCTIONS: Final = ("read", "write", "cas", "append", "remove")
 NEVER: Final = sys.maxsize
+TOKEN_LIMIT: Final = 1_000_000
+"""The most tokens in one event."""
 NESTING_LIMIT: Final = 256
 DIGIT_LIMIT: Final = 4300
 _new: Final = tuple.__new__  # three times as fast as the constructor of a named tuple

@@ -19,6 +19,7 @@ from hammer2_oracle.history.model import (
     FUNCTIONS,
     NEMESIS,
     NESTING_LIMIT,
+    TOKEN_LIMIT,
     History,
     MalformedEvent,
     Value,
@@ -157,7 +158,9 @@ def _beyond_limits(text: bytes) -> str | None:
     if len(text) <= DIGIT_LIMIT and text.count(b"[") + text.count(b"{") <= NESTING_LIMIT:
         return None
     depth = 0
-    for found in re.finditer(rb'"(?:[^"\\]++|\\.)*+"?|([\[{])|([\]}])|([0-9]++)', text):
+    for count, found in enumerate(re.finditer(rb'"(?:[^"\\]++|\\.)*+"?|([\[{])|([\]}])|([0-9]++)', text)):
+        if count == TOKEN_LIMIT:
+            return f"the event does not end within {TOKEN_LIMIT:,} tokens"
         depth += bool(found[1]) - bool(found[2])
         if depth > NESTING_LIMIT:
             return f"is nested more than {NESTING_LIMIT} levels deep"

@@ -23,6 +23,8 @@ from hammer2_oracle.vote.records import input_of
 from hammer2_proofs.engines.mutation.mutants import Mutant
 from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
+from hammer2_proofs.support.optional import NEEDS_COMPILER, has_compiler
+from hammer2_proofs.support.status import ExitStatus
 
 SOURCES: Final = {"example_cluster.c": ("check", "collect"), "example_xop.c": ("collect",)}
 """The mutated files, and the functions that run them."""
@@ -101,6 +103,9 @@ def replies(objects: dict[str, Path], sent: bytes, scratch: Path) -> bytes | Non
 
 def experiment(options: Options) -> Report:
     """Compare the replies of each mutant with those of the example."""
+    if not has_compiler():
+        click.echo(f"not run: {NEEDS_COMPILER}")
+        raise SystemExit(ExitStatus.UNDECIDED)
     all_mutants = [*mutants()]
     draw = options.draw(all_mutants)
     with tempfile.TemporaryDirectory() as name:

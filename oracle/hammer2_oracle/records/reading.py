@@ -5,10 +5,13 @@ it, and ``framing`` finds JSON objects above it. A pipe cannot be read twice, so
 for callers that must recognize the format first.
 """
 
+import errno
 import json
+import re
 import sys
 from collections import Counter
 from collections.abc import Iterator
+from itertools import accumulate
 from pathlib import Path
 from types import TracebackType
 from typing import BinaryIO, Final, Self
@@ -26,6 +29,12 @@ from hammer2_oracle.terminal.words import shortened
 
 LINE_LIMIT: Final = 64 * 2**20
 """The maximum length of a line, in bytes."""
+DOCUMENT_LIMIT: Final = 32 * 2**20
+"""The maximum size of a file that is held in memory as a whole. Decoded JSON can take 25 times the size of its text."""
+MAX_NESTING: Final = 100
+"""The maximum depth of arrays and objects in such a file."""
+_STRING: Final = re.compile(rb'"(?:[^"\\]++|\\.)*+"?')
+_NO_BRACKETS: Final = bytes(byte for byte in range(256) if byte not in b"[]{}")
 PIECE: Final = 2**18
 """Bytes to read or decompress at a time."""
 
@@ -53,12 +62,14 @@ class Lines:
 
     Args:
         file: the file name; ``-`` is standard input. Compression and encoding are detected from the content.
+        limit: the maximum size of the whole text after decompression, in bytes.
 
     Raises:
         Unreadable: on opening or reading. All earlier lines have been delivered.
     """
 
-    def __init__(self, file: str) -> None:
+    def __init__(self, file: str, limit: int | None = None) -> None:
+        self._limit = limit
         self.file = "standard input" if file == "-" else file
         self.named_xz = file.endswith(".xz")
         self.number = 1
@@ -114,11 +125,13 @@ class Lines:
 
     def head(self, size: int = 4096) -> bytes:
         """Return the start of the text without consuming it. A read error is raised later, by iteration."""
+        ahead = bytearray(self._ahead)
         try:
-            while len(self._ahead) < size and (piece := next(self._pieces, None)) is not None:
-                self._ahead += piece
+            while len(ahead) < size and (piece := next(self._pieces, None)) is not None:
+                ahead += piece
         except Unreadable as error:
             self._failure = error.reason
+        self._ahead = bytes(ahead)
         return self._ahead[:size].removeprefix(BYTE_ORDER_MARK)
 
     def skip(self, start: bytes) -> None:
@@ -146,10 +159,38 @@ class Lines:
             yield piece
 
     def _text(self) -> Iterator[bytes]:
+        size = 0
         try:
-            yield from decoded(self._bytes(), PIECE, must_be_xz=self.named_xz)
+            for piece in decoded(self._bytes(), PIECE, must_be_xz=self.named_xz):
+                size += len(piece)
+                if self._limit is not None and size > self._limit:
+                    raise self.unreadable_file(_too_large(self._limit))
+                yield piece
         except DecodingError as error:
             raise self.unreadable(f"{error}; {REST}") from None
+
+
+def _too_large(limit: int) -> str:
+    return f"is larger than the limit of {limit >> 20} MiB for this kind of file; check that it is the right one"
+
+
+def read_exactly(path: Path, limit: int = DOCUMENT_LIMIT) -> bytes:
+    """Return a file's bytes as they are, as its hash needs. Raise OSError, also if it is above the limit."""
+    content = bytearray()
+    with path.open("rb") as file:
+        while piece := file.read(PIECE):
+            content += piece
+            if len(content) > limit:
+                raise OSError(errno.EFBIG, _too_large(limit), str(path))
+    return bytes(content)
+
+
+def shallow(text: bytes) -> bytes:
+    """Return a JSON text. Raise msgspec.DecodeError if it is nested so deeply that its use might exhaust the stack."""
+    brackets = _STRING.sub(b"", text).translate(None, _NO_BRACKETS)
+    if any(depth > MAX_NESTING for depth in accumulate(1 if bracket in b"[{" else -1 for bracket in brackets)):
+        raise msgspec.DecodeError(f"JSON is nested more than {MAX_NESTING} levels deep")
+    return text
 
 
 def key_twice(line: bytes, read: object = UNSET) -> str | None:

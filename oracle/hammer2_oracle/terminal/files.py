@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from tempfile import TemporaryFile
 from typing import IO, Final
 
 from hammer2_cluster.core.streams import write_all
@@ -34,7 +35,7 @@ def output(path: Path) -> Iterator[IO[bytes]]:
     A file is replaced completely or not at all, and keeps its mode and the symbolic links to it. Anything else is
     written in place.
     """
-    try:
+    with _naming(path):
         target = _follow_links(path)
         descriptor = _open_in_place(target)
         if descriptor is None:
@@ -44,8 +45,6 @@ def output(path: Path) -> Iterator[IO[bytes]]:
             with open(descriptor, "wb", buffering=0) as file:  # noqa: PTH123 - a descriptor
                 yield file
                 sync_output(descriptor)
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
 
 
 def write_whole(path: Path, content: bytes) -> None:
@@ -62,11 +61,40 @@ def sync_output(descriptor: int) -> None:
             sync_file(descriptor)
 
 
-def require_writable(path: Path) -> None:
-    """Raise OSError now if a file cannot be written, rather than after a long run."""
-    if path.is_dir() or not path.exists():
-        path.open("a").close()
-        path.resolve().unlink()
+def require_writable(*paths: Path | None) -> None:
+    """Raise OSError now if an ``output`` cannot be written, rather than after a long run. Nothing is changed."""
+    for path in filter(None, paths):
+        with _naming(path):
+            target = _follow_links(path)
+            try:
+                mode = target.stat().st_mode
+            except FileNotFoundError:
+                mode = stat.S_IFREG
+            if stat.S_ISDIR(mode):
+                raise OSError(errno.EISDIR, os.strerror(errno.EISDIR))
+            if _DESCRIPTOR.fullmatch(str(target)):
+                target.stat()
+            elif stat.S_ISREG(mode):
+                TemporaryFile(dir=target.parent).close()
+            elif not os.access(target, os.W_OK):  # to open a pipe would wait for its reader
+                raise OSError(errno.EACCES, os.strerror(errno.EACCES))
+
+
+def require_writable_directory(directory: Path) -> None:
+    """Raise OSError now if a directory can be neither written nor created. Nothing is changed."""
+    with _naming(directory):
+        with suppress(FileNotFoundError):
+            directory.stat()  # its name may be too long, or lead through a file
+        nearest = next(place for place in (directory, *directory.absolute().parents) if os.path.lexists(place))
+        TemporaryFile(dir=nearest).close()
+
+
+@contextmanager
+def _naming(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None
 
 
 def empty_earlier_report(path: Path | None, start: bytes) -> None:

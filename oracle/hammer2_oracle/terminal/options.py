@@ -15,6 +15,7 @@ import click
 
 from hammer2_cluster.core.program import NAME, pasted
 from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, SYNC, VOTES, Decision, Vote
+from hammer2_oracle.terminal.files import require_writable_directory
 from hammer2_oracle.terminal.words import escaped, shortened
 from hammer2_spec.original.semantics import Semantics, describe, parse
 from hammer2_spec.upstream.sync import repairs as of_sync
@@ -175,6 +176,12 @@ def save_option(default: str, text: str) -> Callable[[F], F]:
     """Add ``--save``."""
     kind = click.Path(path_type=Path, file_okay=False)
     return click.option("--save", "directory", type=kind, default=default, show_default=True, metavar="DIR", help=text)
+
+
+def require_place_to_save(directory: Path) -> None:
+    """Raise OSError if ``--save`` names an unusable directory. A run that passes does not need the default one."""
+    if given_options("directory"):
+        require_writable_directory(directory)
 
 
 def json_option(function: F) -> F:

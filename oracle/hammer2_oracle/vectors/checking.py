@@ -15,11 +15,20 @@ import msgspec
 from hammer2_cluster.core.program import NAME, from_here, pasted
 from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.records.check import check
+from hammer2_oracle.records.reading import read_exactly, shallow
 from hammer2_oracle.terminal.files import JSON_START, empty_earlier_report
 from hammer2_oracle.terminal.progress import Silent
 from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, is_of_the_reference, text_as_named
+from hammer2_oracle.vectors.manifest import (
+    FILE,
+    Entry,
+    Executed,
+    Receipt,
+    is_of_the_reference,
+    read_manifest,
+    text_as_named,
+)
 from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.original.semantics import Semantics, parse
 
@@ -34,8 +43,7 @@ def run(directory: Path, receipt_file: Path, decision: Decision | Vote, accept: 
     _refuse_a_receipt_of_a_port(receipt_file)
     empty_earlier_report(receipt_file, JSON_START)
     try:
-        text = (directory / FILE).read_bytes()
-        made = msgspec.json.decode(text, type=Manifest)
+        text, made = read_manifest(directory / FILE)
         semantics = parse(made.semantics)
         executed = {file.name: _executed(directory, file, decision, semantics) for file in made.files}
     except (OSError, ValueError, msgspec.DecodeError) as error:
@@ -49,7 +57,7 @@ def run(directory: Path, receipt_file: Path, decision: Decision | Vote, accept: 
 
 def _refuse_a_receipt_of_a_port(file: Path) -> None:
     try:
-        earlier = msgspec.json.decode(file.read_bytes(), type=Receipt) if file.is_file() else None
+        earlier = msgspec.json.decode(shallow(read_exactly(file)), type=Receipt) if file.is_file() else None
     except (msgspec.DecodeError, UnicodeDecodeError):
         return
     if earlier and not is_of_the_reference(earlier):

@@ -18,11 +18,13 @@ from msgspec import Meta, Struct
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle.protocol.scenarios import Size
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
+from hammer2_oracle.records.reading import read_exactly, shallow
 from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Gap, Restriction, left_out
 from hammer2_oracle.vectors.sets import Kind, Part
 from hammer2_spec.original.semantics import Semantics, describe
 
 FILE: Final = "manifest.json"
+MAX_VECTOR_BYTES: Final = 256 * 2**20
 UNDECLARED: Final = "with an operation that the implementation does not declare"
 UNDEFINED: Final = "undefined in the original, and done otherwise"
 """The reason for skipping a record to which any answer is right."""
@@ -74,10 +76,16 @@ def manifest(parts: Sequence[Part], semantics: Semantics, seed: int, size: Size)
     return msgspec.json.format(msgspec.json.encode(made), indent=1) + b"\n"
 
 
+def read_manifest(path: Path) -> tuple[bytes, Manifest]:
+    """Return a manifest's text and content. Raise OSError, UnicodeDecodeError or msgspec.DecodeError."""
+    text = read_exactly(path)
+    return text, msgspec.json.decode(shallow(text), type=Manifest)
+
+
 def text_as_named(directory: Path, file: Entry) -> bytes:
     """Read a vector file. Raise ValueError if it does not match the manifest."""
     try:
-        text = (directory / file.name).read_bytes()
+        text = read_exactly(directory / file.name, MAX_VECTOR_BYTES)
     except OSError as error:
         raise ValueError(f"{file.name}: {error.strerror}") from None
     if hashlib.sha256(text).hexdigest() != file.sha256:
@@ -119,9 +127,8 @@ def is_of_the_reference(receipt: Receipt) -> bool:
 def differences(receipt: Receipt) -> list[Difference]:
     """Return the omissions and failures in a receipt."""
     try:
-        text = Path(receipt.manifest).read_bytes()
-        made = msgspec.json.decode(text, type=Manifest)
-    except (OSError, msgspec.DecodeError) as error:
+        text, made = read_manifest(Path(receipt.manifest))
+    except (OSError, ValueError, msgspec.DecodeError) as error:
         return [
             Difference("manifest", "a manifest", f"{receipt.manifest}: {getattr(error, 'strerror', None) or error}")
         ]
@@ -155,7 +162,7 @@ def restrictions(receipt: Receipt, accepted: Collection[str], offered: Collectio
     """
     if is_of_the_reference(receipt):
         yield ONLY_THE_REFERENCE
-    made = msgspec.json.decode(Path(receipt.manifest).read_bytes(), type=Manifest)
+    _, made = read_manifest(Path(receipt.manifest))
     tested = {*offered, *(file.kind for file in made.files if receipt.executed[file.name].right)}
     if untested := dict.fromkeys(file.kind for file in made.files if file.kind not in tested):
         yield Restriction(f"no {' or '.join(untested)} was run")

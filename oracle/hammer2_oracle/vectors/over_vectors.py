@@ -38,8 +38,8 @@ from hammer2_oracle.vectors.manifest import (
     UNDEFINED,
     Entry,
     Executed,
-    Manifest,
     Receipt,
+    read_manifest,
     text_as_named,
 )
 from hammer2_oracle.vectors.receipt import handed_over
@@ -89,8 +89,7 @@ def receipt_of(command: Sequence[str], directory: Path, timeout: float) -> Recei
 
 
 def _run_all(command: Sequence[str], directory: Path, timeout: float) -> tuple[Receipt, OperationCounts]:
-    text = (directory / FILE).read_bytes()
-    made = msgspec.json.decode(text, type=Manifest)
+    text, made = read_manifest(directory / FILE)
     semantics = parse(made.semantics)
     breaches: list[str] = []
     with closing(Examination(command, timeout)) as examination:

@@ -34,8 +34,15 @@ def sample_option(least: int = 1) -> Callable[[F], F]:
 
 def report_option(function: F) -> F:
     """Add ``--json FILE``."""
-    file = click.Path(dir_okay=False, path_type=Path)
-    return click.option("--json", "report", type=file, help="Write all results to this file.")(function)
+    file = click.Path(dir_okay=False, writable=True, path_type=Path)
+    text = "Write all results to this file."
+    return click.option("--json", "report", type=file, callback=_creatable, help=text)(function)
+
+
+def _creatable(_context: click.Context, _parameter: click.Parameter, path: Path | None) -> Path | None:
+    if path and not path.exists() and not (path.parent.is_dir() and os.access(path.parent, os.W_OK)):
+        raise click.BadParameter(f"{path.parent} is not a writable directory")
+    return path
 
 
 def scheduler_option(function: F) -> F:

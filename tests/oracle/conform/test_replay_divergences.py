@@ -165,9 +165,9 @@ def test_a_directory_without_divergences_gets_a_one_line_error() -> None:
 
 
 @pytest.mark.slow
-def test_the_report_is_printed_when_the_save_directory_is_unwritable() -> None:
-    Path("file").write_text("")
-    finished = invoke("conform", *QUICK, "--save", "file/below", "--json", "--", *FAKE, "repaired", "seed")
+def test_the_report_is_printed_when_the_save_directory_becomes_unwritable() -> None:
+    port = ["sh", "-c", 'touch file; exec "$@"', "-", *FAKE, "repaired", "seed"]
+    finished = invoke("conform", *QUICK, "--save", "file/below", "--json", "--", *port)
     assert finished.exit_code == Status.BAD_INPUT
     assert len(json.loads(finished.stdout)["divergences"]) == 7
     assert finished.stderr.splitlines()[-1].startswith("hammer2-cluster: cannot write file")

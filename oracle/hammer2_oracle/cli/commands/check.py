@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 
 from hammer2_cluster.decisions import SYNC, Decision
-from hammer2_oracle.terminal.files import MARKUP_START, empty_earlier_report
+from hammer2_oracle.terminal.files import MARKUP_START, empty_earlier_report, require_writable
 from hammer2_oracle.terminal.options import (
     SECONDS,
     decision_or_sync_option,
@@ -132,6 +132,7 @@ def check(  # noqa: PLR0913 - one for each option
     empty_earlier_report(html, MARKUP_START)
     if html and vectors:
         raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")
+    require_writable(html, receipt if vectors else None)
     if vectors is not None:
         if decision.name == SYNC.name:
             raise click.UsageError("there are no vector sets of sync: expected FILE... instead of --vectors")

@@ -15,13 +15,14 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decisions import SEED_DECISION, VOTES
 from hammer2_oracle.conform import DIRECTORY
-from hammer2_oracle.terminal.files import JSON_START, MARKUP_START, empty_earlier_report
+from hammer2_oracle.terminal.files import JSON_START, MARKUP_START, empty_earlier_report, require_writable
 from hammer2_oracle.terminal.options import (
     KNOWN,
     SECONDS,
     given_options,
     json_option,
     reject_options,
+    require_place_to_save,
     save_option,
     timeout_option,
 )
@@ -171,6 +172,7 @@ def conform(  # noqa: PLR0913 - one for each option
     if vectors:
         empty_earlier_report(receipt, JSON_START)
         _reject_options_with_vectors()
+        require_writable(receipt)
         from hammer2_oracle.vectors import over_vectors
 
         return over_vectors.run(command, vectors, receipt, timeout, accept, misplaced)
@@ -182,6 +184,8 @@ def conform(  # noqa: PLR0913 - one for each option
         raise click.UsageError(f"{baseline} does not exist; create it with --update-baseline")
     if baseline and baseline.resolve() in [report.resolve() for report in (junit, html) if report]:
         raise click.UsageError(f"a report would overwrite the baseline {baseline}; give it another name")
+    require_writable(junit, html, baseline if update_baseline else None)
+    require_place_to_save(directory)
     from hammer2_oracle.cli.reports import conform as conform_run
     from hammer2_oracle.cli.reports import conform_votes
     from hammer2_oracle.conform.run import Plan
@@ -205,6 +209,10 @@ def conform(  # noqa: PLR0913 - one for each option
         misplaced,
     )
     by_properties = properties_only or baseline is not None
+    try:
+        allowed = Baseline(baseline, is_updated=update_baseline) if by_properties else None
+    except Unreadable as error:
+        raise click.ClickException(str(error)) from None
     outputs = conform_run.Outputs(directory, junit, html)
     with closing(conform_run.start(command, timeout)) as examination:
         if votes := _selected_votes(decision, examination.introduction.parts):
@@ -227,11 +235,7 @@ def conform(  # noqa: PLR0913 - one for each option
             )
         except ValueError as error:
             raise click.BadParameter(str(error), param_hint="--semantics") from None
-        try:
-            plan = plan._replace(baseline=Baseline(baseline, is_updated=update_baseline) if by_properties else None)
-        except Unreadable as error:
-            raise click.ClickException(str(error)) from None
-        return conform_run.run(command, plan._replace(semantics=given), outputs, as_json, examination)
+        return conform_run.run(command, plan._replace(semantics=given, baseline=allowed), outputs, as_json, examination)
 
 
 def _selected_votes(decision: str | None, parts: Sequence[str]) -> list[str]:

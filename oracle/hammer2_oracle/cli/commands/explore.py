@@ -17,6 +17,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.cli.reports import exploration as exploration_report
 from hammer2_oracle.terminal.ending import Ending
+from hammer2_oracle.terminal.files import require_writable, write_whole
 from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.status import ExitStatus
@@ -97,6 +98,7 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
         return
     if options["scheduler"] is not None and (options["live"] or options["workers"] != 1):
         raise click.UsageError("--scheduler uses every Dask worker: leave out --workers and --progress-property")
+    require_writable(options["itf"])
     try:
         with connected(options["scheduler"]) as cluster:
             status = _explore(model, options, cluster)
@@ -111,8 +113,6 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
     from hammer2_proofs.engines.explorer.search import search
     from hammer2_proofs.store.protocol.models import build, switches_of
 
-    if options["itf"] and not options["itf"].absolute().parent.is_dir():
-        raise click.UsageError(f"{options['itf']}: there is no such directory")  # fail before a long search
     switches = {*options["plus"], *(f"without-{name.replace('-', '_')}" for name in options["without"])}
     if options["bug"]:
         switches.add("bug")
@@ -156,7 +156,7 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
         to_write: list[tuple[str, Trace, Trace | None]] = [(name, trace, None) for name, trace in broken.items()]
         to_write += [(failure.what, failure.trace, failure.cycle) for failure in stuck]
         if to_write:
-            _write(options["itf"], json.dumps(export(built, *to_write[0]), indent=1) + "\n")
+            write_whole(options["itf"], json.dumps(export(built, *to_write[0]), indent=1).encode() + b"\n")
         else:
             complain(f"{options['itf']} is not written: there is no counterexample")
     if options["as_json"]:
@@ -206,13 +206,6 @@ def _progress_can_be_checked(model: Model[Any, Any]) -> None:
         raise ValueError(f"{model.name} has no goal to make progress to")
     if getattr(model.setup, "elections", UNLIMITED) < UNLIMITED:
         raise ValueError(f"progress needs --elections {UNLIMITED} (unlimited): recovery takes an election")
-
-
-def _write(path: Path, text: str) -> None:
-    try:
-        path.write_text(text)
-    except OSError as error:
-        raise click.UsageError(f"{path}: {error.strerror}") from None
 
 
 def _arguments(model: str, options: dict[str, Any]) -> list[str]:

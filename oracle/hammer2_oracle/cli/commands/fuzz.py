@@ -119,10 +119,9 @@ def _replay(name: str, text: str) -> ExitStatus:
 
     try:
         result, failed, cause = machines.replay_example(name, text)
-    except examples.NoExampleError:
-        raise click.ClickException(
-            "--replay: this is not an example; copy the whole last line of the failure's report"
-        ) from None
+    except examples.NoExampleError as error:
+        cause = str(error) or "this is not an example"
+        raise click.ClickException(f"--replay: {cause}; copy the whole last line of the failure's report") from None
     if failed:
         report, command = machines.failure_of(name, failed)
         click.echo(f"{report}\n{record.REPRODUCE}{command}")

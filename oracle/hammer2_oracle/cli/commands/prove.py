@@ -14,6 +14,7 @@ import click
 
 from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.conform import DIRECTORY
+from hammer2_oracle.terminal.files import require_writable_directory
 from hammer2_oracle.terminal.options import (
     SECONDS,
     decision_option,
@@ -21,6 +22,7 @@ from hammer2_oracle.terminal.options import (
     json_option,
     profile_option,
     reject_options,
+    require_place_to_save,
     save_option,
     semantics_option,
 )
@@ -133,7 +135,10 @@ def prove(  # noqa: PLR0913 - one parameter per option
     """
     if sample and not teeth:
         raise click.UsageError("--sample needs --mutation")
+    if smt2:
+        require_writable_directory(smt2)
     if port.get("source"):
+        require_place_to_save(port["directory"])
         return _prove_source(names, timeout, semantics, decision, as_json, port)
     for option in given_options(*SOURCE_OPTIONS):
         raise click.UsageError(f"{option.opts[0]} needs --source")

@@ -13,7 +13,7 @@ from typing import Literal
 import click
 
 from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, Decision, Vote
-from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.files import require_writable_directory, write_whole
 from hammer2_oracle.terminal.options import (
     decision_option,
     json_option,
@@ -83,6 +83,7 @@ def vectors(  # noqa: PLR0913 - one for each option
     With --decision check or collect, write a file of records and the same vectors as a C table.
     docs/reference/vectors.md describes the files.
     """
+    require_writable_directory(out / "itf" if itf else out)
     if isinstance(semantics, Repairs):
         from hammer2_oracle.vote.profile import Profile
         from hammer2_oracle.vote.vectors import files

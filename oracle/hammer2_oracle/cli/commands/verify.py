@@ -126,8 +126,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
 
     wanted = (json_file, outputs.as_json), (junit, outputs.as_junit), (html, outputs.as_html)
     files = [(path, content) for path, content in wanted if path]
-    for path, _ in files:
-        require_writable(path)
+    require_writable(json_file, junit, html)
 
     def say(step: Step, line: str) -> None:
         if verbose:

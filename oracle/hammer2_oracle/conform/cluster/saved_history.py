@@ -16,7 +16,7 @@ import msgspec
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.history import History
 from hammer2_oracle.history.reading import is_history
-from hammer2_oracle.records.reading import Lines
+from hammer2_oracle.records.reading import DOCUMENT_LIMIT, Lines, read_exactly
 from hammer2_oracle.terminal.files import files_below, write_whole
 
 HISTORY_FILE: Final = "history.jsonl"
@@ -53,7 +53,7 @@ def find(place: Path) -> Path | None:
         return path if path.is_file() else None
     if not place.is_file():  # Reading the start of a pipe would consume it.
         return None
-    with Lines(str(place)) as lines:
+    with Lines(str(place), DOCUMENT_LIMIT) as lines:
         return place if is_history(lines) else None
 
 
@@ -68,7 +68,7 @@ def advice(history: Path, implementation: Sequence[str]) -> str:
         f"{from_here(str(history))} depends on timing and cannot be replayed. Check it with `{check_command(history)}`"
     )
     with suppress(OSError, ValueError, TypeError, KeyError, RecursionError, msgspec.ValidationError):
-        saved = json.loads(history.with_suffix(RERUN_SUFFIX).read_bytes())
+        saved = json.loads(read_exactly(history.with_suffix(RERUN_SUFFIX)))
         rerun = msgspec.convert([saved["options"], implementation or saved["implementation"]], Rerun)
         return f"{line}, or rerun its workload and faults with `{rerun.command}`"
     return line

@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Meta
 
 from hammer2_oracle.conform.judging import VERDICTS
+from hammer2_oracle.conform.operation.case import validate
 from hammer2_oracle.conform.port.messages import (
     Answer,
     Done,
@@ -28,7 +29,7 @@ from hammer2_oracle.conform.port.messages import (
 )
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
-from hammer2_oracle.records.reading import Lines, Unreadable
+from hammer2_oracle.records.reading import Lines, Unreadable, shallow
 from hammer2_oracle.terminal.files import files_below, write_whole
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.profile import Profile
@@ -38,6 +39,7 @@ from hammer2_spec.original.semantics import Semantics, parse
 from hammer2_spec.upstream.vote import repairs
 
 ENDING: Final = ".divergence.json"
+MAX_BYTES: Final = 16 * 2**20
 
 
 class Kept(Message, tag_field="part", kw_only=True):
@@ -200,8 +202,22 @@ def read(place: Path) -> Iterator[tuple[Path, Stored]]:
         raise Unreadable(str(place), None, None, f"contains no divergences: expected files named *{ENDING}")
     for path in paths:
         try:
-            with Lines(str(path)) as lines:
+            with Lines(str(path), MAX_BYTES) as lines:
                 for _, text in json_texts(lines):
-                    yield path, msgspec.convert(json.loads(text), Stored, str_keys=True)
-        except (msgspec.DecodeError, ValueError, RecursionError) as error:
+                    yield path, _decoded(text)
+        except (msgspec.DecodeError, ValueError) as error:
             raise Unreadable(str(path), None, None, f"is not a divergence:  {error}") from None
+
+
+def _decoded(text: bytes) -> Stored:
+    fields = json.loads(shallow(text), parse_int=_number_of_64_bits)
+    divergence: Stored = msgspec.convert(fields, Stored, str_keys=True)
+    if isinstance(divergence, OperationDivergence):
+        validate(divergence.question, divergence.calls)
+    return divergence
+
+
+def _number_of_64_bits(digits: str) -> int:
+    if len(digits) > 20 or int(digits) >= 2**64:
+        raise ValueError(f"{digits[:30]} does not fit into 64 bits")
+    return int(digits)

@@ -6,11 +6,12 @@ It lets ``conform`` tell a port's known violations from new ones.
 import json
 from collections.abc import Collection, Iterator
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
 from hammer2_oracle.conform.judging import HOLDS, ONLY_HERE, VERDICTS
-from hammer2_oracle.records.reading import Lines, key_twice
+from hammer2_oracle.records.reading import Lines, key_twice, shallow
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
 from hammer2_oracle.terminal.words import counted
@@ -20,6 +21,7 @@ from hammer2_spec.original.decision import properties
 
 OF_RESOLVE = [prop.name for prop in properties.PROPERTIES]
 NAMES = [*PROPERTIES["check"], *PROPERTIES["collect"], *references.PROPERTIES, *OF_RESOLVE]
+MAX_BYTES: Final = 2**20
 
 
 class Baseline:
@@ -65,10 +67,10 @@ class Baseline:
 
 def read(path: Path) -> dict[str, str]:
     """Read a baseline. Raise Unreadable."""
-    with Lines(str(path)) as lines:
+    with Lines(str(path), MAX_BYTES) as lines:
         text = b"\n".join(lines)
     try:
-        known = msgspec.json.decode(text, type=dict[str, str])
+        known = msgspec.json.decode(shallow(text), type=dict[str, str])
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise lines.unreadable_file(f"is not a baseline: {error}; correct it or delete it") from None
     if twice := key_twice(text):

@@ -24,6 +24,10 @@ class ClusterPlayer(Player):
         calls = (Step(rule, _named(getattr(System, rule), values)) for rule, values in self.machine.program.steps)
         return (Step(_OPEN, self.machine.setup._asdict()), *calls)
 
+    def signature_of(self, rule: str) -> object:
+        """See ``Player``."""
+        return Setup if rule == _OPEN else getattr(System, rule, None)
+
     def take(self, step: Step) -> None:
         """See ``Player``."""
         require_rule(step, (_OPEN, *RULES))

@@ -9,10 +9,12 @@ import json
 import zlib
 from collections.abc import Sequence
 from hashlib import sha256
-from typing import Any, Final, NamedTuple
+from types import UnionType
+from typing import Any, Final, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
+from hammer2_oracle.records.reading import shallow
 from hammer2_proofs.support.machines import StaleStepError
 from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
@@ -78,13 +80,41 @@ def example_in(token: str) -> Example:
         if len(token) > MAX_TOKEN_CHARACTERS or token != PREFIX + _base64(compressed):
             raise NoExampleError
         layout = tuple[str, list[Step], Draws]
-        machine, steps, draws = msgspec.convert(json.loads(decompressed(compressed)), layout)
+        machine, steps, draws = msgspec.convert(json.loads(shallow(decompressed(compressed))), layout)
         steps = [Step(rule, {name: _value(data) for name, data in arguments.items()}) for rule, arguments in steps]
-    except (ValueError, TypeError, RecursionError, msgspec.ValidationError):
+    except (ValueError, TypeError, msgspec.DecodeError):
         raise NoExampleError from None
     if not steps:
         raise NoExampleError
     return Example(machine, tuple(steps), draws)
+
+
+def require_types(step: Step, annotated: object) -> None:
+    """Raise NoExampleError unless each argument has the type that a function or a named tuple declares for it."""
+    types = get_type_hints(annotated)
+    for name, value in step.arguments.items():
+        if not _has_type(value, types.get(name, Any)):
+            raise NoExampleError(f"the argument {name} of {step.rule} has the wrong type")
+
+
+def _has_type(value: object, expected: Any) -> bool:  # noqa: ANN401 - any annotation
+    origin, parts = get_origin(expected), get_args(expected)
+    if origin in (Union, UnionType):
+        return any(_has_type(value, part) for part in parts)
+    if origin is Literal:
+        return value in parts
+    kind = origin or expected
+    if kind is Any or not isinstance(kind, type):
+        return True
+    if not isinstance(value, int | float if kind is float else kind):
+        return False
+    if hasattr(kind, "_fields"):
+        return all(_has_type(getattr(value, name), part) for name, part in get_type_hints(kind).items())
+    if not parts or not isinstance(value, tuple | list):
+        return True
+    if kind is tuple and parts[-1] is not ...:
+        return len(value) == len(parts) and all(map(_has_type, value, parts))
+    return all(_has_type(item, parts[0]) for item in value)
 
 
 def decompressed(data: bytes) -> bytes:

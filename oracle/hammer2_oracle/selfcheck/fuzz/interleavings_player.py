@@ -28,6 +28,10 @@ class InterleavingsPlayer(Player):
         start = [Step(_START, call.arguments["bounds"]._asdict()) for call in self.machine.rule_calls[:1]]
         return (*start, *(Step(rule, dict(arguments)) for rule, arguments in self.machine.steps))
 
+    def signature_of(self, rule: str) -> object:
+        """See ``Player``."""
+        return Bounds if rule == _START else super().signature_of(rule)
+
     def take(self, step: Step) -> None:
         """See ``Player``."""
         if step.rule == _START:

@@ -5,6 +5,7 @@ its search. From then on a failure is only its steps, which are shrunk and repla
 """
 
 import base64
+import inspect
 import sys
 import time
 from collections import Counter
@@ -25,7 +26,13 @@ from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform.searching import BACKEND
 from hammer2_oracle.selfcheck.fuzz import failed_runs
-from hammer2_oracle.selfcheck.fuzz.examples import MAX_TOKEN_CHARACTERS, NoExampleError, decompressed, example_in
+from hammer2_oracle.selfcheck.fuzz.examples import (
+    MAX_TOKEN_CHARACTERS,
+    NoExampleError,
+    decompressed,
+    example_in,
+    require_types,
+)
 from hammer2_oracle.selfcheck.fuzz.failed_runs import EndlessLoopError, FailedRun, failed_run, play
 from hammer2_oracle.selfcheck.fuzz.interrupts import insistent_interrupts
 from hammer2_oracle.selfcheck.fuzz.player import Player, new_player
@@ -231,6 +238,10 @@ def _replay_steps(name: str, token: str) -> Replay:
     if example.machine != name:
         return Replay(CHANGED, cause=f"it is an example of the machine {example.machine!r}")
     player = new_player(name)
+    for step in example.steps:
+        signature = player.signature_of(step.rule)
+        if inspect.isroutine(signature) or inspect.isclass(signature):  # the player refuses any other rule
+            require_types(step, signature)
     played = play(player, example.steps)
     if played.error:  # the token stays, because this error may have come before its last step
         return Replay(FAILS, failed_run(played.error, player, played.steps)._replace(token=token))

@@ -38,6 +38,10 @@ class Player:
         """Return the values that the steps have drawn from their seeds."""
         return getattr(self.machine, "drawn", ())
 
+    def signature_of(self, rule: str) -> object:
+        """Return the function or named tuple whose annotations give the types of a step's arguments, or None."""
+        return getattr(self.machine, rule, None)
+
     def take(self, step: Step) -> None:
         """Take a step, and check the invariants. Raise StaleStepError if the machine could not take it now."""
         state = self.machine.setup_state()

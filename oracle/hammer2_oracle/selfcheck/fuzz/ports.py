@@ -32,6 +32,7 @@ from hammer2_proofs.c_prover.claims import Standard
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Proof
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.support.optional import NEEDS_COMPILER, has_compiler
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.upstream.vote.cases import TYPES, cases, random_call
 from hammer2_spec.upstream.vote.calls import Call
@@ -154,8 +155,8 @@ def _seeds(first: int, ports: int | None, seconds: float) -> Iterator[int]:
 def main(seed: int | None, seconds: float, ports: int | None) -> None:
     """Run trials, and stop at the first fault."""
     seed = SystemRandom().randrange(2**32) if seed is None else seed
-    if not shutil.which("cc"):
-        click.echo("undecided: needs a C compiler")
+    if not has_compiler():
+        click.echo(f"not run: {NEEDS_COMPILER}")
         raise SystemExit(ExitStatus.UNDECIDED)
     click.echo(f"seed {seed}")
     outcomes = Counter[str]()

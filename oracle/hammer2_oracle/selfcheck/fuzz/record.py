@@ -13,7 +13,7 @@ import click
 import msgspec
 
 from hammer2_oracle.records.framing import json_texts
-from hammer2_oracle.records.reading import Lines, Unreadable
+from hammer2_oracle.records.reading import DOCUMENT_LIMIT, PIECE, Lines, Unreadable, shallow
 from hammer2_oracle.terminal.files import write_whole
 
 REPRODUCE: Final = "Reproduce with: "
@@ -63,16 +63,22 @@ class Campaign(msgspec.Struct):
 
 def read_campaigns(kept: Path) -> list[Campaign]:
     """Read a file of records, which may be missing or empty. Raise click.ClickException if it holds anything else."""
-    if not kept.exists() or not kept.read_bytes().strip():
+    if not kept.exists() or _is_blank(kept):
         return []
     try:
-        with Lines(str(kept)) as lines:
+        with Lines(str(kept), DOCUMENT_LIMIT) as lines:
             try:
-                return [msgspec.json.decode(text, type=Campaign) for _, text in json_texts(lines)]
+                return [msgspec.json.decode(shallow(text), type=Campaign) for _, text in json_texts(lines)]
             except (msgspec.DecodeError, UnicodeDecodeError) as error:
                 raise lines.unreadable(str(error)) from None
     except Unreadable as error:
         raise click.ClickException(str(error)) from None
+
+
+def _is_blank(kept: Path) -> bool:
+    with kept.open("rb") as file:
+        start = file.read(PIECE)
+    return len(start) < PIECE and not start.strip()
 
 
 def append(kept: Path, campaign: Campaign) -> None:

@@ -15,7 +15,7 @@ from hammer2_cluster.core.program import NAME, from_here, pasted, python, quoted
 from hammer2_oracle.selfcheck.claims.evidence import THEN, parts_of
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
-from hammer2_proofs.support.optional import missing, remedy
+from hammer2_proofs.support.optional import NEEDS_COMPILER, has_compiler, missing, remedy
 
 WORDS: Final = {
     ExitStatus.AGREE: "passed",
@@ -66,6 +66,7 @@ class Step(NamedTuple):
     """Its main subject. None if it is equally about several."""
     is_narrowed: bool = False
     """Whether this is only one subject's share of the step of that name."""
+    needs_compiler: bool = False
 
     @property
     def record_name(self) -> str:
@@ -88,6 +89,8 @@ class Step(NamedTuple):
         """The reason why the step cannot run here, or an empty string."""
         if paths.INSTALLED and self.needs_checkout:
             return NEEDS_CHECKOUT
+        if self.needs_compiler and not has_compiler():
+            return NEEDS_COMPILER
         absent = missing(*self.needs)
         return f"needs {' and '.join(absent)}, not installed{remedy()}" if absent else ""
 

@@ -445,6 +445,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         ),
         130,
         about="conform and the C prover reject wrong versions of a port",
+        needs_compiler=True,
         reusable=False,
         subject=Subject.UPSTREAM,
     ),

@@ -168,7 +168,8 @@ def test_a_port_of_the_vote_gets_the_same_files(tmp_path: Path, options: list[st
 
 
 @pytest.mark.slow
-def test_an_unwritable_page_gets_a_one_line_error_after_the_report(tmp_path: Path) -> None:
+def test_a_page_that_becomes_unwritable_gets_a_one_line_error_after_the_report(tmp_path: Path) -> None:
+    (tmp_path / "no").mkdir()
     words = [
         "conform",
         "--slots",
@@ -180,6 +181,7 @@ def test_an_unwritable_page_gets_a_one_line_error_after_the_report(tmp_path: Pat
         "--html",
         "no/p.html",
         "--",
+        *("sh", "-c", 'rm -rf no; exec "$@"', "-"),
         *FAKE,
         "seed",
     ]

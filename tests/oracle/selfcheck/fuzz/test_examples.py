@@ -229,3 +229,14 @@ def test_a_blob_that_a_changed_scenario_reads_as_another_program_does_not_pass()
         "yCaFYGahTLiiGoqd8+DOZJ44TZydhX8KH/eF+zp4Vb55+NlQdDpneVTpFM5e8s3CdOU53vQ4/hq7Jo/CH0Vdyd30+on7IjX/Ax8FKbU="
     )
     assert replayed("cluster", with_three_downloads).exit_code == 3
+
+
+@pytest.mark.parametrize("value", ["[1]", '{"list":[1]}', '"1"', "1.5", "[" * 300 + "]" * 300], ids=range(5))
+@pytest.mark.parametrize(
+    ("name", "step", "argument"),
+    [("operations", BEGIN, "seed"), ("sync", Step("start", {}), "seed"), ("interleavings", START, "masters")],
+)
+def test_a_mistyped_argument_is_refused_and_is_no_failure_of_the_reference(name, step, argument, value):
+    text = json.dumps([name, [[step.rule, {argument: "VALUE"}]], Draws.of([])])
+    result = replayed(name, packed(text.replace('"VALUE"', value)))
+    assert (result.exit_code, result.stderr.count("\n")) == (2, 1)
