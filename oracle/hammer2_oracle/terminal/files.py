@@ -61,11 +61,11 @@ def sync_output(descriptor: int) -> None:
             sync_file(descriptor)
 
 
-def require_writable(*paths: Path | None) -> None:
+def require_writable(path: Path | None, *others: Path | None) -> None:
     """Raise OSError now if an ``output`` cannot be written, rather than after a long run. Nothing is changed."""
-    for path in filter(None, paths):
-        with _naming(path):
-            target = _follow_links(path)
+    for given in filter(None, (path, *others)):
+        with _naming(given):
+            target = _follow_links(given)
             try:
                 mode = target.stat().st_mode
             except FileNotFoundError:

@@ -26,7 +26,9 @@ class ClusterPlayer(Player):
 
     def signature_of(self, rule: str) -> object:
         """See ``Player``."""
-        return Setup if rule == _OPEN else getattr(System, rule, None)
+        if rule == _OPEN:
+            return Setup
+        return getattr(System, rule) if rule in RULES else None
 
     def take(self, step: Step) -> None:
         """See ``Player``."""

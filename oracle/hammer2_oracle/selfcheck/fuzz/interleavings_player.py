@@ -29,8 +29,8 @@ class InterleavingsPlayer(Player):
         return (*start, *(Step(rule, dict(arguments)) for rule, arguments in self.machine.steps))
 
     def signature_of(self, rule: str) -> object:
-        """See ``Player``."""
-        return Bounds if rule == _START else super().signature_of(rule)
+        """See ``Player``. Any other step is taken only if it equals an enabled one."""
+        return Bounds if rule == _START else None
 
     def take(self, step: Step) -> None:
         """See ``Player``."""

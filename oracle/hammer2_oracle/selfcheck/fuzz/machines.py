@@ -5,7 +5,6 @@ its search. From then on a failure is only its steps, which are shrunk and repla
 """
 
 import base64
-import inspect
 import sys
 import time
 from collections import Counter
@@ -239,8 +238,7 @@ def _replay_steps(name: str, token: str) -> Replay:
         return Replay(CHANGED, cause=f"it is an example of the machine {example.machine!r}")
     player = new_player(name)
     for step in example.steps:
-        signature = player.signature_of(step.rule)
-        if inspect.isroutine(signature) or inspect.isclass(signature):  # the player refuses any other rule
+        if signature := player.signature_of(step.rule):
             require_types(step, signature)
     played = play(player, example.steps)
     if played.error:  # the token stays, because this error may have come before its last step

@@ -40,7 +40,8 @@ class Player:
 
     def signature_of(self, rule: str) -> object:
         """Return the function or named tuple whose annotations give the types of a step's arguments, or None."""
-        return getattr(self.machine, rule, None)
+        state = self.machine.setup_state()
+        return {known.function.__name__: known.function for known in (*state.initializers, *state.rules)}.get(rule)
 
     def take(self, step: Step) -> None:
         """Take a step, and check the invariants. Raise StaleStepError if the machine could not take it now."""
