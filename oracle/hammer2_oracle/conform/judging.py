@@ -66,9 +66,11 @@ def is_real_pfs(types: Sequence[int], pfs_nmasters: int | None) -> bool:
 
 
 def is_real(configuration: Configuration) -> bool:
-    """Return whether a cluster has members, and belongs to a PFS that can be set up."""
+    """Return whether a cluster has members, and belongs to a PFS that can be set up and counts a master."""
     types = [slot.type for slot in configuration.slots if slot.present]
-    return bool(types) and PfsType.NONE not in types and is_real_pfs(types, configuration.pfs_nmasters)
+    if not types or PfsType.NONE in types or not configuration.pfs_nmasters:
+        return False
+    return is_real_pfs(types, configuration.pfs_nmasters)
 
 
 class Judgement(NamedTuple):

@@ -24,7 +24,7 @@ from hammer2_cluster.core.program import program
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform import searching
-from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferred, judge
+from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferred, is_real, judge
 from hammer2_oracle.conform.operation.checker import OperationJudgement
 from hammer2_oracle.conform.operation.generation import fault_free_cases
 from hammer2_oracle.conform.output.report import AnyJudgement
@@ -535,15 +535,15 @@ SMALL = [
 def test_the_smallest_case_of_each_failure_class_is_kept_and_the_rest_counted(has: str, claimed: str) -> None:
     port = parse(has)
     judged_by = parse(claimed)
-    least: dict[object, Configuration] = {}
-    for configuration in sorted(SMALL, key=campaigns.size):
+    least: dict[object, Judgement] = {}
+    for configuration in sorted(SMALL, key=lambda case: (not is_real(case), campaigns.size(case))):
         judgement = judge(configuration, answer(resolve(*configuration, port)), judged_by)
         if judgement.standing is CaseResult.DIFFERS:
-            least.setdefault(judgement.kind, configuration)
+            least.setdefault(judgement.kind, judgement)
     report = run_conformance([*FAKE, has, claimed], Plan(lives=0, timeout=30))
     for failure in report.tally.first:
         assert isinstance(failure, Judgement)
-        assert failure.kind not in least or campaigns.size(failure.configuration) <= campaigns.size(least[failure.kind])
+        assert failure.kind not in least or failure.size <= least[failure.kind].size
     assert len({judgement.kind for judgement in report.tally.first} & least.keys()) >= 5
     assert sum(report.tally.kinds.values()) == report.tally.counts[CaseResult.DIFFERS]
 
