@@ -24,7 +24,7 @@ from hammer2_cluster.core.program import program
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform import searching
-from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferred, judge
+from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferred, is_real, judge
 from hammer2_oracle.conform.operation.checker import OperationJudgement
 from hammer2_oracle.conform.operation.generation import fault_free_cases
 from hammer2_oracle.conform.output.report import AnyJudgement
@@ -408,13 +408,13 @@ def test_a_nondeterministic_answer_is_marked_unstable() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("after", "shrunk"), [("50", True), ("1500", False)])
+@pytest.mark.parametrize(("after", "shrunk"), [("20", True), ("1500", False)])
 def test_a_failure_that_needs_many_earlier_requests_is_marked_unstable(after: str, shrunk: bool) -> None:
     """The case is shrunk only if shrinking sends enough requests to trigger the failure again."""
     found = json_report("seed", "seed", "tires", after, options=["--examples", "0"])
     assert found["divergences"]
     assert not any(divergence["stable"] for divergence in found["divergences"])
-    assert any(divergence["question"]["s"] == [] for divergence in found["divergences"]) == shrunk
+    assert any(divergence["question"]["f"] == 0 for divergence in found["divergences"]) == shrunk
 
 
 @pytest.mark.slow
@@ -535,15 +535,15 @@ SMALL = [
 def test_the_smallest_case_of_each_failure_class_is_kept_and_the_rest_counted(has: str, claimed: str) -> None:
     port = parse(has)
     judged_by = parse(claimed)
-    least: dict[object, Configuration] = {}
-    for configuration in sorted(SMALL, key=campaigns.size):
+    least: dict[object, Judgement] = {}
+    for configuration in sorted(SMALL, key=lambda case: (not is_real(case), campaigns.size(case))):
         judgement = judge(configuration, answer(resolve(*configuration, port)), judged_by)
         if judgement.standing is CaseResult.DIFFERS:
-            least.setdefault(judgement.kind, configuration)
+            least.setdefault(judgement.kind, judgement)
     report = run_conformance([*FAKE, has, claimed], Plan(lives=0, timeout=30))
     for failure in report.tally.first:
         assert isinstance(failure, Judgement)
-        assert failure.kind not in least or campaigns.size(failure.configuration) <= campaigns.size(least[failure.kind])
+        assert failure.kind not in least or failure.size <= least[failure.kind].size
     assert len({judgement.kind for judgement in report.tally.first} & least.keys()) >= 5
     assert sum(report.tally.kinds.values()) == report.tally.counts[CaseResult.DIFFERS]
 
@@ -560,7 +560,7 @@ def test_numbers_shrink_to_the_smallest_failing_value() -> None:
     large = Configuration((ABSENT, *[Slot(True, PfsType.MASTER, 2**63 + 5, -9)] * 3), 200, 2, 2**32 - 1)
     [reply] = Port().ask([large])
     found = smallest(judge(large, reply, SEED), Port(), SEED)  # type: ignore[arg-type]  # only ask is called
-    assert found.configuration == Configuration((Slot(True, 0, 1001, 0),), 0, None, 0x40)
+    assert found.configuration == Configuration((Slot(True, PfsType.CACHE, 1001, 0),), 1, None, 0x40)
 
 
 def test_the_smoke_test_reaches_every_assertion() -> None:

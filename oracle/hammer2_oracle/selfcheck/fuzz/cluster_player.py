@@ -24,6 +24,12 @@ class ClusterPlayer(Player):
         calls = (Step(rule, _named(getattr(System, rule), values)) for rule, values in self.machine.program.steps)
         return (Step(_OPEN, self.machine.setup._asdict()), *calls)
 
+    def signature_of(self, rule: str) -> object:
+        """See ``Player``."""
+        if rule == _OPEN:
+            return Setup
+        return getattr(System, rule) if rule in RULES else None
+
     def take(self, step: Step) -> None:
         """See ``Player``."""
         require_rule(step, (_OPEN, *RULES))
