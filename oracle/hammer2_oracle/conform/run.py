@@ -7,7 +7,7 @@ cost a restart.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
@@ -144,7 +144,12 @@ def run_conformance(
             report.baseline = plan.baseline
             report.properties = PropertyJudge(plan.baseline.allowed)
         with _stopping(report):
-            _test_all_parts(examination, report, plan, tell)
+            try:
+                _test_all_parts(examination, report, plan, tell)
+            except GivenUp:
+                with suppress(GivenUp):  # only a repeated failure can later count as fixed
+                    _repeat_failures(examination, report)
+                raise
             _repeat_failures(examination, report)
             report.tally.begin(ENDING)
             examination.stop()
@@ -332,7 +337,7 @@ def _without_asserting_cases(questions: Iterable[Configuration], report: Report)
 def _repeat_failures(examination: Examination, report: Report) -> None:
     """Shrink the failing decisions, then repeat every failure in a fresh process."""
     if report.tally.first:
-        examination.renew()
+        examination.start_over()
     for bad in report.tally.first:
         if isinstance(bad, Judgement) and bad.standing is not CaseResult.MISBEHAVED:
             report.tally.keep(smallest_decision(bad, examination, report.semantics, report.criterion))

@@ -185,7 +185,7 @@ def test_a_port_that_always_exits_is_abandoned_and_reported() -> None:
     assert found["stopped"] == "the implementation was restarted 20 times"
     assert (found["status"], found["misbehaved"], found["agrees"]) == (Status.DIFFER, 20, 0)
     assert {divergence["detail"] for divergence in found["divergences"]} == {"exited: exit status 7"}
-    assert {divergence["stable"] for divergence in found["divergences"]} == {None}
+    assert {divergence["stable"] for divergence in found["divergences"]} == {True}
 
 
 def test_all_cases_are_run_despite_a_protocol_error() -> None:

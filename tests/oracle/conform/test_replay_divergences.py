@@ -116,6 +116,8 @@ def test_an_error_reply_is_replayed() -> None:
 )
 def test_an_intermittent_failure_is_not_reported_as_fixed(fault: str, reason: str) -> None:
     files = saved_divergences("seed", "seed", fault, "50")
+    if fault == "exit":  # as if the test had been interrupted before it repeated the failure
+        files[0].write_text(json.dumps(json.loads(files[0].read_text()) | {"stable": None}))
     found = replay_report(files[0])
     assert (found["status"], found["open"]) == (Status.UNDECIDED, 1)
     assert found["divergences"][0]["why"] == f"it {reason}, and passed 20 tries"

@@ -100,7 +100,7 @@ def status_of(report: VoteReport) -> ExitStatus:
 
 def record(found: Counterexample, report: VoteReport, examination: Examination, reproduce: str) -> VoteDivergence:
     """Convert a counterexample to a divergence record, after repeating it."""
-    examination.renew()  # a replay also starts with a new process
+    examination.start_over()  # a replay also starts with a new process
     stable: bool | None
     try:
         stable = Port(examination, report.profile).fails(found.case, found.violates, found.only_here)

@@ -325,6 +325,11 @@ class Examination:
         self._implementation.end()
         self._implementation = Implementation(self.command, self.timeout, self._log)
 
+    def start_over(self) -> None:
+        """Start a fresh process that may crash as often as the first. The timeouts still count: each takes long."""
+        self.restarts = 0
+        self.renew()
+
     def stop(self) -> None:
         """Stop the implementation. Raise ProtocolError if it does not exit cleanly, or GivenUp."""
         self._require_restarts_left()
