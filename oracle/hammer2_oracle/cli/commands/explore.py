@@ -98,7 +98,10 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
         return
     if options["scheduler"] is not None and (options["live"] or options["workers"] != 1):
         raise click.UsageError("--scheduler uses every Dask worker: leave out --workers and --progress-property")
-    require_writable(options["itf"])
+    try:
+        require_writable(options["itf"])
+    except OSError as error:  # programs also invoke this command without the group that reports such errors
+        raise click.UsageError(f"{error.filename}: {error.strerror}") from None
     try:
         with connected(options["scheduler"]) as cluster:
             status = _explore(model, options, cluster)

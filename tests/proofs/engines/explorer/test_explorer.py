@@ -440,7 +440,7 @@ def test_unwritable_itf_path_is_refused_before_the_search(tmp_path: Path) -> Non
     nowhere = tmp_path / "missing" / "trace.itf.json"
     refused = CliRunner().invoke(explore, ["calibration", "--bug", "--itf", str(nowhere)])
     assert (refused.exit_code, refused.stdout) == (2, "")
-    assert f"{nowhere}: there is no such directory" in refused.stderr
+    assert f"{nowhere}: No such file or directory" in refused.stderr
 
 
 @pytest.mark.slow
