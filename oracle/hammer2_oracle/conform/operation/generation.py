@@ -57,6 +57,7 @@ RARE_SETTINGS: Final = (
     Setting("modsync", World((NodeSpec(),) * 5, 5), before=SOME_READS_FAIL),
     Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "no space")),
     Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "write error")),
+    Setting("lookup", World(WORLDS["three masters of which none agree"].specs, 1)),
 )
 """The settings of paths that need a coincidence, and that random settings would therefore often miss."""
 RARE_PERIOD: Final = 5
