@@ -92,7 +92,7 @@ class Objects:
             self._expect(getattr(args, name, None), self._clusters, f"{path}.{name}")
         self.other_arguments(args, path)
 
-    def other_arguments(self, args: Any, path: str) -> None:  # noqa: ANN401 - the same
+    def other_arguments(self, args: Any, path: str) -> None:  # noqa: ANN401 - its class depends on the operation
         """Validate the arguments that are not clusters."""
         self.chain(getattr(args, "chain", None), f"{path}.chain")
         self._expect(getattr(args, "ip", None), self._inodes, f"{path}.ip")

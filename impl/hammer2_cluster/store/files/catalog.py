@@ -74,6 +74,11 @@ class Catalog(NamedTuple):
         return InodeData(type=REGULAR_FILE, op_flags=OpFlag.DIRECTDATA, size=size, pfs_clid=clid, name=label)
 
 
+async def soft_members(replicas: Replicas, live: Copies) -> set[int]:
+    """Return the nodes that have a mark in a live tree."""
+    return {MARKS.index(key) for key in (await replicas.children(live, MARKS[0], MARKS[-1])).found}
+
+
 async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Copies]) -> Catalog:
     """Match the records of a live tree with the nodes' PFS roots. An unreadable record deletes nothing.
 

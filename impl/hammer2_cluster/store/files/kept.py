@@ -10,7 +10,7 @@ from functools import cached_property
 from hashlib import blake2b
 from typing import Final
 
-from hammer2_cluster.store.files.catalog import GIVEN_UP, MARKS, Catalog, Snapshot
+from hammer2_cluster.store.files.catalog import GIVEN_UP, Catalog, Snapshot, soft_members
 from hammer2_cluster.store.files.directory import DamagedError, NotFoundError
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.files.view import Listing, View
@@ -46,12 +46,10 @@ async def has_whole_file(replicas: Replicas, entries: Iterable[Copies]) -> bool:
 
 async def snapshots_for(node: int, replicas: Replicas, live: Copies, catalog: Catalog) -> list[Snapshot]:
     """Return the snapshots that a node should hold. A kept one that only soft members hold is theirs."""
-    snapshots = {**catalog.snapshots}
-    for key, snapshot in _kept_in(catalog).items():
-        marks = (await replicas.children(live, MARKS[0], MARKS[-1])).found
-        if node not in snapshot.copies and all(MARKS[holder] in marks for holder in snapshot.copies):
-            del snapshots[key]
-    return [*snapshots.values()]
+    lacking = {key: snapshot for key, snapshot in _kept_in(catalog).items() if node not in snapshot.copies}
+    soft_nodes = await soft_members(replicas, live) if lacking else set()
+    theirs = {key for key, snapshot in lacking.items() if snapshot.copies.keys() <= soft_nodes}
+    return [snapshot for key, snapshot in catalog.snapshots.items() if key not in theirs]
 
 
 def _kept_in(catalog: Catalog) -> dict[int, Snapshot]:

@@ -7,7 +7,7 @@ as before. ``changes_in`` reduces both forms to the same record.
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 from msgspec import UNSET, structs
@@ -16,6 +16,8 @@ from hammer2_oracle.conform.port.messages import AskedCall, GivenWorld
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.vocabulary import INODE_BYTES
+
+Item = TypeVar("Item")
 
 _ALLOCATING: Final = ("kmalloc", "inode_create")
 
@@ -41,7 +43,7 @@ def changes_in(state: records.State, before: GivenWorld, calls: Sequence[AskedCa
     return records.State(clusters or UNSET, sorted(freed) or UNSET, chains or UNSET, inodes or UNSET)
 
 
-def _item(objects: Sequence[Any], number: int) -> Any:  # noqa: ANN401 - any object of the state
+def _item(objects: Sequence[Item], number: int) -> Item | None:
     return objects[number] if number < len(objects) else None
 
 

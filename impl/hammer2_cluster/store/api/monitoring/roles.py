@@ -8,8 +8,8 @@ from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.store.api.storage.media import Media
 from hammer2_cluster.store.device.device import Device, DeviceError
+from hammer2_cluster.store.files.catalog import soft_members
 from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.outbox.marks import soft_members
 from hammer2_cluster.store.replication.outbox.member import flushed_volume
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.members import Members

@@ -81,11 +81,6 @@ async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | None:
     return Mark(inode.pfs_type, inode.pfs_fsid, conflicts, unread, inode.pfs_clid)
 
 
-async def soft_members(replicas: Replicas, live: Copies) -> set[int]:
-    """Return the nodes that have a mark in a live tree."""
-    return {MARKS.index(key) for key in (await replicas.children(live, MARKS[0], MARKS[-1])).found}
-
-
 async def write_mark(filesystem: Filesystem, node: int, mark: Mark) -> None:
     """Store a node's mark. Raises NoSpaceError, UnavailableError."""
     content = b"".join(b"%s\0%s\0" % (name, copy or b"") for name, copy in mark.conflicts)
