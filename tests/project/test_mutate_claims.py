@@ -16,7 +16,7 @@ from mutate_store import function_of
 BUGS = read_bugs(mutate_claims.FILE).values()
 IMPORT_FAILS = {
     "place": "hammer2_cluster.store.runners.loading",
-    "old": "from hammer2_cluster.core.outcomes import deref",
+    "old": "from hammer2_cluster.original.data import load_async",
     "new": "import no_such_module",
 }
 

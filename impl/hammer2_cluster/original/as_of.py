@@ -1,21 +1,26 @@
 """As-of reads: validate a cluster with a quorum once, then read it from a single node (L333-342).
 
-This is not a snapshot: later writes to that node are visible.
+This is not a snapshot: later writes to that node are visible, except in the elements that are locked.
+
+A CACHE member may lack any element, or hold an old one. So the retained member always says whether an element exists,
+and in which version, and a cache only supplies the data.
 """
 
 from collections.abc import Callable, Collection
 
-from hammer2_cluster.core.contracts import ensure, require
+from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original import votes
 from hammer2_cluster.original.contracts import IDEAL, operation
 from hammer2_cluster.original.life_cycle import copy
-from hammer2_cluster.original.locking import lock, unlock
-from hammer2_cluster.original.membership import believed
-from hammer2_cluster.original.objects import Cluster, Pfs
+from hammer2_cluster.original.locking import focus_of, lock, slots_of, type_of, unlock
+from hammer2_cluster.original.matching import by_slot, element
+from hammer2_cluster.original.membership import believed, release
+from hammer2_cluster.original.objects import Cluster, ClusterItem, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import as_of as effects
-from hammer2_spec.vocabulary import PfsType, Resolve
+from hammer2_spec.vocabulary import ChainFlag, Lookup, PfsType, Resolve
 
 
 @require(rules.is_not_locked, "an unlocked cluster")
@@ -54,9 +59,9 @@ async def narrowed(
 
     if not is_enough():
         await wait_for(on.ask(cluster, look, slots=late_ones(), until=is_enough))
-    candidates = good_ones()
-    focus = cluster.slot_of(cluster.focus)
-    chosen = next((i for i in (prefer, focus, *candidates) if i in candidates), None)
+    intact = {i for i, _ in cluster.members() if is_intact(i)}
+    candidates = votes.to_retain(set(believed(on, cluster)), intact, prefer, cluster.slot_of(cluster.focus))
+    chosen = min(candidates, default=None)
     view = None if chosen is None else await copy(on, cluster)
     await unlock(on, cluster)
     if view is None or chosen is None:
@@ -67,7 +72,53 @@ async def narrowed(
         view.array[i].chain = None
 
     await on.tell(view, leave, slots=[i for i in range(view.nchains) if i != chosen], fills=view)
-    types = [PfsType.NONE] * len(view.array)
+    types = [each if each == PfsType.CACHE else PfsType.NONE for each in deref(cluster.pmp).pfs_types]
     types[chosen] = PfsType.SOFT_SLAVE
     view.pmp = Pfs(deref(cluster.pmp).id, types, 0)
     return view
+
+
+@require(rules.is_locked, "a locked cluster")
+@require(effects.is_one_focused_member_with_one_reference, "the result of a lookup in a narrowed cluster")
+@snapshot(effects.focus, name="retained")
+@ensure(effects.the_complete_member_is_retained)
+@ensure(effects.every_other_member_is_a_cache_with_a_confirmed_copy)
+@ensure(effects.a_confirmed_cache_is_the_focus)
+@operation
+async def focus_a_cache(on: Runner, directory: Cluster, cluster: Cluster) -> None:
+    """Add the caches' copies of an element to its narrowed cluster, and focus one, if they are confirmed (L337-338).
+
+    A cache that answers after the retained member is not awaited. Every later vote focuses the retained member again.
+
+    Args:
+        on: the runner.
+        directory: the element's directory before the narrowing, with the caches as members.
+        cluster: the element, locked shared by a lookup in the narrowed directory. It needs no data.
+    """
+    retained = deref(cluster.slot_of(cluster.focus))
+    key = focus_of(cluster).bref.key
+    caches = [i for i in range(cluster.nchains) if type_of(cluster, i) == PfsType.CACHE]
+
+    async def search(i: int) -> None:
+        """The retained member only answers, which ends the wait."""
+        if i == retained or directory.array[i].chain is None:
+            return
+        parent = ClusterItem(directory.array[i].chain)
+        await on.chains.lock(deref(parent.chain), Resolve.ALWAYS | Resolve.SHARED)
+        if not deref(parent.chain).error:
+            cluster.array[i].chain, _ = await on.chains.lookup(parent, 0, key, key, Lookup.ALWAYS | Lookup.SHARED)
+        on.chains.unlock(deref(parent.chain))
+
+    async def leave(i: int) -> None:
+        release(on, cluster.array[i], locked=True, refs=1, is_known=False)
+
+    def is_over(answered: Collection[int]) -> bool:
+        return retained in answered or cluster.focus is None
+
+    await wait_for(on.ask(cluster, search, slots=sorted([retained, *caches]), even_empty=True, until=is_over))
+    elements = by_slot({i: element(chain) for i, chain in cluster.members()})
+    modified = {i for i, chain in cluster.members() if chain.flags & ChainFlag.MODIFIED}
+    hits = votes.confirmed(slots_of(on, cluster), elements, modified, retained)
+    await on.tell(cluster, leave, slots=[i for i in caches if i not in hits], fills=cluster)
+    if hits:
+        cluster.focus = cluster.array[min(hits)].chain

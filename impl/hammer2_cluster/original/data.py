@@ -5,8 +5,8 @@ from collections.abc import Callable
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors, votes
-from hammer2_cluster.original.contracts import ALL_REPAIRS, operation
-from hammer2_cluster.original.locking import focus_of
+from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation
+from hammer2_cluster.original.locking import focus_of, tid_of
 from hammer2_cluster.original.membership import view_of
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
@@ -72,7 +72,8 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
 @require(rules.is_referenced, "a referenced cluster")
 @snapshot(entry.Entry, name="entry", costly=True)
 @snapshot(effects.sources, name="sources", costly=True)
-@ensure(effects.a_load_fails_only_after_reading_every_source, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.a_load_fails_only_after_reading_every_source, needs=IDEAL, costly=True)
+@ensure(effects.data_that_is_not_in_memory_is_read, needs=IDEAL, costly=True)
 @ensure(effects.data_in_memory_is_delivered_at_once, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.the_data_comes_from_a_trusted_member_with_the_last_write, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.the_control_block_belongs_to_this_call, costly=True)
@@ -81,8 +82,10 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
 def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], None], ptr: object) -> None:
     """Load the cluster's data and call back exactly once (L1278-1372), immediately if a member already has the data.
 
-    This never waits: the I/O layer calls back after a read. When repaired, a failed read is retried on another member;
-    if all fail, the callback gets a control block with an ``error`` and no chain.
+    This never waits: the callback follows a read. When repaired, it gets the first valid data, or if all reads fail a
+    control block with an ``error`` and no chain. The sequential runner reads one member after the other. The
+    asynchronous runner reads all of one version at once, and ignores later replies (L295-297). It also puts the data
+    into the block's ``dio``, because a chain keeps its data only while it is locked.
 
     Implements hammer2_cluster_load_async.
 
@@ -96,33 +99,48 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
         NullDereference: no member has data, and slot 0 is empty.
     """
     cluster = deref(cluster)
-    members = iter(members_to_load(on, cluster))
+    unread = {i: cluster.array[i].chain for i in members_to_load(on, cluster)}
+    awaited: set[int] = set()
 
     def loaded(iocb: Iocb) -> None:
-        """Deliver the result of a read, or try the next member if it failed."""
+        """Deliver the first valid result, or the last failure."""
+        if iocb.lbase not in awaited:
+            return
+        awaited.remove(iocb.lbase)
+        if iocb.error and (awaited or unread):
+            if not awaited:
+                load_next()
+            return
+        awaited.clear()
+        unread.clear()
         if iocb.error:
-            another = next(members, None)
-            if another is not None:
-                load(another)
-                return
             iocb.chain = None
         callback(iocb)
 
     def load(i: int) -> None:
-        iocb = Iocb(loaded if on.semantics.valid_data else callback, cluster, cluster.array[i].chain, ptr, i)
+        iocb = Iocb(loaded if on.semantics.valid_data else callback, cluster, unread.pop(i), ptr, i)
         cluster.iocb = iocb
         chain = deref(iocb.chain)
+        awaited.add(i)
         if is_resolved(on, chain):
             if on.semantics.zero_filled and chain.data is None:
                 iocb.dio = bytes(chain.bytes)
             on.chains.callback(iocb)
         else:
             on.chains.adjreadcounter(chain)
-            on.chains.io_getblk(iocb)
+            on.read(iocb)
 
-    first = next(members, None)
-    if on.semantics.valid_data and first is None:
+    def load_next() -> None:
+        """Without a focus the sources may differ in their versions, and timing must not choose between those."""
+        first, *others = unread
+        chains = dict(unread)
+        load(first)
+        for i in others if on.reads_concurrently else ():
+            if i in unread and tid_of(on, deref(chains[i])) == tid_of(on, deref(chains[first])):
+                load(i)
+
+    if unread:
+        load_next()
+    else:
         cluster.iocb = Iocb(callback, cluster, None, ptr, error=cluster.error or Error.INCOMPLETE)
         on.chains.callback(cluster.iocb)
-    else:
-        load(deref(first))

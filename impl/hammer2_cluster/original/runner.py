@@ -25,7 +25,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from typing import Protocol, TypeVar
 
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_spec.original.semantics import Semantics
 
 Answer = TypeVar("Answer")
@@ -44,6 +44,13 @@ class Runner(Protocol):
     @property
     def semantics(self) -> Semantics:
         """The enabled repairs."""
+
+    @property
+    def reads_concurrently(self) -> bool:
+        """Whether a load reads all its sources at once, instead of each after the failure of the one before."""
+
+    def read(self, iocb: Iocb) -> None:
+        """Start to read the control block's member, without waiting. Its callback is called once, in the client."""
 
     def ask(
         self,

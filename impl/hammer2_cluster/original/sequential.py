@@ -9,7 +9,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from hammer2_cluster.core.interruptions import raise_hidden_interruption
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Answer, Step, Until
 from hammer2_spec.original.semantics import SEED, Semantics
 
@@ -38,9 +38,15 @@ class _Answers(Generic[Answer]):
 class Sequential:
     """A runner for a chain layer that never waits."""
 
+    reads_concurrently: Final = False
+
     def __init__(self, chains: ChainLayer, semantics: Semantics = SEED) -> None:
         self.chains: Final = chains
         self.semantics: Final = semantics
+
+    def read(self, iocb: Iocb) -> None:
+        """Pass the read to the I/O layer (L1371)."""
+        self.chains.io_getblk(iocb)
 
     def ask(
         self,

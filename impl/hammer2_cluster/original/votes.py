@@ -131,6 +131,34 @@ def sources(view: View, modified: set[int], semantics: Semantics) -> set[int]:
     return members
 
 
+# ---- read-only locks
+
+
+def to_retain(believed: set[int], intact: set[int], preferred: int | None, focus: int | None) -> set[int]:
+    """Return the complete members to which a read may be narrowed: the preferred one, or else the focus, or else any."""
+    complete = believed & intact
+    if preferred in complete:
+        return {i for i in complete if i == preferred}
+    if focus in complete:
+        return {i for i in complete if i == focus}
+    return complete
+
+
+def confirmed(slots: tuple[Slot, ...], elements: tuple[Hashable, ...], modified: set[int], retained: int) -> set[int]:
+    """Return the caches whose copy is the retained member's element, at its tid.
+
+    A modified chain has no tid until its flush, so it neither confirms nor is confirmed.
+    """
+    settled = sound(slots) - modified
+    if retained not in settled:
+        return set()
+    return {
+        i
+        for i in settled
+        if slots[i].type == PfsType.CACHE and elements[i] == elements[retained] and slots[i].tid == slots[retained].tid
+    }
+
+
 # ---- the vote
 
 

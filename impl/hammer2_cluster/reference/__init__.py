@@ -11,6 +11,7 @@ from hammer2_cluster.reference.directory import LockedDirectory
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
 from hammer2_cluster.reference.lock import Lock
+from hammer2_cluster.reference.read_only import ReadOnlyLock
 from hammer2_cluster.reference.soft import SoftLock
 from hammer2_cluster.reference.status import Decision, Node, NodeState
 from hammer2_cluster.reference.transaction import LockState, RestartedError, WouldBlockError
@@ -45,6 +46,7 @@ __all__ = [
     "NotFoundError",
     "NullDereference",
     "Phase",
+    "ReadOnlyLock",
     "ReferenceCluster",
     "RestartedError",
     "SoftLock",

@@ -11,9 +11,9 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.reference.contents import MAX_DATA_BYTES
 from hammer2_cluster.reference.disk import Phase
-from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_cluster.reference.links.engine import at_its_node
+from hammer2_cluster.reference.operations import OPERATIONS, narrowed
 from hammer2_cluster.store.files.catalog import MARKS
-from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.inode_data import NAME_MAX
 from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS, Range, live_ranges
 from hammer2_cluster.store.tree.layout import MAX_RADIX, MIN_RADIX
@@ -63,7 +63,7 @@ def bind(
     operation: Callable[..., Any], on: Runner, arguments: Sequence[object], options: Mapping[str, object]
 ) -> inspect.BoundArguments:
     """Complete an operation's arguments with ``on`` and ``semantics``. Raises TypeError if they do not fit."""
-    if operation not in OPERATIONS:
+    if operation not in (*OPERATIONS, narrowed):
         raise TypeError(f"{operation!r} is not a function of hammer2_cluster.reference.operations")
     signature = inspect.signature(operation)
     expected = [name for name in signature.parameters if name not in ("on", "semantics")]
@@ -76,6 +76,7 @@ def bind(
         bound = signature.bind(*arguments, **options)
     except TypeError as error:
         raise TypeError(f"{usage}: {error}") from None
+    bound.apply_defaults()
     for name in expected:
         classes = _classes_in(signature.parameters[name].annotation)
         if not isinstance(bound.arguments[name], classes):
@@ -107,7 +108,7 @@ def check_key_is_free(operation: str, arguments: Mapping[str, Any], soft_nodes: 
         wanted = [Range(*arguments["key"])]
     else:
         wanted = [Range(chain.bref.key, chain.bref.keybits) for _, chain in deref(arguments["cluster"]).members()]
-    parent = own(cparent.focus)
+    parent = at_its_node(cparent.focus)
     is_the_root = inode_of(parent).bref.flags & BrefFlag.PFSROOT
     for new in wanted:
         for node in soft_nodes if is_the_root else ():
@@ -143,8 +144,9 @@ def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None
     if attached is not None:
         if all(chain.parent is not None for _, chain in attached.members()):
             raise ValueError(f"{operation} attaches a cluster that has no parent; call delete first")
-        below = {inner for _, chain in attached.members() for inner in own(chain).subtree()}
-        if arguments["cparent"] is not None and any(chain in below for _, chain in arguments["cparent"].members()):
+        below = {inner for _, chain in attached.members() for inner in at_its_node(chain).subtree()}
+        parents = () if arguments["cparent"] is None else arguments["cparent"].members()
+        if any(at_its_node(chain) in below for _, chain in parents):
             raise ValueError(f"{operation} cannot attach a cluster below itself")
 
 
@@ -163,7 +165,7 @@ def _check_new_block(block_type: int, size: int) -> None:
 
 
 def _check_new_parent(cparent: Cluster) -> None:
-    if any(chain.data is not None and not own(chain).has_table() for _, chain in cparent.members()):
+    if any(chain.data is not None and not at_its_node(chain).has_table() for _, chain in cparent.members()):
         raise ValueError("cparent holds data instead of a block table, so it cannot have elements")
 
 

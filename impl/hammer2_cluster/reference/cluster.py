@@ -1,6 +1,7 @@
 """The reference cluster: nodes that fail, return and resynchronize, and clients that lock its file or directory."""
 
 import weakref
+from collections.abc import Callable
 from functools import partial
 from itertools import count
 from random import Random
@@ -9,12 +10,14 @@ from typing import Final, NoReturn, Self, overload
 from hammer2_cluster.core.errors import NoQuorumError, StoreError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Pfs
-from hammer2_cluster.reference.arguments import check_number, check_switches, phase_named
+from hammer2_cluster.reference.arguments import check_entry_name, check_number, check_switches, phase_named
 from hammer2_cluster.reference.contents import FILE_NAME, contents_of, damage_in, new_disks, pending_in, snapshots_in
 from hammer2_cluster.reference.directory import LockedDirectory
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.file import LockedFile
+from hammer2_cluster.reference.links.engine import LinkedEngine
 from hammer2_cluster.reference.lock import Lock
+from hammer2_cluster.reference.read_only import ReadOnlyLock, ReadOnlyTransaction
 from hammer2_cluster.reference.soft import SoftLock, SteppedMember, end_lock
 from hammer2_cluster.reference.status import Decision, Node, NodeState, decision_of, describe
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
@@ -27,14 +30,15 @@ from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 MAX_CLIENTS: Final = 4
 MAX_SEED: Final = 2**64 - 1
+MAX_MESSAGES: Final = 1_000_000
 
 
 class ReferenceCluster:
     """A cluster in memory whose directory starts with one empty file. Every call is one deterministic step.
 
-    Nodes are numbered from 0: the masters first, then the slaves, the soft masters and the soft slaves. A soft
-    member follows the quorum like a slave, and can be locked without one. The class is not thread-safe, and cannot be
-    copied or pickled.
+    Nodes are numbered from 0: the masters first, then the slaves, the soft masters, the soft slaves and the caches.
+    A soft member follows the quorum like a slave, and can be locked without one. The class is not thread-safe, and
+    cannot be copied or pickled.
 
     Examples:
         >>> with ReferenceCluster(masters=3) as cluster:
@@ -49,6 +53,9 @@ class ReferenceCluster:
         slaves: the nodes that get new versions only from ``resync``.
         soft_masters: the nodes that can be read and written without a quorum.
         soft_slaves: the nodes that can be read without a quorum.
+        caches: the nodes that never vote, and supply data to ``lock_read_only``. Only ``resync`` fills them.
+        links: whether the operations under a lock reach the nodes only through messages, which ``cut`` can lose.
+            Commit and resync cross no link.
         clients: the number of clients, 1 to 4. Each can have one lock at a time.
         semantics: the repairs of the operations. "repaired-2" has all, "original" has none, and
             "repaired-2,-rechecked_write" lacks one. The replication protocol is always the repaired one.
@@ -67,6 +74,8 @@ class ReferenceCluster:
         slaves: int = 0,
         soft_masters: int = 0,
         soft_slaves: int = 0,
+        caches: int = 0,
+        links: bool = False,
         clients: int = 2,
         semantics: Semantics | str = "repaired-2",
         crash_seed: int | None = None,
@@ -75,7 +84,9 @@ class ReferenceCluster:
         check_number("slaves", slaves, 0, MAXCLUSTER - 1)
         check_number("soft_masters", soft_masters, 0, MAXCLUSTER - 1)
         check_number("soft_slaves", soft_slaves, 0, MAXCLUSTER - 1)
-        check_number("the number of all nodes", masters + slaves + soft_masters + soft_slaves, 1, MAXCLUSTER)
+        check_number("caches", caches, 0, MAXCLUSTER - 1)
+        check_number("the number of all nodes", masters + slaves + soft_masters + soft_slaves + caches, 1, MAXCLUSTER)
+        check_switches(links=links)
         check_number("clients", clients, 1, MAX_CLIENTS)
         self._semantics: Final = semantics_of(semantics)
         self._types: Final = (
@@ -83,7 +94,9 @@ class ReferenceCluster:
             + [PfsType.SLAVE] * slaves
             + [PfsType.SOFT_MASTER] * soft_masters
             + [PfsType.SOFT_SLAVE] * soft_slaves
+            + [PfsType.CACHE] * caches
         )
+        self._engine_type: Final = LinkedEngine if links else SteppedEngine
         self._disks: Final = new_disks(self._types)
         if crash_seed is not None:
             check_number("crash_seed", crash_seed, 0, MAX_SEED)
@@ -106,6 +119,7 @@ class ReferenceCluster:
         if not self._close_engine.alive:
             return "a closed ReferenceCluster"
         planned = [f"node {node} will fail during {phase}" for node, phase in self.planned_failures.items()]
+        planned += [f"node {node} will be cut off after {left} messages" for node, left in self.planned_cuts.items()]
         return "\n".join(
             [*describe(self.nodes, self.resolve()), *planned, *map(repr, self.locks), *map(repr, self.soft_locks)]
         )
@@ -167,6 +181,27 @@ class ReferenceCluster:
         self._locks[client] = directory
         return directory
 
+    def lock_read_only(self, client: int = 0, *, name: bytes = FILE_NAME, queue: bool = False) -> ReadOnlyLock:
+        """Validate the directory with a quorum, narrow it to one complete member, and lock an entry there (L333-342).
+
+        That member is a slave in sync if there is one, and else a master. A cache that has the same version of the entry
+        becomes the focus. The lock then needs no quorum, and shows the same data until its complete member fails.
+
+        Args:
+            client: as for ``lock``.
+            name: the entry.
+            queue: as for ``lock``.
+
+        Raises:
+            NoQuorumError: as for ``lock``.
+            WouldBlockError: as for a shared ``lock``.
+            NotFoundError: the complete member has no such entry.
+        """
+        check_entry_name(name)
+        transaction = self._start(client, partial(ReadOnlyTransaction, self._engine, client, name), queue=queue)
+        lock = self._locks[client] = ReadOnlyLock(transaction, owner=self)
+        return lock
+
     def merge(self, node: int, client: int = 0, *, halfway: bool = False) -> list[Conflict]:
         """Commit the pending writes of a soft master under a lock on the directory, and resync the node.
 
@@ -207,11 +242,33 @@ class ReferenceCluster:
         else:
             self._disks[node].fails_during = phase_named(during)
 
+    def cut(self, node: int, *, after: int | None = None) -> None:
+        """Lose the link to a node. It is then disabled, and discards its changes as in ``fail`` (L1395-1403).
+
+        The others go on while they have a quorum. The node needs ``reconnect`` and ``resync``.
+
+        Args:
+            node: a node that is up.
+            after: the number of messages to or from the node that still arrive. The link is then lost with the next
+                one, inside a later call, instead of now.
+
+        Raises:
+            ValueError: the cluster has no links.
+        """
+        self._require_up(node)
+        if self._engine_type is not LinkedEngine:
+            raise ValueError("the cluster has no links; create it with links=True")
+        if after is None:
+            self.fail(node)
+        else:
+            check_number("after", after, 0, MAX_MESSAGES)
+            self._disks[node].messages_until_cut = after
+
     def cancel_planned_failures(self) -> None:
-        """Take back each ``fail`` whose phase has not come yet."""
+        """Take back each ``fail`` and each ``cut`` that has not struck yet."""
         self._require_open()
         for disk in self._disks:
-            disk.fails_during = None
+            disk.fails_during = disk.messages_until_cut = None
 
     def reconnect(self, node: int) -> None:
         """Restart a failed node from its disk. It is out of sync until ``resync`` or a new session admits it.
@@ -261,7 +318,7 @@ class ReferenceCluster:
         Raises:
             NoQuorumError: no node is up. Nothing has happened then.
         """
-        planned = self.planned_failures
+        planned, cuts = self.planned_failures, self.planned_cuts
         if not any(disk.has_power for disk in self._disks):
             raise NoQuorumError("no node is up; reconnect one first")
         for lock in self.locks:
@@ -276,6 +333,8 @@ class ReferenceCluster:
         self._engine.step()
         for node, phase in planned.items():
             self.fail(node, during=phase)
+        for node, messages in cuts.items():
+            self.cut(node, after=messages)
 
     def close(self) -> None:
         """Discard the cluster, and release all locks without a commit."""
@@ -347,6 +406,13 @@ class ReferenceCluster:
         return {node: disk.fails_during for node, disk in enumerate(self._disks) if disk.fails_during is not None}
 
     @property
+    def planned_cuts(self) -> dict[int, int]:
+        """The number of messages that still arrive before each ``cut`` that is to come, by node."""
+        self._require_open()
+        left = (disk.messages_until_cut for disk in self._disks)
+        return {node: messages for node, messages in enumerate(left) if messages is not None}
+
+    @property
     def late_nodes(self) -> list[int]:
         """The nodes at which steps wait behind a lock."""
         self._require_open()
@@ -387,7 +453,8 @@ class ReferenceCluster:
     # ---- internals
 
     def _start_engine(self, clients: int) -> None:
-        self._engine = SteppedEngine(self._disks, clients, self._semantics, self._snapshot_ids)
+        caches = [node for node, pfs_type in enumerate(self._types) if pfs_type == PfsType.CACHE]
+        self._engine = self._engine_type(self._disks, clients, self._semantics, self._snapshot_ids, caches)
         self._close_engine = weakref.finalize(self, self._engine.close)  # suspended steps must end in order
 
     def _soft_member(self, node: int, client: int, *, shared: bool) -> SteppedMember:
@@ -405,10 +472,14 @@ class ReferenceCluster:
             raise WouldBlockError(f"client {client} already has a lock; unlock it, or use another client")
 
     def _begin(self, client: int, target: Target, *, shared: bool, queue: bool) -> Transaction:
+        check_switches(shared=shared)
+        return self._start(client, partial(Transaction, self._engine, client, target, shared=shared), queue=queue)
+
+    def _start(self, client: int, new_transaction: Callable[[], Transaction], *, queue: bool) -> Transaction:
         self._require_open()
-        check_switches(shared=shared, queue=queue)
+        check_switches(queue=queue)
         self._require_idle(client)
-        transaction = Transaction(self._engine, client, target, shared=shared)
+        transaction = new_transaction()
         self._engine.step()
         if transaction.state is LockState.WAITING and not queue:
             cause = f"client {client} must wait for {self._obstacle()} (a lock can wait with queue=True)"

@@ -64,7 +64,8 @@ class Element(NamedTuple):
 
 def new_disks(types: Sequence[int]) -> list[Disk]:
     """Return a formatted disk for each node, with an empty file on all of them."""
-    return [Disk(formatted.durable) for formatted in _formatted(tuple(types))]
+    stored_types = tuple(PfsType.SLAVE if pfs_type == PfsType.CACHE else pfs_type for pfs_type in types)
+    return [Disk(formatted.durable) for formatted in _formatted(stored_types)]
 
 
 @cache

@@ -52,6 +52,8 @@ class Disk:
         self.durable = durable or Image({})
         self.has_power = True
         self.fails_during: Phase | None = None
+        self.messages_until_cut: int | None = None
+        """The number of messages that the node's links still carry, if a cut is planned."""
         self.on_phase: Callable[[Phase], None] = lambda _: None
         """Is called at each moment at which the node could fail."""
         self.on_power_loss: Callable[[], None] = lambda: None
@@ -63,7 +65,7 @@ class Disk:
     def lose_power(self) -> None:
         """Discard the cache, and refuse all calls until ``has_power`` is set again."""
         self.has_power = False
-        self.fails_during = None
+        self.fails_during = self.messages_until_cut = None
         self.discard_cache()
         self.on_power_loss()
 

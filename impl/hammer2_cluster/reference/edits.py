@@ -9,13 +9,12 @@ from collections.abc import Hashable, Iterable
 from icontract import ViolationError
 
 from hammer2_cluster.original.modifying import PFS_IDENTITY
-from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.replication.failure.failures import point_above
 from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.check_codes import matches
-from hammer2_cluster.store.tree.inode_data import TABLE_AT
+from hammer2_cluster.store.tree.inode_data import TABLE_AT, is_direct
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
 
@@ -51,19 +50,20 @@ def require_modsync_after_a_lost_focus(clusters: Iterable[Cluster]) -> None:
         if lost is None or not lost.flags & ChainFlag.MODIFIED or lost.bref.type == BrefType.INDIRECT:
             continue
         written = [chain for _, chain in cluster.members() if chain.flags & ChainFlag.MODIFIED and not chain.error]
-        if written and _replicated_part(own(lost)) != _replicated_part(own(written[0])):
+        if written and _replicated_part(lost) != _replicated_part(written[0]):
             raise ViolationError(f"only node {lost.hmp} has the last edit, and it has failed; call modsync first")
 
 
-def _replicated_part(chain: StoredChain) -> Hashable:
+def _replicated_part(chain: Chain) -> Hashable:
     """Return a value that all copies of an element share. Block tables and the ids of a root belong to one node."""
-    if chain.content is None:  # it was written early
-        return chain.check
-    if not chain.has_table():
-        return bytes(chain.content)
-    fields = chain.content[:TABLE_AT]
-    if chain.is_boundary():
+    content = chain.content if isinstance(chain, StoredChain) else chain.data
+    if content is None:  # it was written early, or is a mirror that is not locked
+        return chain.check if isinstance(chain, StoredChain) else None
+    if chain.bref.type != BrefType.INODE or is_direct(content):
+        return bytes(content)
+    fields = content[:TABLE_AT]
+    if chain.flags & ChainFlag.PFSBOUNDARY and chain.pmp is not None:
         for part in PFS_IDENTITY:
             fields[part] = bytes(len(fields[part]))
     is_new = not chain.flags & ChainFlag.BMAPPED  # its table stays empty until the first flush
-    return bytes(fields), is_new and any(chain.content[TABLE_AT:])
+    return bytes(fields), is_new and any(content[TABLE_AT:])

@@ -118,6 +118,7 @@ class Lock:
             self._check_contract_after_unlock(unlock)
             self._require_lock("unlock")
             self._awaits_unlock = False
+            self._transaction.engine.deliver_edits(self.client)  # the focus may be lost with its link
             self._transaction.perform(self._check_lost_edits)
             self._transaction.release()
 
@@ -147,7 +148,7 @@ class Lock:
         if is_upgrade and self._transaction.engine.is_locked_out(self.client, shared=False):
             self._transaction.refuse_to_wait()
         if operation is snapshot:  # it flushes, and so hides an edit from the check at the unlock
-            self._transaction.perform(self._transaction.check_edits)
+            self._transaction.check_edits()
 
         async def command() -> object:
             check_key_is_free(operation.__name__, bound.arguments, self._transaction.engine.soft_types)

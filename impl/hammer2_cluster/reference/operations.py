@@ -1,6 +1,7 @@
 """The 33 functions of hammer2_cluster.c, without their prefix ``hammer2_cluster_``, and the types of their arguments.
 
-``Lock.call`` runs any of them, and supplies the arguments ``on`` and ``semantics``.
+``Lock.call`` runs any of them, and supplies the arguments ``on`` and ``semantics``. It also runs ``narrowed``, which the
+original describes in a comment and does not implement.
 """
 # ruff: noqa: A004 - next and type are the original's names
 
@@ -18,6 +19,7 @@ from hammer2_cluster.original.accessors import (
     setmethod_check,
     type,
 )
+from hammer2_cluster.original.as_of import narrowed
 from hammer2_cluster.original.data import load_async, rdata, wdata
 from hammer2_cluster.original.life_cycle import copy, drop, from_chain, ref, wait
 from hammer2_cluster.original.locking import lock, resolve, unlock
@@ -33,7 +35,7 @@ __all__ = [
     "INODE_BYTES", "KEY_MAX", "OPERATIONS", "BrefType", "Chain", "ChainFlag", "Cluster", "Delete", "Inode", "Insert",
     "Lookup", "Modify", "Resolve", "bref", "clr_chainflags", "copy", "create", "delete", "dirhash", "drop",
     "from_chain", "isunlinked", "load_async", "lock", "lookup", "lookup_done", "lookup_init", "modified", "modify",
-    "modify_ip", "modsync", "need_resize", "next", "parent", "rdata", "ref", "rename", "resize", "resolve",
+    "modify_ip", "modsync", "narrowed", "need_resize", "next", "parent", "rdata", "ref", "rename", "resize", "resolve",
     "set_chainflags", "setflush", "setmethod_check", "snapshot", "type", "unlock", "wait", "wdata",
 ]  # fmt: skip
 

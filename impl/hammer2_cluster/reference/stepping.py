@@ -5,18 +5,22 @@ expires, and the same steps always give the same state. A resync waits until it 
 soon as its node lags.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from hammer2_cluster.core.errors import UnavailableError
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.original.call_log import CallLog
+from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.store.files.replicas import Copies
+from hammer2_cluster.store.replication.assembly import Served
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync
 from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
@@ -31,6 +35,7 @@ from hammer2_cluster.store.tree.chains import UUID_BYTES
 from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.protocol.state import majority
+from hammer2_spec.vocabulary import PfsType
 
 MAX_ROUNDS: Final = 10_000
 """A step that takes this many rounds is in a livelock."""
@@ -72,10 +77,19 @@ class SteppedEngine(Engine[Inline]):
 
     _first_sequence = staticmethod(zero_sequence)
 
-    def __init__(self, disks: Sequence[Disk], clients: int, semantics: Semantics, snapshot_ids: Iterator[int]) -> None:
+    def __init__(
+        self,
+        disks: Sequence[Disk],
+        clients: int,
+        semantics: Semantics,
+        snapshot_ids: Iterator[int],
+        caches: Collection[int] = (),
+    ) -> None:
         self._lined_up: Final[dict[int, bool]] = {}
         """The clients that wait in ``line_up``, and whether each wants a shared lock."""
         self.disks: Final = disks
+        self.caches: Final = caches
+        """The nodes that the operations see as CACHE members. To the protocol and on their disks they are slaves."""
         self.resyncs: Final[list[RequestedResync]] = []
         super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
         for node, disk in enumerate(disks):
@@ -83,8 +97,20 @@ class SteppedEngine(Engine[Inline]):
         allocate = self.chains.kmalloc
         vars(self.chains)["kmalloc"] = lambda: ShownCluster(allocate().id)
         self.chains.uuids = lambda _node, _field: next(snapshot_ids).to_bytes(UUID_BYTES, "little")
-        for client in self.clients:
-            vars(client.on)["chains"] = CallLog(client.on.chains)
+        pfs = deref(self.clients[0].root.pmp)
+        pfs.pfs_types = [PfsType.CACHE if node in caches else each for node, each in enumerate(pfs.pfs_types)]
+        for number, client in enumerate(self.clients):
+            vars(client.on)["chains"] = CallLog(self._chain_layer(number))
+
+    def _chain_layer(self, client: int) -> ChainLayer:
+        return cast("ChainLayer", self._assembly.journals[client])
+
+    async def directory_of(self, client: int) -> tuple[Cluster, Served]:
+        """Return the referenced root from which a client's lock starts, and the filesystem on it."""
+        return self.clients[client].root, self.clients[client].filesystem
+
+    def deliver_edits(self, client: int) -> None:
+        """Let the nodes' own chains show a client's edits. Without links, they already do."""
 
     def _new_resync(self, *arguments: Any) -> Resync:  # noqa: ANN401 - passed on unchanged
         self.resyncs.append(RequestedResync(*arguments))
@@ -152,6 +178,11 @@ class SteppedEngine(Engine[Inline]):
         masters = [root for node, root in self.roots().items() if node < self.control.setup.masters]
         held = sum(any(self._excludes(chain, client, shared=shared) for chain in root.subtree()) for root in masters)
         return held > 0 and len(masters) - held < majority(self.control.setup)
+
+    def would_hold_up_a_reader(self, node: int, client: int) -> bool:
+        """Return whether a mounted node has steps that wait, or an exclusive lock of another client."""
+        is_locked = any(self._excludes(chain, client, shared=True) for chain in self.failures.root(node).subtree())
+        return is_locked or any(self.runner.nodes[node].waits())
 
     def _is_a_root_held(self, client: int) -> bool:
         """Return whether a new session would wait: it locks the directory on every node, not just on a quorum."""

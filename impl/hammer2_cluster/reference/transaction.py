@@ -63,7 +63,7 @@ class Transaction:
         self.client: Final = client
         self.shared: Final = shared
         self.on: Final = engine.clients[client].on
-        self.filesystem: Final = engine.clients[client].filesystem
+        self.filesystem = engine.clients[client].filesystem
         self.target: Final = target
         self.lookup_flags: Final = Lookup.ALWAYS | Lookup.SHARED if shared else Lookup.ALWAYS
         self.state = LockState.WAITING
@@ -95,9 +95,20 @@ class Transaction:
         self.cancel(WouldBlockError(f"client {self.client} would wait for a chain that another client has locked"))
         self.raise_error()
 
+    def check_edits(self) -> None:
+        """Raise ViolationError if a flush would lose an edit, or store it on only some of the nodes."""
+
+        async def check() -> None:
+            require_modify_before_edits(self.engine, self.client)
+            if not self.shared:
+                require_modsync_after_edits(self.engine, self.client)
+
+        self.engine.deliver_edits(self.client)
+        self.perform(check)
+
     def release(self) -> None:
         """Unlock the target, and commit the write. Raises UnknownOutcomeError, or ViolationError for a stray edit."""
-        self.perform(self.check_edits)
+        self.check_edits()
         self.state = LockState.RELEASED
         self.engine.step()
         self._stop(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
@@ -121,12 +132,6 @@ class Transaction:
             raise self.error
 
     # ---- in the engine
-
-    async def check_edits(self) -> None:
-        """Raise ViolationError if a flush would lose an edit, or store it on only some of the nodes."""
-        require_modify_before_edits(self.engine, self.client)
-        if not self.shared:
-            require_modsync_after_edits(self.engine, self.client)
 
     async def _run(self) -> None:
         session = self.engine.clients[self.client].session
@@ -166,17 +171,30 @@ class Transaction:
         self.on.release_since(held_before)  # the clusters that commands have left locked
 
     async def _hold(self) -> None:
-        self.cluster = await self._lock_target()
+        root, self.filesystem = await self.engine.directory_of(self.client)
+        cluster = self.cluster = await self._lock_target(root)
         self.state = LockState.HELD
+
+        def has_work() -> bool:
+            return self._command is not None or self.state is not LockState.HELD or self._needs_attention(cluster)
+
         while self.state is LockState.HELD:
-            await self.on.wait(lambda: self._command is not None or self.state is not LockState.HELD, "its caller")
+            await self.on.wait(has_work, "its caller")
+            await self._attend_to(cluster)
             if self._command is not None:
                 self._result = await self._command()
                 self._command = None
-        await unlock(self.on, self.cluster)
+        await unlock(self.on, cluster)
 
-    async def _lock_target(self) -> Cluster:
-        directory = await lock_again(self.on, self.engine.clients[self.client].root, self.lookup_flags)
+    def _needs_attention(self, _cluster: Cluster, /) -> bool:
+        """Return whether the lock has work of its own between two commands. Only a read-only one ever has."""
+        return False
+
+    async def _attend_to(self, _cluster: Cluster, /) -> None:
+        """Do that work, if there is any."""
+
+    async def _lock_target(self, root: Cluster) -> Cluster:
+        directory = await lock_again(self.on, root, self.lookup_flags)
         if self.target is Target.DIRECTORY:
             return directory
         key = dirhash(FILE_NAME)

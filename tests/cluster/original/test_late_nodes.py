@@ -14,7 +14,7 @@ from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.semantics import REPAIRED_2
-from hammer2_spec.vocabulary import BrefType, ChainFlag, Lookup, PfsType, Resolve
+from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, Lookup, PfsType, Resolve
 
 MASTER = NodeSpec()
 EDITED = 0x40
@@ -171,9 +171,63 @@ def test_a_load_succeeds_while_a_late_master_can_restore_the_quorum(load):
     delivered = []
     if load == "load_async":
         data.load_async(nodes.on, nodes.top, delivered.append, None)
+        nodes.sim.exhaust()
     else:
         nodes.run(load_first, nodes.top, delivered.append)
     assert [iocb.chain.hmp for iocb in delivered] == [1]
+
+
+def start_load(*, stalled):
+    nodes, delivered = Nodes([MASTER] * 3), []
+    nodes.run(locking.lock, nodes.top, Resolve.NEVER)
+    nodes.stall(*stalled)
+    data.load_async(nodes.on, nodes.top, delivered.append, "mine")
+    return nodes, delivered
+
+
+@pytest.mark.claims("C23", "C70")
+def test_a_load_returns_before_any_answer_and_calls_back_once_with_the_first():
+    nodes, delivered = start_load(stalled=[0, 1])
+    assert delivered == []
+    nodes.sim.exhaust()
+    assert [(iocb.lbase, iocb.ptr, iocb.dio) for iocb in delivered] == [(2, "mine", nodes.top.array[2].chain.data)]
+    nodes.stall()
+    assert len(delivered) == 1
+
+
+def test_a_load_makes_no_member_late_so_that_a_second_one_succeeds():
+    nodes, delivered = start_load(stalled=[0, 1, 2])
+    data.load_async(nodes.on, nodes.top, delivered.append, "second")
+    nodes.stall()
+    assert sorted((iocb.ptr, iocb.error) for iocb in delivered) == [("mine", 0), ("second", 0)]
+
+
+def test_a_load_calls_back_with_a_failure_once_all_its_nodes_have_disconnected():
+    nodes, delivered = start_load(stalled=[0, 1, 2])
+    nodes.lose(0)
+    nodes.lose(1)
+    assert delivered == []
+    nodes.lose(2)
+    assert [(iocb.chain, iocb.error) for iocb in delivered] == [(None, Error.IO)]
+
+
+def test_a_load_that_ends_after_the_unlock_still_has_its_data():
+    nodes, delivered = start_load(stalled=[0, 1, 2])
+    nodes.run(locking.unlock, nodes.top)
+    nodes.stall()
+    [iocb] = delivered
+    assert iocb.dio == nodes.model.stored(iocb.chain)
+
+
+def test_an_error_of_a_callback_is_raised_in_its_client():
+    with ReferenceCluster() as cluster:
+        directory = cluster.lock_directory(shared=True)
+        flags = Lookup.NODATA | Lookup.SHARED
+        parent = directory.call(operations.lookup_init, directory.cluster, flags)
+        file, _ = directory.call(operations.lookup, parent, 0, 0, operations.KEY_MAX, flags)
+        with pytest.raises(ZeroDivisionError):
+            directory.call(operations.load_async, file, lambda _: 1 / 0, None)
+        assert cluster.locks == cluster.leaks() == []
 
 
 def test_a_load_fails_once_no_quorum_is_possible():

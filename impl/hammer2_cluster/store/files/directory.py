@@ -15,10 +15,11 @@ from hammer2_cluster.original.data import rdata, wdata
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_init, next  # noqa: A004 - the original's name
 from hammer2_cluster.original.modifying import modify, modsync
-from hammer2_cluster.original.objects import Cluster, Pfs
+from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.topology import create, delete
-from hammer2_cluster.store.tree.chains import dirhash, own
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.inode_data import NAME_MAX, NO_ORIGIN, TABLE_AT, FileId, InodeData
 from hammer2_cluster.store.tree.insertion import NO_SPACE
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, INODE_BYTES, BrefType, ChainFlag, Error, Lookup
@@ -71,8 +72,12 @@ def trusted(cluster: Cluster) -> Cluster:
 
 def wrong_with(cluster: Cluster) -> str:
     """Describe why a cluster cannot be read or written."""
-    wrong = [f"{own(chain).name}: {Error(chain.error).name} error" for _, chain in cluster.members() if chain.error]
+    wrong = [f"{_name_of(chain)}: {Error(chain.error).name} error" for _, chain in cluster.members() if chain.error]
     return "; ".join(wrong) or "no quorum"
+
+
+def _name_of(chain: Chain) -> str:
+    return chain.name if isinstance(chain, StoredChain) else f"node {chain.hmp}"
 
 
 def check(error: int | None, cluster: Cluster) -> None:

@@ -85,6 +85,8 @@ class Flushed(NamedTuple):
 class Filesystem:
     """A mounted PFS, as returned by ``mount``."""
 
+    _stored = staticmethod(own)
+
     def __init__(
         self,
         on: Runner,
@@ -291,7 +293,7 @@ class Filesystem:
 
         async def look(slot: int) -> None:
             try:
-                file_data.must_fit(own(deref(locked.array[slot].chain)).volume, size)
+                file_data.must_fit(self._stored(deref(locked.array[slot].chain)).volume, size)
                 fits.append(slot)
             except NoSpaceError as error:
                 refused.append(error)
@@ -460,12 +462,12 @@ class Filesystem:
         tables: dict[tuple[int, Entry], Block] = {}
 
         async def tops(slot: int) -> tuple[Entry, bool]:
-            chain = own(deref(root.array[slot].chain))
+            chain = self._stored(deref(root.array[slot].chain))
             return super_root_entry(chain.volume), bool(chain.flags & CHAIN_FLUSH_MASK) and not chain.volume.failed
 
         async def read(node: int, entry: Entry) -> Block:
             async def at_node(slot: int) -> Block:
-                return await Replicas.of({slot: own(deref(root.array[slot].chain)).volume}).read(slot, entry)
+                return await Replicas.of({slot: self._stored(deref(root.array[slot].chain)).volume}).read(slot, entry)
 
             if (node, entry) in tables:
                 return tables[node, entry]

@@ -16,19 +16,20 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.locking import forget_decision, resolve, type_of
 from hammer2_cluster.original.matching import comparison
 from hammer2_cluster.original.membership import is_quorum_known
-from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Answer, Step, Until
 from hammer2_cluster.store.runners.node import Errand, Fenced, Suspended, suspended
 from hammer2_cluster.store.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
-from hammer2_spec.vocabulary import ClusterFlag, PfsType
+from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType, Resolve
 
 Result = TypeVar("Result")
 
@@ -71,6 +72,8 @@ class FrontEnd:
     clears it. Decisions read only the slots at zero, so the client needs no lock against the nodes.
     """
 
+    reads_concurrently: Final = True
+
     def __init__(
         self,
         me: Hashable,
@@ -93,6 +96,8 @@ class FrontEnd:
         """The number of outstanding answers from each node."""
         self._nodes: Final = nodes
         self._question: _Question[Any] | None = None
+        self._reads: Final[dict[_Question[Any], Iocb]] = {}
+        """The reads whose callback is still to come. They go on beside the client's later operations."""
         self._known: dict[int, Cluster] = {}
         """The clusters for which steps were sent, by id. Unreferenced ones are pruned periodically."""
         self.may_join = True
@@ -144,6 +149,36 @@ class FrontEnd:
         """Send a step without waiting. See ``Runner.tell``."""
         uncertain = () if fills is None else (fills,)
         self._send(cluster, step, range(cluster.nchains) if slots is None else slots, False, uncertain, None)
+
+    def read(self, iocb: Iocb) -> None:
+        """See ``Runner.read``. The member does not become late, because no decision needs the answer."""
+        reading: _Question[Any] = _Question(self, None)
+        self._reads[reading] = iocb
+        self._send(iocb.cluster, partial(self._read_at, iocb), [iocb.lbase], False, (), reading)
+        if not reading.outstanding:
+            self._end_read(reading, None)
+
+    async def _read_at(self, iocb: Iocb, slot: int) -> bytes | int:
+        """Return the data, or an Error. The lock is shared, because the cluster's may be."""
+        chain = deref(iocb.chain)
+        if iocb.cluster.array[slot].chain is not chain:  # the cluster has moved on, and released it
+            return Error.IO
+        await self.chains.lock(chain, Resolve.ALWAYS | Resolve.SHARED)
+        result = chain.error or bytes(deref(chain.data))
+        self.chains.unlock(chain)
+        return result
+
+    def _end_read(self, reading: _Question[Any], answer: bytes | int | None) -> None:
+        """Call back. There is no answer if the member has left, or its node has disconnected."""
+        iocb = self._reads.pop(reading)
+        if isinstance(answer, bytes):
+            iocb.dio = answer
+        else:
+            iocb.error = answer or Error.IO
+        try:
+            iocb.callback(iocb)
+        except ordinary(Exception) as error:  # the client's next wait raises it
+            self._raised = self._raised or error
 
     def send_behind(self, cluster: Cluster, slot: int, change: Callable[[int], None], fills: Cluster) -> None:
         """See ``Backlog``."""
@@ -424,6 +459,8 @@ class FrontEnd:
             if mail.performed and mail.raised is None:
                 question.answered.append(mail.slot)
                 question.arrived.append((mail.slot, mail.answer))
+        elif isinstance(question, _Question) and question in self._reads:
+            self._end_read(question, mail.answer)
 
     def ignores(self, errand: Errand) -> bool:
         """Return whether the time at which a step completes is invisible outside its node.
@@ -431,7 +468,7 @@ class FrontEnd:
         That holds if no fan-out awaits the step, and its slots are unused or have further answers outstanding. Steps on
         kept clusters never qualify, because sessions send them and they read shared state.
         """
-        awaited = errand.question is not None and errand.question is self._question
+        awaited = errand.question is not None and (errand.question is self._question or errand.question in self._reads)
         return not awaited and all(
             cluster not in self._kept and (cluster.refs == 0 or cluster.array[errand.slot].owes > 1)
             for cluster in errand.uncertain
@@ -478,6 +515,8 @@ class FrontEnd:
                         cluster.focus, cluster.lost_focus = None, cluster.focus
                     item.chain = None
                     item.owes = 0
+        for reading in [reading for reading in self._reads if number in reading.outstanding.values()]:
+            self._end_read(reading, None)
 
 
 async def _at_once(change: Callable[[int], None], slot: int) -> None:

@@ -11,6 +11,11 @@ DEFAULT_PHASES: Final = tuple(str(phase) for phase in Phase if phase is not Phas
 EXTRAS: Final = tuple(map(str, (Feature.SIZES, Feature.ENTRIES, Feature.ROLLBACK, Feature.RESTART)))
 ALL_EXTRAS: Final = (*EXTRAS, str(Feature.OPERATIONS))
 """Only the reference cluster has the 33 operations."""
+CACHE: Final = "cache"
+LINKS: Final = "links"
+NARROWING: Final = (str(Feature.READ_ONLY), CACHE)
+WITH_CUTS: Final = (LINKS, str(Feature.CUTS))
+KNOWN_EXTRAS: Final = (*ALL_EXTRAS, *NARROWING, *WITH_CUTS)
 
 
 class Bounds(NamedTuple):
@@ -24,11 +29,12 @@ class Bounds(NamedTuple):
     writes: int = 1
     """The most steps that change the file or the directory."""
     faults: int = 1
-    """The most ``fail`` and ``restart`` steps."""
+    """The most ``fail``, ``cut`` and ``restart`` steps."""
     phases: tuple[str, ...] = DEFAULT_PHASES
     """The phases at which a node may fail: by default all but "write". It may always fail between steps."""
     extras: tuple[str, ...] = ()
-    """The steps beyond the six basic rules: any of "sizes", "entries", "rollback", "restart" and "operations"."""
+    """The steps beyond the six basic rules: "sizes", "entries", "rollback", "restart", "operations", "read_only" and
+    "cuts". Also "cache" for one more node of that type, and "links", which the cuts need."""
     crash_seed: int | None = None
     """As for ``ReferenceCluster``: it selects the unsynced writes that survive each crash."""
 
@@ -47,5 +53,7 @@ def check_bounds(bounds: object) -> None:
         raise TypeError(f"phases must be a tuple of names, not {bounds.phases!r}")
     for name in bounds.phases:
         phase_named(name)
-    if type(bounds.extras) not in (tuple, list) or any(extra not in ALL_EXTRAS for extra in bounds.extras):
-        raise ValueError(f"extras must be a tuple of names from {ALL_EXTRAS}, not {bounds.extras!r}")
+    if type(bounds.extras) not in (tuple, list) or any(extra not in KNOWN_EXTRAS for extra in bounds.extras):
+        raise ValueError(f"extras must be a tuple of names from {KNOWN_EXTRAS}, not {bounds.extras!r}")
+    if Feature.CUTS in bounds.extras and LINKS not in bounds.extras:
+        raise ValueError(f'the extra "cuts" needs "{LINKS}"')

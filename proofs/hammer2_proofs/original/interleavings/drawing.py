@@ -5,13 +5,22 @@ Every enabled step keeps some chance.
 """
 
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from random import Random
 from typing import Final
 
 from hypothesis import strategies as st
 
 from hammer2_cluster.reference import NodeState, Phase
-from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, MAX_STEPS, Bounds
+from hammer2_proofs.original.interleavings.bounds import (
+    ALL_EXTRAS,
+    CACHE,
+    LINKS,
+    MAX_STEPS,
+    NARROWING,
+    WITH_CUTS,
+    Bounds,
+)
 from hammer2_proofs.original.interleavings.invariants import Situation
 from hammer2_proofs.original.interleavings.rules import Choices
 from hammer2_proofs.original.interleavings.subject import Feature, Step
@@ -39,6 +48,11 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
     rarely_one = st.sampled_from([0, 0, 0, 0, 0, 1])
     all_phases = tuple(map(str, Phase))
     only_the_file = tuple(extra for extra in ALL_EXTRAS if extra not in (Feature.ENTRIES, Feature.OPERATIONS))
+    extras = st.tuples(
+        st.sampled_from([only_the_file, ALL_EXTRAS, ALL_EXTRAS]),
+        st.sampled_from([(), (), (), (), NARROWING, NARROWING, NARROWING[:1]]),
+        st.sampled_from([(), (), (), (), (), (), (LINKS,), WITH_CUTS]),
+    )
     return st.builds(
         Bounds,
         masters=st.sampled_from([3, 3, 3, 3, 3, 3, 2, 4, 4, 5, 1]),
@@ -49,9 +63,14 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
         writes=st.just(MAX_STEPS),
         faults=st.just(MAX_STEPS),
         phases=st.sampled_from([all_phases, all_phases, (str(Phase.HEADER), str(Phase.REPLY)), ()]),
-        extras=st.sampled_from([only_the_file, ALL_EXTRAS, ALL_EXTRAS]),
+        extras=extras.map(lambda groups: tuple(chain(*groups))),
         crash_seed=st.integers(0, 999),
-    ).filter(lambda bounds: bounds.masters + bounds.slaves + bounds.soft_masters + bounds.soft_slaves <= MAXCLUSTER)
+    ).filter(_fits)
+
+
+def _fits(bounds: Bounds) -> bool:
+    others = bounds.slaves + bounds.soft_masters + bounds.soft_slaves + (CACHE in bounds.extras)
+    return bounds.masters + others <= MAXCLUSTER
 
 
 def steps_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> Iterator[Step]:
@@ -62,6 +81,8 @@ def steps_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> It
     """
     dice = Random(ticket)  # noqa: S311 - no secret
     delays = {rule: dice.expovariate(weight) for rule, weight in _weights(now).items()}
+    more_dice = Random(b"more" + ticket)  # noqa: S311 - separate, so that runs without these rules do not depend on them
+    delays |= {rule: more_dice.expovariate(weight) for rule, weight in _weights_of_links_and_caches(now).items()}
     rule = min(rules, key=delays.__getitem__)
     preferred = _preferences(now).get(rule, {}) if dice.random() < PREFERRED_SHARE else {}
     arguments = {}
@@ -137,6 +158,13 @@ def _weights(now: Situation) -> dict[str, float]:
         "snapshot": OFTEN,
         "move": OFTEN if is_change_next else RARE,
     }
+
+
+def _weights_of_links_and_caches(now: Situation) -> dict[str, float]:
+    has_quorum = len(now.seen.running_masters) >= now.majority
+    has_spare_master = len(now.seen.running_masters) > now.majority
+    reading = OFTEN if has_quorum and not now.seen.locks else RARE
+    return {"lock_read_only": reading, "read_entries": reading / 2, "cut": OFTEN if has_spare_master else RARE}
 
 
 def _is_commit_next(now: Situation) -> bool:

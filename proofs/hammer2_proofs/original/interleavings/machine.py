@@ -15,7 +15,7 @@ from hypothesis.stateful import invariant, rule
 
 from hammer2_cluster.reference import NodeState
 from hammer2_proofs.original.interleavings import invariants, rules
-from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, Bounds
+from hammer2_proofs.original.interleavings.bounds import KNOWN_EXTRAS, Bounds
 from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, steps_for
 from hammer2_proofs.original.interleavings.expectations import Expectations, Register
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
@@ -50,7 +50,7 @@ class Machine(MachineThatMustRun):
         self.bounds = bounds
         self._subject = subject
         self._opening_lines = opening_lines
-        self._features = subject.offers.difference(set(ALL_EXTRAS) - set(bounds.extras))
+        self._features = subject.offers.difference(set(KNOWN_EXTRAS) - set(bounds.extras))
         self._now = Situation(subject.observe(), Expectations.at_start(EMPTY_CONTENTS, bounds.clients, kind))
         self._unchecked.append(self._now)
 
@@ -124,6 +124,18 @@ class Machine(MachineThatMustRun):
     def snapshot(self, client: int) -> None:
         """The holder of the directory takes a snapshot, before any other change."""
         self.take(Step.of("snapshot", client=client))
+
+    def lock_read_only(self, client: int) -> None:
+        """A client asks for a read-only lock of the file, which it holds like a shared one."""
+        self.take(Step.of("lock_read_only", client=client))
+
+    def read_entries(self, client: int) -> None:
+        """A client reads the first few names of the directory, each under a read-only lock. Some may be absent."""
+        self.take(Step.of("read_entries", client=client))
+
+    def cut(self, node: int, after: int | None = None) -> None:
+        """The link to a node is lost: now, or after so many more messages."""
+        self.take(Step.of("cut", node=node, after=after))
 
     def soft_write(self, client: int, node: int, from_memory: bool = False) -> None:
         """A client locks a soft master alone, writes the text "soft N", and unlocks.

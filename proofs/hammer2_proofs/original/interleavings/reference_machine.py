@@ -1,5 +1,6 @@
 """The machine on the reference cluster."""
 
+from functools import partial
 from typing import Final
 
 from hypothesis.stateful import initialize
@@ -7,8 +8,9 @@ from hypothesis.stateful import initialize
 from hammer2_cluster.reference import ReferenceCluster
 from hammer2_proofs.original.interleavings import coverage
 from hammer2_proofs.original.interleavings._released import ReleasedMachine
-from hammer2_proofs.original.interleavings.bounds import Bounds, check_bounds
+from hammer2_proofs.original.interleavings.bounds import CACHE, LINKS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.drawing import drawn_bounds
+from hammer2_proofs.original.interleavings.linked_subject import LinkedSubject
 from hammer2_proofs.original.interleavings.reference_subject import ReferenceSubject
 from hammer2_proofs.original.interleavings.subject import Step
 
@@ -32,20 +34,25 @@ class InterleavingMachine(ReleasedMachine):
     def start(self, bounds: Bounds) -> None:
         """Create the cluster."""
         check_bounds(bounds)
-        self.cluster = ReferenceCluster(
+        new_cluster = partial(
+            ReferenceCluster,
             bounds.masters,
             slaves=bounds.slaves,
             soft_masters=bounds.soft_masters,
             soft_slaves=bounds.soft_slaves,
+            caches=int(CACHE in bounds.extras),
             clients=bounds.clients,
             semantics=self.semantics,
             crash_seed=bounds.crash_seed,
         )
+        has_links = LINKS in bounds.extras
+        self.cluster = new_cluster(links=has_links)
+        subject = LinkedSubject(self.cluster, new_cluster()) if has_links else ReferenceSubject(self.cluster)
         opening_lines = [
             "from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine",
             f"machine = InterleavingMachine({self.semantics!r})",
         ]
-        self._begin(ReferenceSubject(self.cluster), bounds, opening_lines)
+        self._begin(subject, bounds, opening_lines)
 
     def take(self, step: Step) -> None:
         """Take one step, and note in ``counts`` the operations that it calls."""

@@ -29,7 +29,7 @@ def observation_of(
     nodes = tuple(_node(cluster, number, node) for number, node in enumerate(cluster.nodes))
     masters = sum(node.type == PfsType.MASTER for node in nodes)
     locks = tuple(
-        _lock(lock, masters, listings.get(lock.client))._replace(is_changed=lock.client in changed)
+        _lock(lock, nodes, masters, listings.get(lock.client))._replace(is_changed=lock.client in changed)
         for lock in cluster.locks
     )
     leaks = () if locks else tuple(cluster.leaks())
@@ -64,19 +64,22 @@ def _root_votes(cluster: reference.ReferenceCluster, nodes: Sequence[Node], mast
     running = {number: node for number, node in enumerate(nodes) if node.state is not NodeState.FAILED}
     if cluster.locks:  # only a lock may delay the mount of a node that is up
         running = {number: node for number, node in running.items() if number in cluster.mounted_nodes}
-    hard = tuple(Member(number, _replicated_type(number, masters), node.tid) for number, node in running.items())
+    hard = tuple(Member(number, _replicated_type(node), node.tid) for number, node in running.items())
     soft = tuple(Member(number, node.type, node.tid) for number, node in running.items())
     vote = Vote(masters, hard, cluster.resolve())
     return (vote,) if soft == hard else (vote, Vote(masters, soft, cluster.resolve(soft=True)))
 
 
-def _lock(lock: reference.Lock, masters: int, listing: Entries | None) -> Lock:
+def _lock(lock: reference.Lock, nodes: Sequence[Node], masters: int, listing: Entries | None) -> Lock:
     target = Target.FILE if isinstance(lock, reference.LockedFile) else Target.DIRECTORY
     if lock.state is LockState.WAITING:
         return Lock(lock.client, lock.shared, frozenset(), target=target, is_waiting=True)
+    if isinstance(lock, reference.ReadOnlyLock):
+        locked = frozenset(node for node, _ in lock.cluster.members())
+        return Lock(lock.client, lock.shared, locked, content=None if lock.focus is None else lock.data)
     copies = lock.copies
     members = [
-        Member(node, _replicated_type(node, masters), copy.tid, content=copy.data) for node, copy in copies.items()
+        Member(node, _replicated_type(nodes[node]), copy.tid, content=copy.data) for node, copy in copies.items()
     ]
     vote = Vote(masters, tuple(members), lock.decision)
     content: Content = None
@@ -87,5 +90,5 @@ def _lock(lock: reference.Lock, masters: int, listing: Entries | None) -> Lock:
     return Lock(lock.client, lock.shared, frozenset(copies), vote, content, target)
 
 
-def _replicated_type(node: int, masters: int) -> PfsType:
-    return PfsType.MASTER if node < masters else PfsType.SLAVE
+def _replicated_type(node: Node) -> PfsType:
+    return node.type if node.type in (PfsType.MASTER, PfsType.CACHE) else PfsType.SLAVE

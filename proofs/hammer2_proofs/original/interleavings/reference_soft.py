@@ -46,7 +46,7 @@ def merge(
     if cluster.locks or any(other.state is NodeState.RESYNCING for other in cluster.nodes):
         sound_masters = frozenset()  # a merge does not wait
     answers = []
-    planned_failures = cluster.planned_failures  # they are meant for the merge
+    planned_failures, planned_cuts = cluster.planned_failures, cluster.planned_cuts  # they are meant for the merge
     cluster.cancel_planned_failures()
     try:
         with cluster.lock_directory(client) as directory:
@@ -57,6 +57,8 @@ def merge(
     finally:
         for failing, phase in planned_failures.items():
             cluster.fail(failing, during=phase)
+        for failing, messages in planned_cuts.items():
+            cluster.cut(failing, after=messages)
     try:
         conflicts = cluster.merge(node, client, halfway=halfway)
     except UnknownOutcomeError:

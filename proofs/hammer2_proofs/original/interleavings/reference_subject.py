@@ -3,19 +3,21 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from typing import Final, cast
 
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, UnknownOutcomeError, WouldBlockError
-from hammer2_proofs.original.interleavings import reference_calls, reference_soft
+from hammer2_proofs.original.interleavings import reference_calls, reference_read_only, reference_soft
 from hammer2_proofs.original.interleavings.invariants import quorum_of
 from hammer2_proofs.original.interleavings.reference_observer import Entries, content_of, observation_of
 from hammer2_proofs.original.interleavings.subject import MOVED, Answer, Feature, Observation, Reply, Step, Target
 
 REFUSALS: Final = (NoQuorumError, UnknownOutcomeError, WouldBlockError)
 """The errors that a correct cluster may raise. ``a_sound_quorum_serves_every_request`` says when."""
+FIRST_NAMES: Final = (b"e0", b"e1", b"e2")
 
 
 @dataclass
@@ -53,6 +55,7 @@ class ReferenceSubject:
         result = getattr(self, f"_{step.rule}")(**dict(step.arguments))
         answers: list[Answer] = [result] if isinstance(result, Answer) else result or []
         self._list_directories()
+        self._check_read_only_locks()
         failed = self.look_again().nodes_in(NodeState.FAILED)
         for request in self._requests.values():
             request.sound_masters = request.sound_masters.difference(failed)
@@ -81,15 +84,29 @@ class ReferenceSubject:
     # ---- the rules
 
     def _lock(self, client: int, shared: bool = False) -> Answer | None:
-        return self._request(client, Target.FILE, shared)
+        return self._request(client, Target.FILE, partial(self._cluster.lock, shared=shared))
 
     def _lock_directory(self, client: int, shared: bool = False) -> Answer | None:
-        return self._request(client, Target.DIRECTORY, shared)
+        return self._request(client, Target.DIRECTORY, partial(self._cluster.lock_directory, shared=shared))
 
-    def _request(self, client: int, target: Target, shared: bool) -> Answer | None:
-        call = self._cluster.lock if target is Target.FILE else self._cluster.lock_directory
+    def _lock_read_only(self, client: int) -> Answer | None:
+        was_idle = reference_read_only.is_idle(self._cluster)
+        refusal = self._request(client, Target.FILE, self._cluster.lock_read_only)
+        if was_idle and refusal is None:
+            reference_read_only.check_choice(self._cluster, cast("reference.ReadOnlyLock", self._requests[client].lock))
+        return refusal
+
+    def _read_entries(self, client: int) -> None:
+        reference_read_only.read_entries(self._cluster, client, FIRST_NAMES)
+
+    def _check_read_only_locks(self) -> None:
+        for request in self._requests.values():
+            if isinstance(request.lock, reference.ReadOnlyLock) and request.lock.state is LockState.HELD:
+                reference_read_only.check_members(self._cluster, request.lock)
+
+    def _request(self, client: int, target: Target, call: Callable[..., reference.Lock]) -> Answer | None:
         try:
-            lock = call(client, shared=shared, queue=True)
+            lock = call(client, queue=True)
         except NoQuorumError:
             return Answer(Reply.REFUSED, client, sound_masters=self._masters_in_sync())
         self._requests[client] = _Request(lock, target, self._masters_in_sync())
@@ -115,6 +132,9 @@ class ReferenceSubject:
 
     def _fail(self, node: int, during: str | None = None) -> None:
         self._cluster.fail(node, during=during)
+
+    def _cut(self, node: int, after: int | None = None) -> None:
+        self._cluster.cut(node, after=after)
 
     def _reconnect(self, node: int) -> None:
         self._cluster.reconnect(node)
@@ -262,8 +282,9 @@ class ReferenceSubject:
         return frozenset(self._seen.masters).intersection(self._seen.nodes_in(NodeState.IN_SYNC))
 
     def _blocked_nodes(self) -> set[int]:
-        """A lock that has lost its quorum still blocks the nodes that are left to it."""
-        return {node for lock in self._seen.held_locks if not quorum_of(deref(lock.vote)) for node in lock.nodes}
+        """A lock that has no quorum, because it has lost it or is read-only, still blocks its nodes."""
+        without_quorum = (lock for lock in self._seen.held_locks if lock.vote is None or not quorum_of(lock.vote))
+        return {node for lock in without_quorum for node in lock.nodes}
 
 
 def _unused_name(entries: Entries) -> bytes:

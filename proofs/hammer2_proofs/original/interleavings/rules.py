@@ -15,7 +15,9 @@ Choices = dict[str, Sequence[object]]
 """The values that each argument of a rule may take. The simplest value comes first."""
 
 WRITES: Final = ("modify", "create", "delete", "rename", "soft_write", "touch", "snapshot", "move")
-FAULTS: Final = ("fail", "restart")
+FAULTS: Final = ("fail", "restart", "cut")
+MESSAGES_BEFORE_A_CUT: Final = (None, *range(40))
+"""A write of the file takes about 20 messages at each master."""
 SIZES: Final = (None, 0, 1, 65, 300, EMBEDDED_BYTES)
 ENTRIES_AT_ONCE: Final = (1, 2, 9)
 """Nine entries do not fit into an inode's block table, so they need an indirect block."""
@@ -65,6 +67,11 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
         rules["inspect"] = {"client": [lock.client for lock in seen.held_locks if lock.target is Target.FILE]}
         rules["touch"] = {"client": rules["modify"]["client"]}
         rules["snapshot"] = {"client": [lock.client for lock in flushed]}
+    if Feature.READ_ONLY in features:
+        rules["lock_read_only"] = {"client": idle_clients}
+        rules["read_entries"] = {"client": idle_clients[:1] if Feature.ENTRIES in features else []}
+    if Feature.CUTS in features:
+        rules["cut"] = {"node": running_nodes, "after": MESSAGES_BEFORE_A_CUT}
     if Feature.ROLLBACK in features:
         rules["rollback"] = {"client": [lock.client for lock in exclusive]}
     if Feature.SOFT_WRITES in features:  # idle clients are alike

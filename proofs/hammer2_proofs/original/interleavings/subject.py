@@ -32,6 +32,8 @@ class Feature(StrEnum):
     RESTART = "restart"
     SOFT_WRITES = "soft_writes"
     OPERATIONS = "operations"
+    READ_ONLY = "read_only"
+    CUTS = "cuts"
     FAULTS = "use_faults"
 
     DISKS = "disk"

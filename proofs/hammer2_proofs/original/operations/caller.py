@@ -196,7 +196,7 @@ class Caller(Judge):
         delivered: list[Iocb] = []
 
         def shows(_: None) -> object:
-            self.model.deliver()
+            self.await_callback(delivered)
             self.demand(len(delivered) == 1, "The callback is made once", f"{len(delivered)} times")
             iocb = delivered.pop()
             if iocb.chain is None:
@@ -207,6 +207,10 @@ class Caller(Judge):
         self.call(data.load_async, cluster, delivered.append, None, shows=shows)
         if rules.is_locked(cluster):
             self.call(load_first, cluster, delivered.append, shows=shows)
+
+    def await_callback(self, delivered: list[Iocb]) -> None:  # noqa: ARG002 - all reads end here
+        """Let reads end until a load has called back."""
+        self.model.deliver()
 
     def _ask_any_member(self, cluster: Cluster) -> None:
         self.call(accessors.isunlinked, cluster, self.on.semantics, shows=_itself)

@@ -37,7 +37,7 @@ def broken_rule(situation: Situation) -> str:
     for prop in PROPERTIES:
         if prop.second is None and operation in prop.operations and not prop.holds(situation, result):
             return prop.sentence
-    return "" if result == observable(OUTLINES[operation](situation)) else OUTLINE
+    return "" if result == observable(OUTLINES[operation](situation), situation.call) else OUTLINE
 
 
 def failure_in(situation: Situation) -> Failure | None:

@@ -8,7 +8,8 @@ from hammer2_spec.original.votes.situation import Call, End, Member, Node, Resul
 from hammer2_spec.original.votes.terms import REPLICAS, SEARCHES, SOFT, WITH_TWO_CLUSTERS, access_through
 from hammer2_spec.vocabulary import PfsType
 
-_READS = (Call.LOCK, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT)
+_READS = (Call.LOCK, Call.NARROW, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CACHE)
+_LOCKS = (Call.LOCK, Call.NARROW)
 
 
 def is_usual(s: Situation) -> bool:
@@ -46,14 +47,16 @@ def _member(member: Member) -> str:
 
 
 def _node(call: Call, node: Node) -> str:
-    member = node.member._replace(tid=node.tid, error=0) if call == Call.LOCK else node.member  # a lock reads it anew
+    member = node.member._replace(tid=node.tid, error=0) if call in _LOCKS else node.member  # a lock reads it anew
     parts = [f"before the call {_member(member)}"]
     if call in WITH_TWO_CLUSTERS:
         parts.append(f"in the second cluster {_member(node.other)}")
     if call == Call.COMPARE:
         parts.append(f"element {node.element}")
-    if call in (Call.LOAD, Call.COMPARE) and node.modified:
+    if call in (Call.LOAD, Call.COMPARE, Call.CACHE) and node.modified:
         parts.append("modified")
+    if call == Call.NARROW and node.fails:
+        parts.append("not intact")
     is_asked = call != Call.LOAD and (call != Call.COMPARE or node.member.late)
     return "; ".join([*parts, f"then it {_behaviour(call, node)}"] if is_asked else parts)
 
@@ -63,11 +66,11 @@ def _behaviour(call: Call, node: Node) -> str:
         return "disconnects"
     if not node.arrives:
         return "does not reply"
-    if node.fails and call != Call.COMPARE:
+    if node.fails and call not in (Call.COMPARE, Call.NARROW):
         return "fails"
     if node.element is None:
         return "finds nothing"
-    text = f"finds element {node.element}" if call in _READS and call != Call.LOCK else "replies"
+    text = f"finds element {node.element}" if call in _READS and call not in _LOCKS else "replies"
     text += f" at tid {node.tid}" if call in (*_READS, Call.CREATE) else ""
     return text + (f" with error {node.error}" if node.error else "")
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from hammer2_spec.original.votes.situation import Call, Member, Node, Roster, Situation
 from hammer2_spec.original.votes.terms import ALONE, DECIDED, SEARCHES, WITH_TWO_CLUSTERS, access_through, is_possible
-from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 _SOUND: Final = Member(held=True, late=False, tid=5, error=0)
 _OTHER_MEMBERS: Final = (
@@ -36,18 +36,18 @@ def _deviations(random: Random, call: Call) -> list[Deviation]:
     ]
     if call in WITH_TWO_CLUSTERS:
         ways.append(lambda node: node._replace(other=random.choice(_OTHER_MEMBERS)))
-    if call in (Call.LOAD, Call.COMPARE):
+    if call in (Call.LOAD, Call.COMPARE, Call.CACHE):
         ways.append(lambda node: node._replace(modified=not node.modified))
-    else:
+    if call not in (Call.LOAD, Call.COMPARE):
         ways.append(lambda node: node._replace(disconnects=True))
     if call not in (Call.LOCK, Call.MODIFY, Call.LOAD, Call.COMPARE):
         ways.append(lambda node: node._replace(fails=True))
     if call not in (Call.MODSYNC, Call.SNAPSHOT, Call.LOAD):
         ways.append(lambda node: node._replace(error=random.choice((1, 2))))
-    if call in (Call.LOCK, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CREATE):
+    if call in (Call.LOCK, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CREATE, Call.NARROW, Call.CACHE):
         ways.append(lambda node: node._replace(tid=random.choice((6, 8))))
-    if call in (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.COMPARE):
-        elements = (3, 4, None) if call in SEARCHES else (3, 4)
+    if call in (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.COMPARE, Call.CACHE):
+        elements = (3, 4, None) if call in (*SEARCHES, Call.CACHE) else (3, 4)
         ways += [lambda node: node._replace(element=random.choice(elements))] * 2
     return ways
 
@@ -63,8 +63,10 @@ def _roster(random: Random) -> Roster:
 
 
 def _nodes(random: Random, call: Call, size: int) -> tuple[Node, ...]:
-    element = 0 if call == Call.LOCK else random.choice((None, 1, 2, 2) if call in SEARCHES else (0, 1, 2))
-    usual = Node(_SOUND, _SOUND, random.random() < 0.5, True, False, False, element, tid=7, error=0)
+    elements = (None, 1, 2, 2) if call in SEARCHES else (0, 1, 2)
+    element = 0 if call in (Call.LOCK, Call.NARROW) else random.choice(elements)
+    is_modified = random.random() < (_RARELY if call == Call.CACHE else 0.5)
+    usual = Node(_SOUND, _SOUND, is_modified, True, False, False, element, tid=7, error=0)
     nodes = [usual] * size
     ways = _deviations(random, call)
     spare = (size - 1) // 2
@@ -75,8 +77,21 @@ def _nodes(random: Random, call: Call, size: int) -> tuple[Node, ...]:
     return tuple(nodes)
 
 
+def _with_caches(random: Random) -> Situation:
+    """Return an element that is narrowed to one member. Most other nodes are caches."""
+    size = random.choice(_SIZES)
+    retained = random.randrange(size)
+    types = [random.choice((PfsType.CACHE, PfsType.CACHE, PfsType.NONE)) for _ in range(size)]
+    types[retained] = PfsType.SOFT_SLAVE
+    nodes = _nodes(random, Call.CACHE, size)
+    nodes = tuple(node._replace(member=_SOUND._replace(held=i == retained)) for i, node in enumerate(nodes))
+    return Situation(Call.CACHE, Roster(tuple(types), 0), nodes, retained, None, *[ClusterFlag.RDSOFT] * 3)
+
+
 def _situation(random: Random, call: Call) -> Situation:
     """Return a situation, which may be an impossible one."""
+    if call == Call.CACHE:
+        return _with_caches(random)
     roster = _roster(random)
     nodes = _nodes(random, call, len(roster.types))
     prompt = [i for i, node in enumerate(nodes) if node.member.held and not node.member.late]

@@ -13,11 +13,13 @@ from typing import Final, NamedTuple
 from hammer2_cluster.original.resolve import resolve
 from hammer2_cluster.original.votes import (
     View,
+    confirmed,
     followed,
     granted_to,
     is_decided,
     is_in_sync,
     sources,
+    to_retain,
     trusted,
     usable,
     winners,
@@ -28,7 +30,7 @@ from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.original.votes import properties
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Roster, Situation
 from hammer2_spec.original.votes.terms import ACCESS, given_slots, slots_of, super_roots, tid_of_the_focus, written_tids
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
 
 # ---- the clusters and the nodes
 
@@ -254,6 +256,34 @@ def compare(s: Situation) -> Result:
     return result._replace(used=staying)
 
 
+# ---- read-only locks
+
+
+def narrowing(s: Situation) -> Result:
+    """as_of.narrowed. It may wait longer than its lock, which the outline leaves out."""
+    locked = {i for i, node in enumerate(s.nodes) if node.member.held} & _heard(s, True)
+    slots = _answers(s, s.roster, locked)
+    vote = _resolved(s.roster, slots, None, set(), True)
+    if vote.end != End.SERVED:
+        return vote
+    intact = {i for i in locked if not s.nodes[i].fails}
+    candidates = to_retain(trusted(slots, s.roster.nmasters, REPAIRED_2), intact, s.focus, vote.focus)
+    return vote._replace(end=End.SERVED if candidates else End.REFUSED, used=candidates)
+
+
+def cache(s: Situation) -> Result:
+    """as_of.focus_a_cache, and then locking.resolve."""
+    heard = _heard(s, True)
+    caches = {i for i in heard if s.roster.types[i] == PfsType.CACHE}
+    searched = {i for i in caches if s.nodes[i].other.held and s.nodes[i].other.error == 0}
+    found = {i for i in searched if not s.nodes[i].fails and s.nodes[i].element is not None}
+    retained = {i for i in heard if i == s.focus}
+    elements = tuple(node.element for node in s.nodes)
+    modified = {i for i, node in enumerate(s.nodes) if node.modified}
+    hits = set() if s.focus is None else confirmed(_answers(s, s.roster, found | retained), elements, modified, s.focus)
+    return _resolved(s.roster, _answers(s, s.roster, hits | retained), None, hits, s.focus not in _silent(s, True))
+
+
 OUTLINES: Final[Mapping[str, Callable[[Situation], Result]]] = {
     properties.LOCK: lock,
     properties.SEARCH: search,
@@ -265,4 +295,6 @@ OUTLINES: Final[Mapping[str, Callable[[Situation], Result]]] = {
     properties.SNAPSHOT: snapshot,
     properties.LOAD: load,
     properties.COMPARISON: compare,
+    properties.NARROWING: narrowing,
+    properties.CACHE: cache,
 }

@@ -7,14 +7,15 @@ from collections.abc import Callable, Sequence
 from inspect import iscoroutine, unwrap
 from typing import Any
 
-from hammer2_cluster.original import data, locking, lookups, modifying, snapshot, topology
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original import as_of, data, locking, lookups, modifying, snapshot, topology
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.votes.scripted import Chains, Client
 from hammer2_spec.original.decision.configuration import ABSENT
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
 from hammer2_spec.original.votes.terms import ACCESS
-from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, ChainFlag, ClusterFlag
+from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, ChainFlag, ClusterFlag, PfsType
 
 
 def replay(situation: Situation) -> Result:
@@ -22,8 +23,10 @@ def replay(situation: Situation) -> Result:
     return _Replay(situation).result()
 
 
-def observable(result: Result) -> Result:
-    """Return a result without the parts that have no meaning."""
+def observable(result: Result, call: int) -> Result:
+    """Return a result without the parts that have no meaning, or that the real operation does not show."""
+    if call in (Call.NARROW, Call.CACHE):
+        result = result._replace(used=set(sorted(result.used)[:1]))
     if result.end == End.SERVED:
         return result
     return result._replace(members=(ABSENT,) * len(result.members), focus=None, flags=0)
@@ -82,13 +85,18 @@ class _Replay:
                 return self._observed(self._given, End.SERVED if self._chains.used else End.REFUSED, is_decided=True)
             case Call.COMPARE:
                 return self._comparison()
+            case Call.NARROW:
+                return self._narrowing()
+            case Call.CACHE:
+                return self._cache()
         return self._write()
 
     def _observed(self, cluster: Cluster, end: End, *, is_decided: bool) -> Result:
         slots = locking.slots_of(self._on, cluster, len(self._situation.nodes))
         members = tuple(ABSENT if slot.error else slot for slot in slots)
         focus = cluster.slot_of(cluster.focus)
-        return observable(Result(end, members, focus, cluster.flags & ACCESS, set(self._chains.used), is_decided))
+        result = Result(end, members, focus, cluster.flags & ACCESS, set(self._chains.used), is_decided)
+        return observable(result, self._situation.call)
 
     # ---- reads
 
@@ -119,6 +127,25 @@ class _Replay:
         result = self._observed(self._given, End.SERVED, is_decided=True)
         self._on.let_nodes_reply()
         return result._replace(used={i for i, _ in self._given.members() if i in late})
+
+    # ---- read-only locks
+
+    def _narrowing(self) -> Result:
+        given, nodes = self._given, self._situation.nodes
+        given.flags, given.focus = 0, None
+        view = self._call(as_of.narrowed, given, lambda i: not nodes[i].fails, self._situation.focus)
+        self._chains.used = set() if view is None else {view.pmp.pfs_types.index(PfsType.SOFT_SLAVE)}
+        self._call(locking.resolve, given)  # its unlock has cleared the vote
+        return self._observed(given, End.REFUSED if view is None else End.SERVED, is_decided=True)
+
+    def _cache(self) -> Result:
+        given, retained = self._given, deref(self._situation.focus)
+        given.focus = given.array[retained].chain = self._chains.element_of(retained)
+        self._call(as_of.focus_a_cache, self._second, given)
+        self._on.let_nodes_reply()
+        self._chains.used = {i for i, chain in given.members() if chain is given.focus and i != retained}
+        self._call(locking.resolve, given)
+        return self._read(given, given.error)
 
     # ---- writes
 

@@ -37,7 +37,9 @@ class Chains:
         if script.element is None or script.fails:
             return None
         found = self.chain(node, script.tid, script.error, script.element)
-        if script.element % 2:
+        if self.situation.call == Call.CACHE:
+            found.flags = ChainFlag.MODIFIED * script.modified
+        elif script.element % 2:
             table = self.chain(node, node, script.error, script.element)
             table.bref.type, table.parent = BrefType.INDIRECT, found
             return table
@@ -68,8 +70,9 @@ class Chains:
     async def lock(self, chain: Chain, _how: int) -> None:
         """Read the chain."""
         node = cast("int", chain.hmp)
-        if self.situation.call == Call.LOCK:
+        if self.situation.call in (Call.LOCK, Call.NARROW):
             chain.bref.mirror_tid, chain.error = self.situation.nodes[node].tid, self.situation.nodes[node].error
+        chain.locks += 1
         self.used.add(node)
 
     async def lookup(self, parent: ClusterItem, *_: object) -> tuple[Chain | None, int]:
@@ -122,12 +125,6 @@ class Chains:
         made.array[0].chain = chain
         return Inode(0, vp=False), made, 0
 
-    def io_getblk(self, iocb: Iocb) -> None:
-        """Fail the read, so that a load tries all its sources."""
-        self.used.add(iocb.lbase)
-        iocb.error = Error.IO
-        iocb.callback(iocb)
-
     # ---- the others
 
     def kmalloc(self) -> Cluster:
@@ -153,6 +150,7 @@ class Client(FrontEnd):
 
     def __init__(self, chains: Chains) -> None:
         self._script = chains.situation.nodes
+        self._used = chains.used
         self._queues = [Node(number, self._reply) for number in range(len(self._script))]
         super().__init__("client", Nodes(self._queues, self._disconnect, lambda _: None), cast("ChainLayer", chains))
         self._compares = chains.situation.call == Call.COMPARE
@@ -199,6 +197,10 @@ class Client(FrontEnd):
         self._has_asked = True
         self.let_nodes_reply()
         return answers
+
+    def read(self, iocb: Iocb) -> None:
+        """Note a source of a load."""
+        self._used.add(iocb.lbase)
 
     async def known(self, *clusters: Cluster) -> None:
         """See ``Runner.known``."""

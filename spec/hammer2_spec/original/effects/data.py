@@ -70,10 +70,10 @@ def the_data_comes_from_a_trusted_member_with_the_last_write(cluster: ClusterVie
 
 
 def data_in_memory_is_delivered_at_once(OLD: Old) -> bool:
-    """A block that was never written counts as in memory, and is delivered as zeros. Any other block is read."""
+    """A block that was never written counts as in memory, and is delivered as zeros."""
     delivered, read = _control_blocks(OLD, "callback"), _control_blocks(OLD, "io_getblk")
     if OLD.sources and not any(OLD.sources.values()):
-        return bool(read) and not delivered
+        return not delivered
     if read or len(delivered) != 1:
         return False
     [iocb] = delivered
@@ -81,6 +81,11 @@ def data_in_memory_is_delivered_at_once(OLD: Old) -> bool:
         return iocb.chain is None and iocb.error != 0
     is_in_memory: bool = OLD.sources.get(iocb.chain, False)
     return is_in_memory and (iocb.chain.data is not None or iocb.dio == bytes(iocb.chain.bytes))
+
+
+def data_that_is_not_in_memory_is_read(OLD: Old) -> bool:
+    """The read goes to the I/O layer."""
+    return not OLD.sources or any(OLD.sources.values()) or bool(_control_blocks(OLD, "io_getblk"))
 
 
 def a_load_fails_only_after_reading_every_source(cluster: LoadingView, OLD: Old) -> bool:

@@ -301,6 +301,58 @@ def a_late_member_stays_exactly_if_it_is_in_sync(s: Situation, r: Result) -> boo
 
 # ---- the table
 
+# ---- read-only locks
+
+
+def _complete(s: Situation, r: Result) -> set[int]:
+    return {i for i in trusted(s.roster, r.members) if not s.nodes[i].fails}
+
+
+def a_read_is_narrowed_to_a_complete_member(s: Situation, r: Result) -> bool:
+    """The retained member is intact, and no cache. It decides alone, or has the tid of a sound majority."""
+    if r.end != End.SERVED:
+        return not r.used
+    return bool(r.used) and r.used <= _complete(s, r) and not any(s.roster.types[i] == PfsType.CACHE for i in r.used)
+
+
+def a_read_is_narrowed_to_the_preferred_member(s: Situation, r: Result) -> bool:
+    """The preferred member is retained if it is complete."""
+    return r.end != End.SERVED or s.focus not in _complete(s, r) or all(i == s.focus for i in r.used)
+
+
+def _with_a_current_copy(s: Situation, retained: int) -> set[int]:
+    """Return the caches that answer in time with the version of the retained member, if that has a tid."""
+    settled = {i for i, node in enumerate(s.nodes) if node.error == 0 and not node.modified}
+    heard = {i for i in settled if s.nodes[i].arrives and not s.nodes[i].disconnects and not s.nodes[i].fails}
+    caches = {i for i in heard if s.roster.types[i] == PfsType.CACHE}
+    searched = {i for i in caches if s.nodes[i].other.held and s.nodes[i].other.error == 0}
+    complete = s.nodes[retained]
+    alike = {i for i in searched if s.nodes[i].element == complete.element and s.nodes[i].tid == complete.tid}
+    return alike if retained in heard else set()
+
+
+def a_cache_is_the_focus_exactly_for_a_confirmed_copy(s: Situation, r: Result) -> bool:
+    """A cache is the focus exactly if one answers in time with the retained member's element, at its tid.
+
+    Neither copy may have an error or an unflushed write.
+    """
+    current = set() if s.focus is None else _with_a_current_copy(s, s.focus)
+    return r.used <= current and bool(r.used) == bool(current)
+
+
+def the_complete_member_takes_over(s: Situation, r: Result) -> bool:
+    """Whatever the caches answer, the next vote focuses the retained member, unless that has failed itself.
+
+    So a miss never means absence, and the failure of a cache loses nothing.
+    """
+    if s.focus is None:
+        return True
+    retained = s.nodes[s.focus]
+    if retained.arrives and not retained.disconnects and retained.error == 0:
+        return r.end == End.SERVED and r.focus == s.focus
+    return r.end == End.REFUSED
+
+
 OPERATIONS: Final = {
     "lock": (Call.LOCK,),
     "lookup, next": SEARCHES,
@@ -312,9 +364,11 @@ OPERATIONS: Final = {
     "snapshot": (Call.SNAPSHOT,),
     "load_async": (Call.LOAD,),
     "late member": (Call.COMPARE,),
+    "narrowed": (Call.NARROW,),
+    "cache": (Call.CACHE,),
 }
 """The calls that are proved together, under their name."""
-LOCK, SEARCH, PARENT, ROOT, WRITE, MODSYNC, CREATE, SNAPSHOT, LOAD, COMPARISON = OPERATIONS
+LOCK, SEARCH, PARENT, ROOT, WRITE, MODSYNC, CREATE, SNAPSHOT, LOAD, COMPARISON, NARROWING, CACHE = OPERATIONS
 READS: Final = (LOCK, SEARCH, PARENT)
 WRITES: Final = (WRITE, MODSYNC, CREATE, SNAPSHOT)
 
@@ -359,4 +413,8 @@ PROPERTIES: Final = (
     Property(a_load_has_the_version_of_the_focus, (LOAD,)),
     Property(a_load_sees_the_last_write, (LOAD,)),
     Property(a_late_member_stays_exactly_if_it_is_in_sync, (COMPARISON,)),
+    Property(a_read_is_narrowed_to_a_complete_member, (NARROWING,)),
+    Property(a_read_is_narrowed_to_the_preferred_member, (NARROWING,)),
+    Property(a_cache_is_the_focus_exactly_for_a_confirmed_copy, (CACHE,)),
+    Property(the_complete_member_takes_over, (CACHE,)),
 )

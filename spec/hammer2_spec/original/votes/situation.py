@@ -36,6 +36,10 @@ class Call(IntEnum):
     LOAD = 13
     COMPARE = 14
     """resolve, after which the late members compare themselves with the quorum."""
+    NARROW = 15
+    """narrowed. The given focus stands for the preferred member, and a node that fails is not intact."""
+    CACHE = 16
+    """focus_a_cache, and then resolve. The given focus is the retained member, and the second cluster the directory."""
 
 
 class Member(NamedTuple):
@@ -108,6 +112,9 @@ class Result(NamedTuple):
     flags: int
     """The four access flags."""
     used: set[int]
-    """The connected nodes that have done their step in time: they have answered, been written, or may be loaded."""
+    """The connected nodes that have done their step in time: they have answered, been written, or may be loaded.
+
+    After NARROW they may be retained, and after CACHE they may be the focus until the next vote. The first one is.
+    """
     is_decided: bool
     """Whether the operation stops waiting by itself. Otherwise it has gone on only at its deadline."""

@@ -23,7 +23,7 @@ ALONE = (*SOFT, PfsType.SUPROOT)
 """The types that decide alone, without a quorum."""
 REPLICAS = (PfsType.MASTER, PfsType.SLAVE)
 SEARCHES = (Call.LOOKUP, Call.NEXT)
-WITH_TWO_CLUSTERS = (Call.NEXT, Call.RESIZE, Call.RENAME, Call.DELETE, Call.SNAPSHOT, Call.ATTACH)
+WITH_TWO_CLUSTERS = (Call.NEXT, Call.RESIZE, Call.RENAME, Call.DELETE, Call.SNAPSHOT, Call.ATTACH, Call.CACHE)
 
 
 # ---- the hypotheses
@@ -59,11 +59,15 @@ def _suits_its_call(s: Situation) -> bool:
     # The other calls begin with a new vote if the focus has disconnected, which gives another situation.
     if s.lost_tid is not None and s.call not in (Call.MODSYNC, Call.LOAD):
         return False
+    if s.call == Call.CACHE:
+        return _is_narrowed(s)
     if s.call not in SEARCHES and any(node.element is None for node in s.nodes):
         return False
     match s.call:
         case Call.LOCK:
             return all(node.element == 0 and not node.fails for node in s.nodes)
+        case Call.NARROW:
+            return s.roster.nmasters is not None and all(node.element == 0 for node in s.nodes)
         case Call.PARENT_OF_A_ROOT:
             return s.roster.nmasters is not None
         case Call.MODIFY:  # it fails by an error of the chain
@@ -76,6 +80,14 @@ def _suits_its_call(s: Situation) -> bool:
         case Call.LOAD | Call.COMPARE:
             return not any(node.disconnects for node in s.nodes)
     return True
+
+
+def _is_narrowed(s: Situation) -> bool:
+    """The only member has the role of a soft slave, and holds the element that its node finds."""
+    if s.focus is None or s.roster.types[s.focus] != PfsType.SOFT_SLAVE:
+        return False
+    is_alone = all(i == s.focus or not node.member.held for i, node in enumerate(s.nodes))
+    return is_alone and s.nodes[s.focus].element is not None and not s.nodes[s.focus].fails
 
 
 def another_view(s: Situation, other: Situation) -> Situation:

@@ -104,8 +104,14 @@ class Comparison:
                 self._check_wait(run)
 
     def _check_wait(self, run: LateRun) -> None:
-        """In a cluster of super-roots every member decides alone, and so is needed."""
-        is_of_super_roots = any(cluster.pmp is None for cluster in run.calls[-1].given)
+        """In a cluster of super-roots every member decides alone, and so is needed.
+
+        So does a soft member for a load before any vote, which takes the version of the first trusted member.
+        """
+        call = run.calls[-1]
+        is_of_super_roots = any(cluster.pmp is None for cluster in call.given)
+        if self._soft and call.name == "load_async" and call.given[0].focus is None:
+            return
         prompt = self._sound(run).difference(run.slow.nodes)
         rule = "No call waits for a node that the majority does not need"
         run.demand(is_of_super_roots or not self._can_decide(run, prompt), rule, f"nodes {sorted(run.awaited)}")

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple, Protocol
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.call_log import CallLog
-from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.objects import Cluster, Iocb
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.simulated import Event, Simulation
 from hammer2_proofs.original.operations.caller import FAILED, Call, Caller
@@ -161,6 +161,11 @@ class LateRun(Caller):
                 self.awaited.add(node)
             self._hear_from(node)
         return simulation.result(CLIENT)
+
+    def await_callback(self, delivered: list[Iocb]) -> None:
+        """Wait without sending a step, so that the next call meets the reads that are still under way."""
+        if not delivered:
+            self.run(self._front_end.wait(lambda: bool(delivered), "the callback"))
 
     def after_call(self, call: Call) -> None:
         """Check a call, and let the slow nodes go on at their pace. Prompt ones go on only while a call waits."""

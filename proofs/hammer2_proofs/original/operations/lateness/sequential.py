@@ -8,7 +8,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.matching import element
 from hammer2_cluster.original.modifying import TABLE
-from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.objects import Cluster, Iocb
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.original.snapshot import CLID, FSID
 from hammer2_proofs.original.operations.caller import Call, Caller
@@ -91,6 +91,10 @@ class _NotingQuestions(Sequential):
     def ask(self, *args: Any, **options: Any) -> AsyncIterator[tuple[int, Any]]:  # noqa: ANN401 - passed on
         self.has_asked = True
         return super().ask(*args, **options)
+
+    def read(self, iocb: Iocb) -> None:
+        self.has_asked = True
+        super().read(iocb)
 
 
 class SequentialRun(Caller):

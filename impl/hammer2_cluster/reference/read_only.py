@@ -1,0 +1,125 @@
+"""A read-only lock: it is validated by a quorum once, and then narrowed to one complete member (L333-342)."""
+
+from typing import Final
+
+from hammer2_cluster.core.errors import NoQuorumError, NotFoundError, QuorumLostError
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.as_of import focus_a_cache, narrowed
+from hammer2_cluster.original.locking import resolve, type_of, unlock
+from hammer2_cluster.original.lookups import lookup, lookup_done, lookup_init
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.reference.file import LockedFile
+from hammer2_cluster.reference.status import Decision
+from hammer2_cluster.reference.stepping import Request, SteppedEngine
+from hammer2_cluster.reference.transaction import LockState, Target, Transaction
+from hammer2_cluster.store.files.directory import inode_of, lock_again, must_have_answered, shown, trusted
+from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_spec.original.cluster_rules import is_locked
+from hammer2_spec.vocabulary import DIRHASH_LOMASK, BrefType, Lookup, PfsType
+
+
+def retained_in(cluster: Cluster) -> int | None:
+    """Return the complete member of a narrowed cluster, unless it has failed."""
+    sound = (node for node, chain in cluster.members() if not chain.error)
+    return next((node for node in sound if type_of(cluster, node) != PfsType.CACHE), None)
+
+
+class ReadOnlyTransaction(Transaction):
+    """A shared lock on one entry, on a complete member and on the caches that have its version."""
+
+    def __init__(self, engine: SteppedEngine, client: int, name: bytes) -> None:
+        self._name: Final = name
+        super().__init__(engine, client, Target.FILE, shared=True)
+
+    async def _lock_target(self, root: Cluster) -> Cluster:
+        """If the chosen member fails, start again without it (L344-345)."""
+        failed: set[int] = set()
+        while True:
+            held_before = self.on.held()
+            intact = self._intact_nodes(failed)
+            view = await narrowed(self.on, root, intact.__contains__, min(intact, key=self._rank, default=None))
+            if view is None:
+                raise QuorumLostError("no quorum confirms a complete member")
+            try:
+                return await self._lock_entry(root, view)
+            except QuorumLostError:
+                failed.add(deref(view.pmp).pfs_types.index(PfsType.SOFT_SLAVE))
+                self.on.release_since(held_before)
+
+    async def _lock_entry(self, root: Cluster, view: Cluster) -> Cluster:
+        directory = await lock_again(self.on, view, Lookup.SHARED)
+        key = dirhash(self._name)
+        last = key | DIRHASH_LOMASK
+        while key <= last:
+            entry, _ = await lookup(self.on, directory, 0, key, last, Lookup.NODATA | Lookup.SHARED)
+            if entry is None:
+                break
+            bref = deref(trusted(entry).focus).bref
+            await focus_a_cache(self.on, root, entry)
+            await self._attend_to(entry)
+            if bref.type == BrefType.INODE and inode_of(entry).name == self._name:
+                await lookup_done(self.on, directory)
+                return entry
+            key = bref.key + 1
+            await unlock(self.on, entry)
+        must_have_answered(directory)
+        raise NotFoundError(f"there is no {shown(self._name)}")
+
+    def _intact_nodes(self, failed: set[int]) -> set[int]:
+        """Return the nodes whose tree is whole, without those at which the lock would wait if others are left.
+
+        A master that no session has admitted is whole too, and the vote decides whether it is current.
+        """
+        engine = self.engine
+        masters = range(engine.control.setup.masters)
+        intact = {node for node in masters if engine.resyncs[node].request is Request.NONE}
+        intact.update(node for node in engine.roots() if engine.is_in_sync(node) and node not in engine.caches)
+        intact = intact.intersection(engine.roots()) - failed
+        return {node for node in intact if not engine.would_hold_up_a_reader(node, self.client)} or intact
+
+    def _rank(self, node: int) -> tuple[bool, bool, int]:
+        """A slave comes first, because no write waits for it."""
+        engine = self.engine
+        is_slave = node >= engine.control.setup.masters and node not in engine.soft_types
+        return not is_slave, not engine.is_in_sync(node), node
+
+    def _needs_attention(self, cluster: Cluster) -> bool:
+        """Return whether the retained member must take over, or has failed while a cache is the focus."""
+        focus = cluster.focus
+        if retained_in(cluster) is None:
+            return focus is not None and not focus.error
+        return is_locked(cluster) and (focus is None or focus.data is None)
+
+    async def _attend_to(self, cluster: Cluster) -> None:
+        """A second lock loads the retained member's data, which stays while the first is held."""
+        if self._needs_attention(cluster):
+            if retained_in(cluster) is not None:
+                await lookup_done(self.on, await lookup_init(self.on, cluster, Lookup.SHARED))
+            cluster.focus = None
+            resolve(self.on, cluster)
+
+
+class ReadOnlyLock(LockedFile):
+    """The result of ``ReferenceCluster.lock_read_only``. It is shared, and needs no quorum once it is held."""
+
+    def __repr__(self) -> str:
+        return f"client {self.client}: read-only lock, {self.state}"
+
+    @property
+    def retained(self) -> int | None:
+        """The complete member. None without the lock, or once that member has failed."""
+        return retained_in(self.cluster) if self.state is LockState.HELD else None
+
+    @property
+    def decision(self) -> Decision:
+        """The vote of the retained member alone: no quorum, and soft read access. The focus may be a cache."""
+        if self.retained is None:
+            return super().decision._replace(focus=None)
+        return super().decision._replace(focus=self.cluster.slot_of(self.cluster.focus))
+
+    @property
+    def data(self) -> bytes:
+        """The content as of the lock. Raises NoQuorumError once the retained member has failed."""
+        if self.state is LockState.HELD and self.retained is None:
+            raise NoQuorumError("the retained member has failed; unlock, and lock again")
+        return super().data
