@@ -11,7 +11,7 @@ from typing import Final
 import click
 
 from hammer2_oracle.selfcheck.claims.ledger import Check, Means, checks, findings_of
-from hammer2_spec.original.claims import CLAIMS, GAPS
+from hammer2_spec.original.claims import CLAIMS, GAPS, providers_of
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.transition_system import for_display
 
@@ -20,7 +20,9 @@ HEAD: Final = """# Claims and their checks
 
 A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
 given in parentheses. `hammer2-cluster claims --verbose` shows the latest results. `make pages` writes this page.
-A claim is implemented, except for a part that is marked in bold as only modelled, undefined or different.
+Each claim names the code that implements it: [the operations](operations.md),
+[`ReferenceCluster`](reference-cluster.md) or the store.
+A part that the original leaves undefined, or that is implemented differently, is marked in bold.
 
 - *proved*: for all inputs, by z3, and in some cases also by cvc5
 - *confirmed*: a contract, on all paths, by CrossHair
@@ -51,6 +53,7 @@ def _claims() -> Iterator[str]:
             yield f"## {section}\n"
         where = f" ({claim.lines})" if claim.lines else ""
         yield f"**{number}**{where} {claim.promise}\n"
+        yield f"- implemented by {providers_of(number)}"
         if gap := GAPS.get(number):
             yield f"- **{gap.status}**: {gap.part}"
         for finding in findings_of(number):

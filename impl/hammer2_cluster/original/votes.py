@@ -135,7 +135,7 @@ def sources(view: View, modified: set[int], semantics: Semantics) -> set[int]:
 
 
 def to_retain(believed: set[int], intact: set[int], preferred: int | None, focus: int | None) -> set[int]:
-    """Return the complete members to which a read may be narrowed: the preferred one, or else the focus, or else any."""
+    """Return the complete members that a read may retain: the preferred one, or else the focus, or else all."""
     complete = believed & intact
     if preferred in complete:
         return {i for i in complete if i == preferred}

@@ -184,7 +184,7 @@ class ReferenceCluster:
     def lock_read_only(self, client: int = 0, *, name: bytes = FILE_NAME, queue: bool = False) -> ReadOnlyLock:
         """Validate the directory with a quorum, narrow it to one complete member, and lock an entry there (L333-342).
 
-        That member is a slave in sync if there is one, and else a master. A cache that has the same version of the entry
+        That member is a slave in sync if there is one, and else a master. A cache with the same version of the entry
         becomes the focus. The lock then needs no quorum, and shows the same data until its complete member fails.
 
         Args:

@@ -1,7 +1,7 @@
 """The 33 functions of hammer2_cluster.c, without their prefix ``hammer2_cluster_``, and the types of their arguments.
 
-``Lock.call`` runs any of them, and supplies the arguments ``on`` and ``semantics``. It also runs ``narrowed``, which the
-original describes in a comment and does not implement.
+``Lock.call`` runs any of them, and supplies the arguments ``on`` and ``semantics``. It also runs ``narrowed``, which
+the original describes in a comment and does not implement.
 """
 # ruff: noqa: A004 - next and type are the original's names
 

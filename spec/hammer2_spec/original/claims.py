@@ -414,7 +414,7 @@ CLAIMS: dict[str, Claim] = {
 
 
 class Gap(NamedTuple):
-    """A part of a claim that the running cluster does not implement."""
+    """A part of a claim that nothing here implements as the original states it."""
 
     status: Literal["only modelled", "left undefined by the original", "implemented differently"]
     part: str
@@ -422,17 +422,50 @@ class Gap(NamedTuple):
 
 GAPS: dict[str, Gap] = {
     "C03": Gap(
-        "implemented differently",
-        "the cache-coherency state in chains; a client's caches are coherent by the stamps of whole nodes, which "
-        "each lock compares (`verify locking`)",
+        "left undefined by the original",
+        "the states of cache coherency; here a lock validates each tid, and no grant lets a client skip the quorum",
     ),
     "C05": Gap("left undefined by the original", "the management modes; here the caller passes a retry policy"),
     "C07": Gap(
         "implemented differently",
-        "the chain operations for a network node run in the client, which sends it whole commits and reads its blocks; "
-        "messages at the level of chains took more round trips",
+        "commit and resync cross no link of chain calls; the store's network nodes get whole commits instead, which "
+        "takes fewer round trips",
     ),
-    "C31": Gap("only modelled", "CACHE members; resolve ignores them, so a store refuses to make one"),
     "C85": Gap("left undefined by the original", "cluster types and operating states; only the quorum decides here"),
 }
-"""All other claims, and the remaining parts of these, are implemented."""
+
+_OPERATIONS = "the operations, and so ReferenceCluster and the store"
+_CLUSTERS = "ReferenceCluster and the store"
+_ASYNCHRONOUS = "the operations on the asynchronous runner, and so ReferenceCluster and the store"
+_STORE = "only the store"
+_PROVIDERS = {
+    "C02": _ASYNCHRONOUS,
+    "C03": f"{_ASYNCHRONOUS}. Only ReferenceCluster has cached chains, in caches and in the mirrors of links; the "
+    "store's clients compare the stamps of whole nodes instead (`verify locking`)",
+    "C04": _ASYNCHRONOUS,
+    "C05": f"{_OPERATIONS}. Only the store waits for a lost quorum; ReferenceCluster fails at once",
+    "C06": f"{_CLUSTERS}. ReferenceCluster resynchronizes a node only on request",
+    "C07": "the store's Service, for the threads, and ReferenceCluster with links, for the messages. The store's "
+    "create and open run local nodes in the caller's thread",
+    "C08": "the operations on the sequential runner, and the store's Store. With one node, ReferenceCluster and the "
+    "store's create and open still queue each step",
+    "C23": _ASYNCHRONOUS,
+    "C31": "the function narrowed, ReferenceCluster.lock_read_only, and the store's Service.as_of. Only "
+    "ReferenceCluster has caches. The operation lock ignores RDONLY, as the C does",
+    "C32": "the function narrowed, ReferenceCluster.lock_read_only, and the store's Service.as_of. An ordinary shared "
+    "lock cannot be read without its quorum",
+    "C80": "the store. In ReferenceCluster, a node fails by a crash or by a cut link",
+    "C81": "the operations, for the removal from the cluster. Only the store keeps a node active after a read error",
+    "C87": f"{_STORE}. ReferenceCluster discards a lock's changes if it loses the quorum",
+    "C90": f"{_STORE}. In ReferenceCluster, the caller starts each resync",
+    "C91": f"{_CLUSTERS}. Only the store's nodes have damage below the root to start from",
+    "C93": _STORE,
+    "C94": _STORE,
+    "C97": f"{_CLUSTERS}. In ReferenceCluster, the caller starts each resync",
+}
+
+
+def providers_of(claim: str) -> str:
+    """Return the parts of this project that implement a claim, apart from its gap."""
+    needs_replication = CLAIMS[claim].section in ("Node failures", "Resynchronization")
+    return _PROVIDERS.get(claim, _CLUSTERS if needs_replication else _OPERATIONS)

@@ -226,7 +226,7 @@ class NodeEnd(_End):
         return self._locks[chain]
 
     async def receive(self, data: bytes) -> list[bytes]:
-        """Process one message, and return the messages for the client. Raises ValueError unless a client may send it."""
+        """Process one message, and return the messages for the client. Raises ValueError for a wrong one."""
         match message := decoded(data):
             case Update():
                 self._apply(message)

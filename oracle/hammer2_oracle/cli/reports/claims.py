@@ -21,7 +21,7 @@ from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, res
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.original.claims import CLAIMS, GAPS, Claim
+from hammer2_spec.original.claims import CLAIMS, GAPS, Claim, providers_of
 from hammer2_spec.transition_system import for_display
 
 WIDTH: Final = 110
@@ -247,6 +247,8 @@ def _print_one(screen: Screen, status: ClaimStatus, claim: Claim) -> None:
         screen.line(line, "bold")
     for line in status.lines():
         screen.line(line, STYLES[status.outcome])
+    for line in textwrap.wrap(f"implemented by {providers_of(status.claim)}", WIDTH):
+        screen.line(line)
     if gap := GAPS.get(status.claim):
         screen.line(f"{gap.status}: {gap.part}")
     for finding in status.findings:
@@ -271,6 +273,7 @@ def _as_json(status: ClaimStatus) -> dict[str, Any]:
         "claim": status.claim,
         "lines": claim.lines or None,
         "promise": claim.promise,
+        "implemented_by": providers_of(status.claim),
         "gap": gap._asdict() if (gap := GAPS.get(status.claim)) else None,
         "findings": list(status.findings),
         "outcome": status.outcome.value if status.is_checked else "not checked",

@@ -32,6 +32,7 @@ from hammer2_spec.original.claims import CLAIMS, GAPS
 from hammer2_spec.original.decision.properties import PROPERTIES, sentence_of
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import RESOLVE_REPAIRS
+from hammer2_spec.original.votes import properties as vote_properties
 from hammer2_spec.store import mounting_model, snapshots, survival
 from hammer2_spec.store.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.transition_system import stable_name
@@ -124,6 +125,8 @@ def _used_attributes(where: Path, *owners: str) -> set[str]:
 def _decision_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for prop in PROPERTIES:
         yield prop.claims, Check(Means.PROOF, prop.name, prop.sentence, "properties")
+    for function in (prop.holds for prop in vote_properties.PROPERTIES):
+        yield _claims_cited_by(function), Check(Means.PROOF, function.__name__, _statement_of(function), "votes")
 
 
 def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:

@@ -6,9 +6,10 @@ The programs of ``programs`` are also sent to ports, which have only those opera
 from collections.abc import Iterator
 from functools import partial
 from itertools import product
+from typing import Final
 
 from hammer2_cluster.original import checked, life_cycle, locking, lookups
-from hammer2_cluster.original.as_of import narrowed
+from hammer2_cluster.original.as_of import focus_a_cache, narrowed
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
@@ -17,7 +18,16 @@ from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, World, cases, search
 from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2
-from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, KEY_MAX, Resolve
+from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, KEY_MAX, Lookup, PfsType, Resolve
+
+CACHES: Final = {
+    "a current cache": (NodeSpec(PfsType.CACHE, tid=4, element_tid=5),),
+    "a cache with old elements": (NodeSpec(PfsType.CACHE, tid=4),),
+    "a cache that lacks a key": (NodeSpec(PfsType.CACHE, keys=(2,)),),
+    "a cache with elements of another size": (NodeSpec(PfsType.CACHE, bytes=2048),),
+    "an old cache and a current one": (NodeSpec(PfsType.CACHE, tid=4), NodeSpec(PfsType.CACHE, indirect=True)),
+}
+WORLDS_WITH_CACHES: Final = {name: World((NodeSpec(), *caches), 1) for name, caches in CACHES.items()}
 
 
 def _choices(nodes: int) -> Iterator[tuple[int | None, int | None]]:
@@ -65,6 +75,18 @@ def narrow_with_a_slow_node(prefer: int | None, damaged: int | None, client: Cli
         top = client.top()  # a late member that is out of sync has left the other
 
 
+def read_through_a_cache(client: Client) -> None:
+    """Look up an element in the narrowed root, and focus a cache. The contracts judge the choice."""
+    top = client.top()
+    view = client.do(narrowed, top, lambda _: True)
+    directory = None if view is None else client.do(lookups.lookup_init, view, Lookup.SHARED)
+    if directory is not None:
+        found, _ = client.do(lookups.lookup, directory, 0, 1, 1, Lookup.NODATA | Lookup.SHARED)
+        if found is not None and not found.error:
+            client.do(focus_a_cache, top, found)
+            client.judge()
+
+
 def decide_in_public(client: Client) -> None:
     """Give the members of a locked root to the public entry of the decision."""
     top = client.top()
@@ -87,6 +109,7 @@ def find_one_of_two_winners(client: Client) -> None:
 def counterexamples(coverage: Coverage) -> Iterator[Counterexample]:
     """Run all these programs: the sequential ones with any one fault, and the others without."""
     sequential = cases({"decide in public": decide_in_public}, WORLDS)
+    sequential += cases({"read through a cache": read_through_a_cache}, WORLDS_WITH_CACHES)
     without_faults: list[Case] = []
     for name, world in WORLDS.items():
         for prefer, damaged in _choices(len(world.specs)) if world.nmasters is not None else ():

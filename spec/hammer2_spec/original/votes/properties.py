@@ -309,7 +309,7 @@ def _complete(s: Situation, r: Result) -> set[int]:
 
 
 def a_read_is_narrowed_to_a_complete_member(s: Situation, r: Result) -> bool:
-    """The retained member is intact, and no cache. It decides alone, or has the tid of a sound majority."""
+    """The retained member is intact, and no cache. It decides alone, or has the tid of a sound majority (C31)."""
     if r.end != End.SERVED:
         return not r.used
     return bool(r.used) and r.used <= _complete(s, r) and not any(s.roster.types[i] == PfsType.CACHE for i in r.used)
@@ -332,7 +332,7 @@ def _with_a_current_copy(s: Situation, retained: int) -> set[int]:
 
 
 def a_cache_is_the_focus_exactly_for_a_confirmed_copy(s: Situation, r: Result) -> bool:
-    """A cache is the focus exactly if one answers in time with the retained member's element, at its tid.
+    """A cache is the focus exactly if one answers in time with the retained member's element, at its tid (C03, C31).
 
     Neither copy may have an error or an unflushed write.
     """
@@ -341,7 +341,7 @@ def a_cache_is_the_focus_exactly_for_a_confirmed_copy(s: Situation, r: Result) -
 
 
 def the_complete_member_takes_over(s: Situation, r: Result) -> bool:
-    """Whatever the caches answer, the next vote focuses the retained member, unless that has failed itself.
+    """Whatever the caches answer, the next vote focuses the retained member, unless that has failed itself (C31).
 
     So a miss never means absence, and the failure of a cache loses nothing.
     """

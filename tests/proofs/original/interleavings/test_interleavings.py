@@ -51,6 +51,9 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
         "soft_write",
         "merge",
         "move",
+        "lock_read_only",
+        "read_entries",
+        "cut",
     }
 
 

@@ -1,0 +1,84 @@
+"""The machine's checks of links, read-only locks and caches can fail."""
+
+import pytest
+
+from hammer2_proofs.engines.mutation.injection import Edit, injected
+from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
+from hammer2_proofs.original.interleavings.bounds import KNOWN_EXTRAS
+from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.subject import Step
+
+ENDS = "hammer2_cluster.reference.links.ends"
+READ_ONLY = "hammer2_cluster.reference.read_only"
+SLAVE, CACHE = 1, 2
+BOUNDS = Bounds(masters=1, slaves=1, writes=9, faults=9, extras=KNOWN_EXTRAS)
+
+LOCK, UNLOCK = Step.of("lock", client=0, shared=False), Step.of("unlock", client=0)
+WRITE = [LOCK, Step.of("modify", client=0, size=None), UNLOCK]
+TOUCH = [LOCK, Step.of("touch", client=0), UNLOCK]
+CREATE = [Step.of("lock_directory", client=0, shared=False), Step.of("create", client=0, entries=1), UNLOCK]
+READ = [Step.of("lock_read_only", client=1)]
+
+
+def failure_of(steps):
+    machine = InterleavingMachine()
+    machine.start(BOUNDS)
+    result = machine.replay([], prepared=steps, recovers=False)
+    return result.error if isinstance(result, Failure) else None
+
+
+@pytest.mark.parametrize(
+    ("edit", "steps", "rule"),
+    [
+        (
+            Edit(f"{ENDS}:_End._assign", "chain.data[:] = value", "pass"),
+            WRITE,
+            "links_change_no_answer_and_no_disk",
+        ),
+        (
+            Edit(f"{ENDS}:_End._assign", "setattr(chain.bref, _BLOCKREF_FIELDS[name], value)", (
+                "name == 'bref.methods' and not isinstance(chain, Mirror) "
+                "or setattr(chain.bref, _BLOCKREF_FIELDS[name], value)"
+            )),
+            TOUCH,
+            "links_change_no_answer_and_no_disk",
+        ),
+        (
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._rank", "not is_slave", "is_slave"),
+            READ,
+            "a_read_only_lock_prefers_a_cache_and_a_slave",
+        ),
+        (
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._lock_entry", "await focus_a_cache(self.on, root, entry)", "pass"),
+            READ,
+            "a_read_only_lock_prefers_a_cache_and_a_slave",
+        ),
+        (
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._needs_attention", "focus is None or focus.data is None", "False"),
+            [*READ, Step.of("fail", node=CACHE, during=None)],
+            "a_read_only_lock_retains_a_complete_member",
+        ),
+        (
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._lock_entry", "await focus_a_cache(self.on, root, entry)", (
+                "await focus_a_cache(self.on, root, entry)\nif entry.slot_of(entry.focus) != 2:\n    break"
+            )),
+            [*CREATE, Step.of("read_entries", client=0)],
+            "a_miss_never_means_absence",
+        ),
+    ],
+    ids=["lost data", "lost method", "no slave", "no cache", "no takeover", "a miss as absence"],
+)  # fmt: skip
+@pytest.mark.slow
+def test_a_bug_violates_its_invariant(edit, steps, rule):
+    assert failure_of(steps) is None
+    with injected(edit):
+        assert str(failure_of(steps)).startswith(f"{rule} is violated")
+
+
+def test_the_twin_follows_a_cut_between_steps_and_is_given_up_at_one_inside_a_step():
+    assert failure_of([Step.of("cut", node=SLAVE, after=None), *WRITE, Step.of("cut", node=0, after=5), LOCK]) is None
+
+
+def test_cuts_need_links():
+    with pytest.raises(ValueError, match="needs"):
+        InterleavingMachine().start(Bounds(extras=("cuts",)))
