@@ -3,6 +3,8 @@
 Each raises NoQuorumError if an operation reports an error. The caller must then give up the lock.
 """
 
+from itertools import count
+
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Inode, Iocb
@@ -11,7 +13,7 @@ from hammer2_cluster.reference.contents import data_in, listed_name
 from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
 from hammer2_proofs.original.interleavings.invariants import check_parent, violation
 from hammer2_proofs.original.interleavings.subject import MOVED
-from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Delete, Lookup, Resolve
+from hammer2_spec.vocabulary import DIRHASH_LOMASK, INODE_BYTES, BrefType, Delete, Lookup, Resolve
 
 
 def inspect(lock: reference.Lock) -> None:
@@ -82,15 +84,17 @@ def key_of(lock: reference.Lock, name: bytes) -> int:
     if name.startswith(MOVED):
         return int(name, 16)
     parent = _directory_of(lock)
-    key = operations.dirhash(name)
-    while (entry := _look_up(lock, parent, key)) is not None:
-        found = listed_name(key, deref(lock.call(operations.rdata, entry).data))
+    first = operations.dirhash(name)
+    last = first | DIRHASH_LOMASK
+    keys: dict[bytes, int] = {}
+    entry = _look_up(lock, parent, first, last)
+    while entry is not None:  # a deletion may have freed a key before that of the name
+        focus = lock.call(operations.rdata, entry)
+        key = keys[listed_name(focus.bref.key, deref(focus.data))] = focus.bref.key
         lock.call(operations.unlock, entry)
-        if found == name:
-            break
-        key += 1
+        entry = _look_up(lock, parent, key + 1, last)
     lock.call(operations.lookup_done, parent)
-    return key
+    return keys.get(name, next(key for key in count(first) if key not in keys.values()))
 
 
 def _directory_of(lock: reference.Lock) -> Cluster:
@@ -100,9 +104,9 @@ def _directory_of(lock: reference.Lock) -> Cluster:
     return parent
 
 
-def _look_up(lock: reference.Lock, parent: Cluster, key: int) -> Cluster | None:
+def _look_up(lock: reference.Lock, parent: Cluster, key: int, last: int | None = None) -> Cluster | None:
     entry: Cluster | None
-    entry, _ = lock.call(operations.lookup, parent, 0, key, key, Lookup.ALWAYS)
+    entry, _ = lock.call(operations.lookup, parent, 0, key, last or key, Lookup.ALWAYS)
     _expect_success(lock, parent.error, parent if entry is None else entry)
     return entry
 

@@ -42,6 +42,13 @@ def check_members(cluster: reference.ReferenceCluster, lock: reference.ReadOnlyL
         raise violation(RETAINS, f"client {lock.client} has the members {members} and the focus {lock.focus}")
 
 
+def check_loss(cluster: reference.ReferenceCluster, retained: int) -> None:
+    """A lock loses a slave only by a crash. Other members also remount, to discard a write or to take a soft one."""
+    node = cluster.nodes[retained]
+    if node.type == PfsType.SLAVE and node.state is not NodeState.FAILED:
+        raise violation(RETAINS, f"a lock has lost slave {retained}, which is {node.state}")
+
+
 def check_choice(cluster: reference.ReferenceCluster, lock: reference.ReadOnlyLock, name: bytes = FILE_NAME) -> None:
     """A lock on an idle cluster takes a slave in sync, and a cache exactly if that has the same version."""
     if lock.retained is None:

@@ -34,6 +34,8 @@ class _Request:
     listing: Entries | None = None
     """The entries that a locked directory has shown since its last change."""
     is_changed: bool = False
+    retained: int | None = None
+    """For a read-only lock: its complete member after the last step."""
 
 
 class ReferenceSubject:
@@ -103,6 +105,10 @@ class ReferenceSubject:
         for request in self._requests.values():
             if isinstance(request.lock, reference.ReadOnlyLock) and request.lock.state is LockState.HELD:
                 reference_read_only.check_members(self._cluster, request.lock)
+                if request.retained is not None and request.lock.retained is None:
+                    reference_read_only.check_loss(self._cluster, request.retained)
+                    request.sound_masters = frozenset()  # no master can serve it any more
+                request.retained = request.lock.retained
 
     def _request(self, client: int, target: Target, call: Callable[..., reference.Lock]) -> Answer | None:
         try:

@@ -65,8 +65,20 @@ def failure_of(steps):
             [*CREATE, Step.of("read_entries", client=0)],
             "a_miss_never_means_absence",
         ),
+        (
+            Edit(f"{READ_ONLY}:retained_in", "not chain.error", "not chain.error and cluster.lost_focus is None"),
+            [*READ, Step.of("fail", node=CACHE, during=None)],
+            "a_read_only_lock_retains_a_complete_member",
+        ),
+        (
+            Edit("hammer2_cluster.original.life_cycle:copy", "new.nchains = old.nchains", (
+                "new.nchains = old.nchains if old.pmp.pfs_nmasters else 0"
+            )),
+            [*READ, Step.of("inspect", client=1)],
+            "a_sound_quorum_serves_every_request",
+        ),
     ],
-    ids=["lost data", "lost method", "no slave", "no cache", "no takeover", "a miss as absence"],
+    ids=["lost data", "lost method", "no slave", "no cache", "no takeover", "miss", "lost slave", "refusal"],
 )  # fmt: skip
 @pytest.mark.slow
 def test_a_bug_violates_its_invariant(edit, steps, rule):
@@ -77,6 +89,15 @@ def test_a_bug_violates_its_invariant(edit, steps, rule):
 
 def test_the_twin_follows_a_cut_between_steps_and_is_given_up_at_one_inside_a_step():
     assert failure_of([Step.of("cut", node=SLAVE, after=None), *WRITE, Step.of("cut", node=0, after=5), LOCK]) is None
+
+
+def test_a_read_only_lock_may_refuse_a_call_once_its_complete_member_has_failed():
+    assert failure_of([*READ, Step.of("fail", node=SLAVE, during=None), Step.of("inspect", client=1)]) is None
+
+
+def test_an_entry_is_moved_from_a_later_key_of_its_name():
+    move, delete = Step.of("move", client=0, by="rename"), Step.of("delete", client=0, entries=2)
+    assert failure_of([*CREATE[:2], move, Step.of("create", client=0, entries=2), delete, move]) is None
 
 
 def test_cuts_need_links():
