@@ -71,9 +71,7 @@ def failure_of(steps):
             "a_read_only_lock_retains_a_complete_member",
         ),
         (
-            Edit("hammer2_cluster.original.life_cycle:copy", "new.nchains = old.nchains", (
-                "new.nchains = old.nchains if old.pmp.pfs_nmasters else 0"
-            )),
+            Edit("hammer2_cluster.reference.transaction:Transaction.perform", "self._command is not None", "True"),
             [*READ, Step.of("inspect", client=1)],
             "a_sound_quorum_serves_every_request",
         ),
