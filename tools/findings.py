@@ -32,8 +32,8 @@ same in a terminal. `make pages` writes these pages. Upstream has [its own list]
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
-The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample,
-and the time that `findings --reproduce` takes to find it. The repairs were checked only in the reference, in
+The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample
+that `findings --reproduce` finds, and the time that it takes. The repairs were checked only in the reference, in
 [this order](#the-order-in-the-reference).
 
 | finding | defect | claims | steps or slots | CPU-seconds |

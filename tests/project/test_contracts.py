@@ -66,11 +66,8 @@ def listed() -> dict[str, dict[str, list[str]]]:
 def test_every_listed_checker_of_a_contract_exists() -> None:
     checkers = {checker for entry in listed().values() for checker in entry.get("checked_by", [])}
     assert checkers
-    assert {
-        checker
-        for checker in checkers
-        if verify.named(checker, verify.STEPS) not in verify.STEPS and not (ROOT / checker).exists()
-    } == set()
+    steps = {step.name for step in verify.STEPS}
+    assert {checker for checker in checkers - steps if not (ROOT / checker).exists()} == set()
 
 
 def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:

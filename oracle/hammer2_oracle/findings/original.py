@@ -3,12 +3,14 @@
 This module joins the texts in ``hammer2_spec.original.findings`` with their counterexamples, for the command
 ``findings`` and the manual. Those of ``resolve`` come from the *matrix*, the stored table of properties against
 repairs. Those of the operations are stored traces. Each defect is shown with all repairs but its own, so that no other
-defect can be the cause.
+defect can be the cause. The matrix is computed without the repairs that ``repaired-2`` adds, but the examples that are
+shown from it also fail with them.
 """
 
 import shlex
 import textwrap
 from collections.abc import Iterator
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import click
@@ -17,7 +19,7 @@ from hammer2_cluster.core.program import from_here, pasted, python
 from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, reproduction
-from hammer2_oracle.operations.counterexamples import MAX_BAD, STORED, evidence
+from hammer2_oracle.operations.counterexamples import MAX_BAD, STORED, all_other_repairs, evidence
 from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.original.decision import stored_matrix
@@ -30,14 +32,31 @@ from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty
 from hammer2_spec.original.findings import FINDINGS, Finding
 from hammer2_spec.original.semantics import (
     REPAIRED,
+    REPAIRED_2,
     RESOLVE_REPAIRS,
     SEED,
     VERSION_2_REPAIRS,
     Semantics,
-    all_but,
     describe,
 )
 from hammer2_spec.vocabulary import PfsType
+
+PROPERTY_OF_THE_TITLE: Final = {
+    "sound_votes": "hard_access_needs_a_majority_of_sound_masters_at_one_tid",
+    "majority_tid": "an_added_master_takes_nothing_away",
+}
+"""The property to show for a repair whose simplest counterexample is only a side effect on MSYNCED."""
+
+LOST_QUORUM: Final = (
+    "from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine",
+    "machine = InterleavingMachine('repaired-2,-rechecked_write')",
+    "machine.start(Bounds(faults=2, phases=()))",
+    "machine.fail(node=0, during=None)",
+    "machine.lock(client=0, shared=False)",
+    "machine.fail(node=2, during=None)",
+    "machine.modify(client=0)",
+)
+"""A program that shows F21 on three masters."""
 
 
 class Shown(NamedTuple):
@@ -62,7 +81,7 @@ def current_matrix() -> dict[str, Any]:
 
 
 def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
-    """Return the properties that fail with all repairs but this one: the finding's claims first, then by simplicity."""
+    """Return the properties that fail if ``repaired`` loses this repair, beginning with the best one to show."""
     properties = {prop.name: prop for prop in PROPERTIES}
     without = REPAIRED._replace(**{finding.repair: False})
     shown = [
@@ -74,8 +93,14 @@ def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
         for row in stored["rows"]
         if finding.repair in row["refuted_without"]
     ]
-    own = set(finding.claims)
-    return sorted(shown, key=lambda row: (not own & {*row.prop.claims}, surprises(row.example)))
+    return sorted(shown, key=partial(_preference, finding))
+
+
+def _preference(finding: Finding, shown: Shown) -> tuple[bool, bool, int]:
+    """Order examples: that of the finding's title first, then those of its claims, and the simplest of each."""
+    is_of_the_title = shown.prop.name == PROPERTY_OF_THE_TITLE.get(finding.repair)
+    is_of_its_claims = bool({*finding.claims} & {*shown.prop.claims})
+    return not is_of_the_title, not is_of_its_claims, surprises(shown.example)
 
 
 def broken_in_the_original(stored: dict[str, Any], finding: Finding) -> Shown | None:
@@ -88,8 +113,7 @@ def broken_in_the_original(stored: dict[str, Any], finding: Finding) -> Shown | 
         if row["seed"]["example"]
     ]
     fixed = [row for row in shown if judge(row.prop, row.example, alone).holds]
-    own = set(finding.claims)
-    return min(fixed, key=lambda row: (not own & {*row.prop.claims}, surprises(row.example)), default=None)
+    return min(fixed, key=partial(_preference, finding), default=None)
 
 
 def surprises(example: Example) -> int:
@@ -101,6 +125,10 @@ def surprises(example: Example) -> int:
             strange_type = slot.type not in set(PfsType) or slot.type == PfsType.NONE
             found += (not slot.present) or (slot.error != 0) + 2 * strange_type
     return found
+
+
+def _without(repair: str) -> str:
+    return describe(all_other_repairs(repair))
 
 
 def stored_trace(repair: str) -> list[str]:
@@ -119,7 +147,7 @@ def stored_trace(repair: str) -> list[str]:
                 ),
                 f"last step  {steps[last]}, outcome {outcome}; before it:",
                 *(f"    {line}" for line in draw_before(trace, last)),
-                f"$ sed -n {number}p {file} | {pasted('check', '--semantics', describe(all_but(repair)), '-')}",
+                f"$ sed -n {number}p {file} | {pasted('check', '--semantics', _without(repair), '-')}",
             ]
     raise click.ClickException(f"{STORED} has no trace for {repair}: {python()} tools/store_findings.py")
 
@@ -136,7 +164,7 @@ def problems_of(repair: str) -> Iterator[str]:
             yield "the stored trace differs; run make regenerate"
         if repair not in VERSION_2_REPAIRS and case.run(SEED, example.picks)[2] is None:
             yield "the original passes the counterexample"
-        if case.run(all_but(repair)._replace(**{repair: True}), example.picks)[2] is not None:
+        if case.run(REPAIRED_2, example.picks)[2] is not None:
             yield "the counterexample still fails with the repair"
 
 
@@ -177,14 +205,15 @@ class _InResolve(_Original):
             for row in stored["rows"]
         }
         items = [f"- `{prop.name}` ({', '.join(prop.claims)}); holds with {enough[prop.name]}" for prop, _, _ in broken]
-        refuted = f"With only this repair missing, z3 refutes {counted(len(broken), 'property')}:"
+        refuted = f"If `repaired` loses this repair, z3 refutes {counted(len(broken), 'property')}:"
         yield Section("Affected properties", [refuted, *items])
-        without = f"With all repairs but this one, semantics -{self.repair}, resolve"
-        yield Section("Counterexample without this repair", _example(without, broken[0]))
+        without = f"With all repairs but this one (`{_without(self.repair)}`), resolve"
+        alone = broken[0]._replace(semantics=all_other_repairs(self.repair))
+        yield Section("Counterexample without this repair", _example(without, alone))
         yield reproduction(
             self.number,
             "z3 finds the smallest cluster that violates the property, and CPython confirms it.",
-            f"prove --semantics -{self.repair} {broken[0].prop.name}",
+            f"prove --semantics {_without(self.repair)} {broken[0].prop.name}",
         )
 
     def drawing(self) -> list[str]:
@@ -209,20 +238,20 @@ def _example(subject: str, shown: Shown) -> list[str | list[str]]:
 class _InAnOperation(_Original):
     def sections(self) -> Iterator[Section]:
         yield from super().sections()
-        yield Section(
-            "Counterexample without this repair",
-            [
-                f"The smallest run found that fails with all repairs but this one, semantics -{self.repair}:",
-                self.drawing(),
-                "The command replays the recorded run; with `--semantics repaired` it shows what the repair changes.",
-            ],
-        )
+        yield Section("Counterexample without this repair", self.counterexample())
         yield from affected_properties(self.number, {})
         yield reproduction(
             self.number,
             f"The search runs every test program on every initial cluster (world), with up to {MAX_BAD} faults or "
             "other unusual answers from the chain layer, smallest runs first.",
         )
+
+    def counterexample(self) -> list[str | list[str]]:
+        return [
+            f"The smallest run found that fails with all repairs but this one (`{_without(self.repair)}`):",
+            stored_trace(self.repair),
+            "The command replays the recorded run; with `--semantics repaired-2` it shows what the repair changes.",
+        ]
 
     def drawing(self) -> list[str]:
         return stored_trace(self.repair)
@@ -235,6 +264,23 @@ class _InAnOperation(_Original):
         seen = f"{len(PROGRAMS)} programs in {len(WORLDS)} worlds"
         below = f" (the layer below: {', '.join(example.answers)})" if example.answers else ""
         return Again(counted(len(found.trace.steps), "step"), seen, example.message + below)
+
+
+class _LostQuorum(_InAnOperation):
+    """F21, whose smallest run has one master, and so cannot show a write that fails on most nodes."""
+
+    def counterexample(self) -> list[str | list[str]]:
+        return [
+            "One of three masters is down when the client locks the file, and a second one fails under the lock:",
+            self.drawing(),
+            "The write reaches only one master, but `modify` reports no error. Its caller therefore goes on, and runs "
+            "into the assertion at line 1274. With `repaired-2`, the write is refused for lack of a quorum.",
+            "The same defect in `resize` already shows on a single master.",
+            *super().counterexample(),
+        ]
+
+    def drawing(self) -> list[str]:
+        return [*LOST_QUORUM]
 
 
 def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str, Any]:
@@ -269,16 +315,21 @@ def _used(row: dict[str, Any]) -> set[str]:
     return {repair for names in row["enough"] for repair in names}
 
 
+def _entry(number: str, finding: Finding) -> Entry:
+    if finding.repair in RESOLVE_REPAIRS:
+        return _InResolve(number, finding)
+    if finding.repair == "rechecked_write":
+        return _LostQuorum(number, finding)
+    return _InAnOperation(number, finding)
+
+
 def _entries() -> list[Entry]:
-    return [
-        (_InResolve if finding.repair in RESOLVE_REPAIRS else _InAnOperation)(key, finding)
-        for key, finding in FINDINGS.items()
-    ]
+    return [_entry(number, finding) for number, finding in FINDINGS.items()]
 
 
 def _matrix(_decision: str) -> Iterator[str]:
     rows = current_matrix()["rows"]
-    yield "Properties of resolve: in the original, with all repairs, and the minimal sufficient repairs"
+    yield "Properties of resolve: in the original, under repaired, and the minimal sufficient repairs"
     for row in rows:
         sets = " or ".join(" + ".join(names) or "none needed" for names in row["enough"])
         yield f"  {row['seed']['standing']:<8} {row['repaired']['standing']:<6} {row['property']}: {sets}"

@@ -160,7 +160,7 @@ def serve(
     Args:
         name: the port's name, for reports.
         version: the port's version, for reports.
-        semantics: its repairs: ``seed`` (none), ``repaired`` (all), ``+name,..`` or ``-name,..``.
+        semantics: its repairs: ``seed`` (none), ``repaired-2`` (all), ``+name,..`` or ``repaired-2,-name,..``.
         resolve: performs one call of resolve.
         begin: creates a cluster from a list of ``master`` and ``slave``, and pfs_nmasters.
         capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.

@@ -167,7 +167,7 @@ static inline void h2o_answer(const struct h2o_json *request) {
         h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"this port has only the operations of 2015\"}", h2o_run);
 }
 
-/* Answer requests until told to stop. semantics names the port's repairs: "seed" (none), "repaired" or "+name,...". */
+/* Answer requests until told to stop. semantics names the port's repairs: "seed" (none), "repaired-2" or "+name,..". */
 static inline int h2o_serve(const char *name, const char *version, const char *semantics) {
     h2o_take_stdout();
     for (;;) {

@@ -12,7 +12,7 @@ from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Counterexample, Coverage, cases, search
 from hammer2_proofs.support.paths import DATA
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import all_but
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 
 STORED: Final = DATA / "findings" / "operations.jsonl"
 """One trace for each repair, recorded with all other repairs in force."""
@@ -28,9 +28,14 @@ class Evidence(NamedTuple):
     trace: Trace
 
 
+def all_other_repairs(repair: str) -> Semantics:
+    """Return the semantics in which only this repair is missing."""
+    return REPAIRED_2._replace(**{repair: False})
+
+
 def evidence(repair: str) -> Evidence | None:
     """Return the smallest counterexample with all repairs but one, or None if the bounds contain none."""
-    without = all_but(repair)
+    without = all_other_repairs(repair)
     every = cases(PROGRAMS, WORLDS)
     found = next(search(every, without, MAX_BAD, Coverage()), None)
     if found is None:

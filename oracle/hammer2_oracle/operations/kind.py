@@ -57,7 +57,7 @@ def draw_before(trace: Trace, n: int) -> list[str]:
     chain = world.chain(getattr(args, "chain", None))
     if chain is not None:
         return [draw_chain(chain)]
-    named = [getattr(args, name, None) for name in ("cparent", "cluster")]
+    named = dict.fromkeys(getattr(args, name, None) for name in ("cparent", "cluster"))
     return draw_clusters([clusters[k] for k in named if k in clusters] or list(clusters.values()))
 
 

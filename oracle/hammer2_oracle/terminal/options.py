@@ -17,7 +17,7 @@ from hammer2_cluster.core.program import NAME, pasted
 from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, SYNC, VOTES, Decision, Vote
 from hammer2_oracle.terminal.files import require_writable_directory
 from hammer2_oracle.terminal.words import escaped, shortened
-from hammer2_spec.original.semantics import Semantics, describe, parse
+from hammer2_spec.original.semantics import VERSION_2_REPAIRS, Semantics, describe, parse
 from hammer2_spec.upstream.sync import repairs as of_sync
 from hammer2_spec.upstream.vote import repairs as of_vote
 
@@ -25,6 +25,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs
 
 KNOWN: Final[dict[str, Decision | Vote]] = {**DECISIONS, **VOTES}
+SWITCHES_HELP: Final = (
+    "+NAME applies only the named repairs. -NAME subtracts them from repaired, which for the 2015 code also lacks "
+    f"{', '.join(VERSION_2_REPAIRS)}. To drop only the named ones, say repaired-2,-NAME."
+)
 
 
 class SemanticsType(click.ParamType[Semantics | Repairs]):
@@ -40,9 +44,30 @@ class SemanticsType(click.ParamType[Semantics | Repairs]):
             except ValueError as error:
                 self.fail(f"{error}; {pasted('findings', '--decision', vote.name)} lists the repairs", param, ctx)
         try:
-            return value if isinstance(value, Semantics) else parse("seed" if value == "upstream" else str(value))
+            return value if isinstance(value, Semantics) else read_semantics(str(value))
         except ValueError as error:
             self.fail(f"{error}; {pasted('findings', '--verbose')} lists the repairs", param, ctx)
+
+
+def read_semantics(text: str) -> Semantics:
+    """Parse ``--semantics`` for the 2015 code, and name the repairs that it drops unasked. Raises ValueError."""
+    semantics = parse("seed" if text == "upstream" else text)
+    name_dropped_repairs(text)
+    return semantics
+
+
+def name_dropped_repairs(text: str) -> None:
+    """Say on stderr which further repairs a valid ``-NAME`` switches off, because it subtracts from ``repaired``."""
+    text = text.strip()
+    if not text.startswith("-"):
+        return
+    with_later_repairs = f"repaired-2,{text}"
+    dropped = [name for name in VERSION_2_REPAIRS if getattr(parse(with_later_repairs), name)]
+    if dropped:
+        complain(
+            f"-NAME subtracts from repaired, so these repairs are off too: {', '.join(dropped)}. "
+            f"To keep them, use {with_later_repairs}"
+        )
 
 
 class FiniteRange(click.FloatRange):
@@ -85,9 +110,8 @@ def semantics_option(default: str) -> Callable[[F], F]:
         metavar="seed|repaired|repaired-2|+NAME,..|-NAME,..",
         default=default,
         show_default=True,
-        help="Repairs to apply: none (original for the 2015 code, upstream for that of 2020, or seed for either), "
-        "a complete set (repaired; repaired-2 has three more repairs for the 2015 code), those named, or all but "
-        "those named.",
+        help="Repairs to apply. For none, say original (2015), upstream (2020) or seed (either). For all, say "
+        f"repaired-2 (2015) or repaired (2020). {SWITCHES_HELP}",
     )
 
 
@@ -108,11 +132,11 @@ def decision_filter_option(function: F) -> F:
         type=DecisionType({**KNOWN, SYNC.name: SYNC}),
         metavar="check|collect|sync",
         default=SEED_DECISION,
-        help="Show only the findings and properties of this function of current HAMMER2.",
+        help="Show only the findings and properties of this function of upstream (July 2020).",
     )(function)
 
 
-def _decision_option(known: Mapping[str, Decision | Vote], current: str) -> Callable[[F], F]:
+def _decision_option(known: Mapping[str, Decision | Vote], of_upstream: str) -> Callable[[F], F]:
     return click.option(
         "--decision",
         type=DecisionType(known),
@@ -120,7 +144,7 @@ def _decision_option(known: Mapping[str, Decision | Vote], current: str) -> Call
         default=SEED_DECISION,
         show_default=True,
         is_eager=True,  # --semantics depends on it
-        help=f"The function: resolve of 2015, or {current} of current HAMMER2.",
+        help=f"The function: resolve of 2015, or {of_upstream} of upstream (July 2020).",
     )
 
 

@@ -19,8 +19,10 @@ from hammer2_oracle.terminal.files import JSON_START, MARKUP_START, empty_earlie
 from hammer2_oracle.terminal.options import (
     KNOWN,
     SECONDS,
+    SWITCHES_HELP,
     given_options,
     json_option,
+    read_semantics,
     reject_options,
     require_place_to_save,
     save_option,
@@ -29,7 +31,6 @@ from hammer2_oracle.terminal.options import (
 from hammer2_oracle.terminal.restrictions import Gap, accept_option, accept_words, misplaced_options
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
-from hammer2_spec.original.semantics import parse
 
 FILE: Final = click.Path(path_type=Path, dir_okay=False)
 
@@ -52,7 +53,8 @@ def _reject_options_with_vectors() -> None:
     metavar="claimed|auto|seed|repaired|repaired-2|+NAME,..|-NAME,..",
     default="claimed",
     show_default=True,
-    help="The expected repairs: those it claims, those inferred from its answers (auto), or the given set.",
+    help="The expected repairs: those it claims, those inferred from its answers (auto), or the given set. "
+    f"{SWITCHES_HELP}",
 )
 @click.option(
     "--slots",
@@ -230,9 +232,7 @@ def conform(  # noqa: PLR0913 - one for each option
             return conform_votes.run(examination, plan, options, outputs, as_json)
         reject_options(SEED_DECISION, *["profile"] * (profile in ("one-node", "synchronous")))
         try:
-            given = (
-                None if semantics in ("claimed", "auto") else parse("seed" if semantics == "upstream" else semantics)
-            )
+            given = None if semantics in ("claimed", "auto") else read_semantics(semantics)
         except ValueError as error:
             raise click.BadParameter(str(error), param_hint="--semantics") from None
         return conform_run.run(command, plan._replace(semantics=given, baseline=allowed), outputs, as_json, examination)

@@ -58,8 +58,9 @@ _KERNEL_INCLUDE: Final = re.compile(rb'^(?=[ \t]*#[ \t]*include[ \t]*(?:<sys/|"h
 def harness(language: str, directory: Path, source: Path | None = None) -> ExitStatus:
     """Write the harness that connects a port to `conform` into DIRECTORY (default: the current one).
 
-    For current HAMMER2, c-port drives a port's own check, feed and collect, and c-port-example is a port that uses it.
-    c-vote and c-vote-example are for a port with other structures, which supplies callbacks. All four need only libc.
+    For upstream's code of July 2020, c-port drives a port's own check, feed and collect, and c-port-example is a port
+    that uses it. c-vote and c-vote-example are for a port with other structures, which supplies callbacks. All four
+    need only libc.
     For the 2015 code, c-operations drives a port's own operations, all or some, and comes with sample types and an
     example. c is for resolve alone, c-example is the tutorial's port of it, and c-cluster adds whole clusters. perl and
     python support resolve and clusters.

@@ -124,9 +124,9 @@ def prove(  # noqa: PLR0913 - one parameter per option
 ) -> ExitStatus:
     """Prove all obligations, or those whose names contain a NAME.
 
-    Properties are proved with all repairs unless --semantics selects others. The remaining obligations cover every set
-    of repairs, or name the set that they cover. Each result is proved, refuted (with a counterexample that was
-    executed), vacuous (its assumptions are contradictory) or undecided. A lemma is proved, but is only one step.
+    Properties are proved with the repairs that --semantics selects. The remaining obligations cover every set of
+    repairs, or name the set that they cover. Each result is proved, refuted (with a counterexample that was executed),
+    vacuous (its assumptions are contradictory) or undecided. A lemma is proved, but is only one step.
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
 

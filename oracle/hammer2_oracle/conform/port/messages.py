@@ -283,7 +283,7 @@ class Introduction(Message):
     language: Text
     version: Text
     parts: Annotated[list[Literal["resolve", "operations", "scenarios", "check", "collect"]], Meta(min_length=1)]
-    semantics: Annotated[Text, Meta(description="seed, repaired, +NAME,.. or -NAME,..: the repairs that it has")]
+    semantics: Annotated[Text, Meta(description="the repairs that it has, as --semantics names them")]
     capabilities: Annotated[
         list[Capability],
         Meta(description="optional features; partition and pause need concurrent; growing_queues is for collect"),

@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
+from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.core.program import program, python
 from hammer2_oracle.cli import main
-from hammer2_oracle.findings import rendering, vote
+from hammer2_oracle.findings import original, rendering, vote
 from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.findings.entry import efforts
 from hammer2_oracle.terminal.status import Status
@@ -23,7 +24,7 @@ from hammer2_spec.original.claims import CLAIMS
 from hammer2_spec.original.decision.properties import PROPERTIES
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, LiteralFinding
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, SEED
+from hammer2_spec.original.semantics import REPAIRED_2, RESOLVE_REPAIRS, SEED, parse
 from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.transition_system import for_display
 from hammer2_spec.upstream.sync import findings as of_sync
@@ -128,7 +129,6 @@ def test_the_printed_command_reproduces_the_example(number: str) -> None:
 def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: str) -> None:
     finding = FINDINGS[number]
     text = in_one_line(printed(number))
-    assert f"With all repairs but this one, semantics -{finding.repair}, resolve violates " in text
     shown = json.loads(printed(number, "--json"))["finding"]["seed_example"]
     if shown is None:
         assert "No smallest counterexample of the original is fixed by this repair alone." in text
@@ -138,6 +138,32 @@ def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: 
     example = stored_matrix.example_from_json(shown["example"])
     assert not judge(prop, example, SEED).holds
     assert judge(prop, example, SEED._replace(**{finding.repair: True})).holds
+
+
+@pytest.mark.parametrize("number", DECISION_FINDINGS)
+def test_the_example_without_a_repair_fails_with_all_others(number: str) -> None:
+    finding = FINDINGS[number]
+    prop, example, _ = original.broken_without(stored_matrix.load(), finding)[0]
+    semantics = f"repaired-2,-{finding.repair}"
+    assert f" resolve --semantics {semantics} " in printed(number)
+    assert not judge(prop, example, parse(semantics)).holds
+    assert judge(prop, example, REPAIRED_2).holds
+
+
+def test_in_the_example_of_f03_one_master_with_a_higher_tid_breaks_the_quorum() -> None:
+    prop, example, semantics = original.broken_without(stored_matrix.load(), FINDINGS["F03"])[0]
+    run = judge(prop, example, semantics)
+    assert [slot.tid for slot in run.second.slots] == [1, 0, 0]
+    assert (run.verdict.error, run.then.error) == (0, 3)
+    assert efforts()["F03"]["size"] == "3 slots"
+
+
+def test_the_program_of_f21_fails_only_without_its_repair() -> None:
+    steps = "\n".join(entries()["F21"].drawing())
+    assert in_one_line(steps) in in_one_line(printed("F21"))
+    with pytest.raises(KernelAssert, match="L1274"):
+        exec(steps, {})  # noqa: S102 - as a reader would
+    exec(steps.replace(",-rechecked_write", ""), {})  # noqa: S102 - as a reader would
 
 
 def test_most_findings_of_the_decision_have_an_example_of_the_original() -> None:
@@ -153,7 +179,7 @@ OPERATION_FINDINGS = [number for number in FINDINGS if number not in DECISION_FI
 def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(number: str) -> None:
     (command,) = [line.strip()[2:] for line in printed(number).splitlines() if line.strip().startswith("$ ")]
     without = command.partition("--semantics ")[2].split()[0]
-    assert without.endswith(f"-{FINDINGS[number].repair}")
+    assert without == f"repaired-2,-{FINDINGS[number].repair}"
     for semantics, status in ((without, 0), ("repaired-2", 1)):
         asked = command.replace(without, semantics)
         finished = subprocess.run(["/bin/bash", "-c", asked], capture_output=True, text=True, check=False)

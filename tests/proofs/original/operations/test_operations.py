@@ -15,7 +15,7 @@ from hammer2_cluster.original import life_cycle, locking, lookups, modifying
 from hammer2_cluster.original import snapshot as snapshots
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_oracle.operations.counterexamples import STORED
+from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs
 from hammer2_oracle.operations.kind import KIND, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
@@ -28,7 +28,7 @@ from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Coverage, Script, cases, search
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics, all_but
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}
@@ -91,8 +91,8 @@ def stored() -> dict[str, Trace]:
 def test_stored_counterexample_replays_without_its_repair_and_diverges_with_it(repair: str) -> None:
     trace = stored()[repair]
     assert trace.id.startswith(next(f"{n} {repair}:" for n, finding in FINDINGS.items() if finding.repair == repair))
-    assert check_trace(trace, all_but(repair)) is None
-    assert (check_trace(trace, all_but(repair)._replace(**{repair: True})) is None) == (repair in ONLY_A_RESULT)
+    assert check_trace(trace, all_other_repairs(repair)) is None
+    assert (check_trace(trace, REPAIRED_2) is None) == (repair in ONLY_A_RESULT)
 
 
 def locked_top(semantics: Semantics) -> tuple[Client, Cluster]:
