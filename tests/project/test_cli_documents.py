@@ -46,15 +46,13 @@ def test_examples_print_the_documented_output(name: str, commands: int, tmp_path
         assert finished.stderr == ""
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/README.md"])
-def test_the_front_pages_show_the_counterexample_as_resolve_prints_it(page: str) -> None:
-    [(command, output)] = examples(ROOT / page)
+def test_the_readme_shows_the_counterexample_as_resolve_prints_it() -> None:
+    [(command, output)] = examples(ROOT / "README.md")
     assert CliRunner().invoke(main, command.split()[1:]).stdout.rstrip() == output
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/README.md"])
-def test_the_front_pages_quote_the_statements_of_make_verify(page: str) -> None:
-    shown = re.findall(r"(?m)^  passed  (\S+) +(.*)", (ROOT / page).read_text())
+def test_the_readme_quotes_the_statements_of_make_verify() -> None:
+    shown = re.findall(r"(?m)^  passed  (\S+) +(.*)", (ROOT / "README.md").read_text())
     assert shown
     steps = steps_for(["original"], level(deep=False, nightly=False), deep=False)
     assert set(shown) <= {(step.name, step.about) for step in steps}

@@ -273,8 +273,10 @@ class _LostQuorum(_InAnOperation):
         return [
             "One of three masters is down when the client locks the file, and a second one fails under the lock:",
             self.drawing(),
-            "The write reaches only one master, but `modify` reports no error. Its caller therefore goes on, and runs "
-            "into the assertion at line 1274. With `repaired-2`, the write is refused for lack of a quorum.",
+            (
+                "The write reaches only one master, but `modify` reports no error. Its caller therefore goes on, and "
+                "runs into the assertion at line 1274. With `repaired-2`, the write is refused for lack of a quorum."
+            ),
             "The same defect in `resize` already shows on a single master.",
             *super().counterexample(),
         ]

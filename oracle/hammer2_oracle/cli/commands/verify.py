@@ -58,7 +58,7 @@ def _selection(names: Sequence[str], tier: Sequence[Step], steps: Sequence[Step]
 
 @click.command("verify")
 @click.argument("names", metavar="[SUBJECT|STEP]...", nargs=-1)
-@click.option("--quick", is_flag=True, help="Run a subset that takes about two CPU-minutes.")
+@click.option("--quick", is_flag=True, help="Run a subset that takes about three CPU-minutes.")
 @click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
 @click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing.")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
