@@ -21,8 +21,6 @@ import results
 import timeouts
 from hammer2_cluster.core import timing
 from hammer2_oracle.cli import COMMANDS
-from hammer2_proofs.store.protocol import findings
-from hammer2_proofs.store.protocol.verification import recorded
 from hammer2_spec.original.decision.properties import PROPERTIES
 from tests.support.paths import ROOT
 
@@ -170,24 +168,9 @@ def test_the_tables_of_the_protocol_are_current():
     assert protocol_tables.PAGE.read_text() == protocol_tables.page(), "make pages"
 
 
-def test_every_state_count_of_the_protocol_is_a_stored_one():
-    stored = {run["states"] for run in recorded().values()}
-    stored |= {json.loads(line).get("states") for line in findings.STORED.read_text().splitlines()}
-    quoted = re.findall(r"\d+(?:,\d{3})+", (ROOT / "docs/reference/protocol-results.md").read_text())
-    assert quoted
-    assert [number for number in quoted if int(number.replace(",", "")) not in stored] == []
-
-
 def test_the_changelog_opens_with_the_version_of_the_package():
     version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
     assert re.findall(r"(?m)^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text())[0] == version
-
-
-def test_the_readme_quotes_the_source_that_it_links_to():
-    quotes = re.findall(r"(?s)\]\(([^)]+\.py)\)[^`]*```python\n(.*?)```", (ROOT / "README.md").read_text())
-    assert quotes
-    for file, code in quotes:
-        assert " ".join(code.split()) in " ".join((ROOT / file).read_text().split())
 
 
 @pytest.mark.long

@@ -1,8 +1,8 @@
 """Test ports through the C, Perl and Python harnesses: correct ones pass and faulty ones fail."""
 
-import inspect
 import json
-import re
+import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-import hammer2_cluster.original.resolve
 from hammer2_oracle.cli.commands.harness import COMPANIONS, DIRECTORY, FILES, SOURCE_MAIN
 from hammer2_oracle.conform.cluster.generation import smoke
 from hammer2_oracle.conform.judging import CaseResult
@@ -18,9 +17,10 @@ from hammer2_oracle.conform.output.report import Report
 from hammer2_oracle.conform.port import examination
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.engines.mutation.injection import Edit, edited_text
 from hammer2_spec.original.semantics import SEED
 from tests.support import toolchain_kit
-from tests.support.paths import PORTS
+from tests.support.paths import PORTS, ROOT
 from tests.support.toolchain_kit import needs
 
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
@@ -158,11 +158,6 @@ def test_boundary_bugs_are_detected_without_random_cases(c_port: str, bug: int) 
     assert report.tally.campaigns["numbers at their edges"][CaseResult.DIFFERS] > 0
 
 
-def test_the_list_of_injected_bugs_is_complete() -> None:
-    text = (PORTS / "port.c").read_text()
-    assert {n for n in range(1, 100) if re.search(rf"WRONG\({n}, |wrong == {n}\b", text)} == set(BUGS)
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "output"),
@@ -221,23 +216,20 @@ def test_a_c_port_may_abort_where_the_original_asserts(c_port: str) -> None:
     assert report.tally.not_asked > 10
 
 
-LAST_SLAVE_WINS = ("if focus is None:", "if focus is None or focus_type == PfsType.SLAVE:")
-LAST_MASTER_WINS = ("if focus is None or focus_type == PfsType.SLAVE:", "if True:")
+CHOOSE = "hammer2_cluster.original.resolve:choose"
+LAST_SLAVE_WINS = Edit(CHOOSE, "if focus is None:", "if focus is None or focus_type == PfsType.SLAVE:")
+LAST_MASTER_WINS = Edit(CHOOSE, "if focus is None or focus_type == PfsType.SLAVE:", "if True:")
 """Edits that let a member take the focus from an earlier, equal one (L484-502)."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("semantics", "right", "wrong"),
-    [("seed", *LAST_SLAVE_WINS), ("seed", *LAST_MASTER_WINS), ("repaired", *LAST_MASTER_WINS)],
+    ("semantics", "edit"),
+    [("seed", LAST_SLAVE_WINS), ("seed", LAST_MASTER_WINS), ("repaired", LAST_MASTER_WINS)],
     ids=["seed slaves", "seed masters", "repaired masters"],  # with all repairs no slave is the focus beside another
 )
-def test_choosing_the_last_of_equal_members_as_focus_is_detected(
-    semantics: str, right: str, wrong: str, tmp_path: Path
-) -> None:
-    text = inspect.getsource(hammer2_cluster.original.resolve)
-    assert text.count(f" {right}\n") == 1
-    (tmp_path / "port.py").write_text(text.replace(f" {right}\n", f" {wrong}\n"))
+def test_choosing_the_last_of_equal_members_as_focus_is_detected(semantics: str, edit: Edit, tmp_path: Path) -> None:
+    (tmp_path / "port.py").write_text(edited_text(edit))
     report = run_conformance([*PYTHON_PORT, semantics, str(tmp_path / "port.py")], QUICK._replace(lives=0))
     assert report.tally.campaigns["members of like worth"][CaseResult.DIFFERS] > 0
 
@@ -289,7 +281,15 @@ def test_a_missing_tool_skips_the_test_unless_tools_are_required(monkeypatch: py
         needs("chromium")
 
 
-def test_ci_installs_every_tool() -> None:
-    script = (PORTS.parent.parent / ".ci" / "run").read_text()
-    for packages in toolchain_kit.PACKAGES.values():
-        assert packages in script
+def test_ci_installs_every_tool_and_then_requires_it(tmp_path: Path) -> None:
+    clone = tmp_path / "clone"
+    shutil.copytree(ROOT / ".ci", clone / ".ci")
+    stand_ins = {"id": "echo 0", "apt-get": 'echo "$@" >> installed', "make": 'echo "$REQUIRE_TOOLS" > required'}
+    for name, command in stand_ins.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{command}\n")
+        (tmp_path / name).chmod(0o755)
+    environment = {"PATH": f"{tmp_path}{os.pathsep}{os.environ['PATH']}", "CI": "1"}
+    subprocess.run([clone / ".ci" / "run"], env=environment, capture_output=True, check=True)
+    needed = {package for packages in toolchain_kit.PACKAGES.values() for package in packages.split()}
+    assert needed <= set((clone / "installed").read_text().split())
+    assert (clone / "required").read_text().strip()

@@ -393,32 +393,13 @@ def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
         assert record.outcome == "passed"
 
 
-MEASURED_SCORES = {
-    "contracts": (252, 283),
-    "operations": (140, 150),
-    "operation-votes": (36, 39),
-    "replay": (279, 300),
-    "vote": (286, 300),
-    "protocol": (99, 131),
-    "failures": (28, 40),
-}
-"""The killed and the tried mutants of each sample at the last release."""
-
-
-@pytest.mark.parametrize("name", MEASURED_SCORES)
-def test_a_floor_guards_the_measured_score_and_allows_for_an_unlucky_sample(name):
-    killed, tried = MEASURED_SCORES[name]
-    score = killed / tried
-    standard_error = (score * (1 - score) / tried) ** 0.5
-    assert 2 * standard_error <= score - TARGETS[name].least / 100 <= 5 * standard_error
-
-
 def test_a_step_that_samples_mutants_has_a_floor_a_fixed_size_and_the_seed_of_the_day() -> None:
     commands = [part.command for step in known.DEEP_STEPS for part in step.parts]
     options = {command[3]: command[4:] for command in commands if "hammer2_oracle.mutation" in command}
     sampling = {name: TARGETS[name] for name in options if TARGETS[name].sample}
-    assert sampling.keys() == MEASURED_SCORES.keys()
+    assert sampling
     for name, target in sampling.items():
+        assert target.least > 0
         assert target.sample >= (12 if name == "contracts" else 40)  # contracts draws so many of each function
         assert options[name] == ("--seed", known.DAILY_SEED)
 

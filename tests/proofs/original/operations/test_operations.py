@@ -29,7 +29,7 @@ from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Coverage, Script, cases, search
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics, all_but
-from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
+from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}
 """Repairs whose smallest counterexample shows only in a result that traces do not record."""
@@ -229,7 +229,7 @@ def test_state_machine_rules_cover_every_operation() -> None:
     assert set(PERFORMED) == set(OPERATIONS)
 
 
-def test_another_client_may_delete_the_next_element_while_a_scan_waits_for_a_lock():
+def machine_before_a_scan_that_meets_a_delete():
     state = OperationsMachine()
     state.begin(seed=6830, bad=2, world="a master and a slave")
     state.open(shared=False)
@@ -273,11 +273,24 @@ def test_another_client_may_delete_the_next_element_while_a_scan_waits_for_a_loc
     state.open(shared=True)
     state.open(shared=False)
     state.open(shared=False)
+    return state
+
+
+def test_another_client_may_delete_the_next_element_while_a_scan_waits_for_a_lock(monkeypatch):
+    state = machine_before_a_scan_that_meets_a_delete()
+    assert state.client.model.given["wait for a lock", "deleted"] == 0
     state.scan(by_key=False, nolock=False)
+    assert state.client.model.given["wait for a lock", "deleted"] == 1
     state.teardown()
 
+    # The deleted element was the next one, so a checker that overlooks the delete rejects the same scan.
+    state = machine_before_a_scan_that_meets_a_delete()
+    monkeypatch.setattr(state.client, "_changed_meanwhile", lambda *_: None)
+    with pytest.raises(Violation):
+        state.scan(by_key=False, nolock=False)
 
-def test_modified_member_is_loaded_although_the_focus_missed_the_write():
+
+def test_modified_member_is_loaded_although_the_focus_missed_the_write(monkeypatch):
     state = OperationsMachine()
     state.begin(seed=5106, world="two soft masters", bad=3)
     state.edit_or_freeze_the_root(snapshot=False)
@@ -286,5 +299,16 @@ def test_modified_member_is_loaded_although_the_focus_missed_the_write():
     state.copy()
     state.edit(byte=0, check=None, grow=False)
     state.close()
+    load = state.client.load
+    loads = []
+
+    def load_and_record(cluster):
+        load(cluster)
+        loads.append([bool(chain.flags & ChainFlag.MODIFIED) for chain in (cluster.focus, cluster.iocb.chain)])
+
+    monkeypatch.setattr(state.client, "load", load_and_record)
     state.use_a_copy(noref=False)
+    [(focus_is_modified, loaded_member_is_modified)] = loads
+    assert not focus_is_modified
+    assert loaded_member_is_modified
     state.teardown()

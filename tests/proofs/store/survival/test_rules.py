@@ -3,16 +3,16 @@
 import pytest
 from click.testing import CliRunner
 
+from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.resynchronization import reclaim
 from hammer2_cluster.store.tree import making
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.store.survival import __main__ as step
 from hammer2_proofs.store.survival import ablations, conformance
+from hammer2_proofs.store.survival.machine import in_words
 from hammer2_proofs.store.survival.masters import Bounds, Exploration
-
-FAILURES = "hammer2_cluster.store.replication.failure.failures"
-IS_SPARE = "may_do_without(holders, self._steps.control.setup.masters)"
-IS_COPY = "(root.inode.pfs_clid, root.mirror_tid) == (other.inode.pfs_clid, other.mirror_tid)"
+from hammer2_spec.store.mounting_model import votes_never_go_back
+from hammer2_spec.store.snapshots import may_do_without
 
 
 def refutation(part):
@@ -30,8 +30,7 @@ def test_unsettled_choice_that_votes_is_refuted_by_a_run():
     with without("an unsettled choice votes"):
         output = refutation("mounting")
         assert "lets a majority vote for a generation before 2" in Exploration(Bounds(3, 1, False)).refuting_run()
-    for line in ("prepare(): slots [2 0 1 1]", "mount(adopt)", "vote()", "breaks: votes never go back"):
-        assert line in output
+    assert f"breaks: {in_words(votes_never_go_back)}" in output
 
 
 def test_every_ablation_belongs_to_a_part_and_every_rule_has_one():
@@ -58,19 +57,27 @@ def test_store_that_counts_slaves_is_refuted(monkeypatch):
     assert "1 do without a copy, and in the model 0" in refutation("snapshots")
 
 
+def counts_one_holder_too_many(holders, masters):
+    return may_do_without(holders + 1, masters)
+
+
+def takes_a_reused_label_for_a_copy(root, other, is_copy=reclaim._is_copy):  # noqa: SLF001 - the rule that it weakens
+    return root.key == other.key or is_copy(root, other)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "edit",
+    ("owner", "name", "wrong"),
     [
-        Edit(f"{reclaim.__name__}:Reclaimer._is_spare", IS_SPARE, IS_SPARE.replace("holders", "holders + 1")),
-        Edit(f"{reclaim.__name__}:_is_copy", IS_COPY, f"root.key == other.key or {IS_COPY}"),
-        Edit(f"{FAILURES}:Failures.may_make_room", "self.making_room[:1] == [n]", "True"),
+        (reclaim, "may_do_without", counts_one_holder_too_many),
+        (reclaim, "_is_copy", takes_a_reused_label_for_a_copy),
+        (Failures, "may_make_room", lambda *_: True),
     ],
     ids=["one holder too many", "a reused label", "two nodes at once"],
 )
-def test_store_that_miscounts_the_holders_is_refuted(edit):
-    with injected(edit):
-        assert "do without a copy, and in the model" in next(filter(None, conformance.drops()))
+def test_store_that_miscounts_the_holders_is_refuted(owner, name, wrong, monkeypatch):
+    monkeypatch.setattr(owner, name, wrong)
+    assert "do without a copy, and in the model" in next(filter(None, conformance.drops()))
 
 
 def test_store_that_undoes_a_counted_flush_is_refuted():

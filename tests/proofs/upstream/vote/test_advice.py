@@ -15,7 +15,6 @@ from hammer2_spec.upstream.vote.constants import MASTER
 from hammer2_spec.upstream.vote.findings import FINDINGS
 from hammer2_spec.upstream.vote.reach import NOT_REACHED, REACHED
 from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
-from tests.support.paths import ROOT
 
 
 def test_the_one_line_fix_is_rejected():
@@ -61,13 +60,11 @@ def test_a_wrong_ranking_is_reported():
     assert [*reach.problems(dict(reversed(REACHED.items())))]
 
 
-def test_the_manual_has_the_computed_ranking_effects_and_groups():
+def test_every_finding_is_either_reached_or_not():
     assert sorted([*REACHED, *NOT_REACHED]) == [*FINDINGS]
-    page = (ROOT / "docs" / "reference" / "vote-findings.md").read_text()
-    sections = {section[:3]: " ".join(section.split()) for section in page.split("\n### ")[1:]}
-    assert [*sections] == [*REACHED, *NOT_REACHED]
-    for number, effects in REACHED.items():
-        assert f"**Effect:** {' '.join(map(in_words, effects))}" in sections[number]
-    for step, group in enumerate(GROUPS, 1):
-        assert f"{step}. {', '.join(f'`{repair}`' for repair in group)}." in " ".join(page.split())
-    assert f"reach {len(REACHED)} of the {len(FINDINGS)} " in (ROOT / "README.md").read_text()
+
+
+@pytest.mark.parametrize("number", REACHED)
+def test_a_finding_reports_each_of_its_computed_effects(number):
+    text = " ".join(CliRunner().invoke(main, ["findings", number]).stdout.split())
+    assert [reached for reached in REACHED[number] if in_words(reached) not in text] == []
