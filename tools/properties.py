@@ -1,9 +1,12 @@
-"""Write the property tables of the manual, and the number of properties in the README."""
+"""Write the property tables of the manual, and the README's counts of properties and contracts."""
 
 import re
 from pathlib import Path
 from typing import Final
 
+from hammer2_cluster.core.enforcement import Kind
+from hammer2_cluster.original.contracts import descriptions
+from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
 from hammer2_spec.original.votes import properties as votes_properties
@@ -20,12 +23,15 @@ eight slots. The last column gives the smallest sets of repairs that make it hol
 sees it.
 
 The properties are defined in [properties.py](../../spec/hammer2_spec/original/decision/properties.py), and formalize
-the [claims](claims.md) in the first column. `make pages` writes this page. Upstream has
-[its own table](vote-findings.md#properties). A set that suffices for one property can break another, so apply
-repairs in [the order that was checked in the reference](findings/README.md#the-order-in-the-reference).
+the [claims](claims.md) in the second column. The first column names each one's function.
+`hammer2-cluster prove NAME` proves it, and `--semantics original` shows a counterexample if the original breaks it.
 
-| claims | property | original | repaired | sufficient repairs |
-|---|---|---|---|---|"""
+`make pages` writes this page. Upstream has [its own table](vote-findings.md#properties). A set that suffices for one
+property can break another, so apply repairs in
+[the order that was checked in the reference](findings/README.md#the-order-in-the-reference).
+
+| name | claims | property | original | repaired | sufficient repairs |
+|---|---|---|---|---|---|"""
 OPERATIONS_HEAD: Final = """
 ## The operations
 
@@ -51,7 +57,7 @@ def page() -> str:
         hypothesis = hypothesis_of(prop)
         statement = f"{prop.sentence} *Given:* {hypothesis}" if hypothesis else prop.sentence
         lines.append(
-            f"| {', '.join(prop.claims)} | {statement} | {WORDS[row['seed']['standing']]} "
+            f"| `{prop.holds.__name__}` | {', '.join(prop.claims)} | {statement} | {WORDS[row['seed']['standing']]} "
             f"| {WORDS[row['repaired']['standing']]} | {enough} |"
         )
     lines.append(OPERATIONS_HEAD)
@@ -59,6 +65,20 @@ def page() -> str:
         operations = "all" if each.operations == (*votes_properties.OPERATIONS,) else ", ".join(each.operations)
         lines.append(f"| `{each.holds.__name__}` | {each.sentence} | {operations} |")
     return "\n".join(lines) + "\n"
+
+
+def contracts_at_run_time() -> str:
+    """Say how many contracts of the operations the reference cluster checks: all that need no sequential runner."""
+    mark = "†"
+    contracts = [
+        description
+        for operation in OPERATIONS
+        for kind in Kind
+        for costly in (False, True)
+        for description in descriptions(operation, kind, costly=costly, mark=mark)
+    ]
+    checked = [description for description in contracts if not description.endswith(mark)]
+    return f"{len(checked)} of the {len(contracts)}"
 
 
 def replaced(file: Path, texts: dict[str, object]) -> str:
@@ -77,6 +97,8 @@ def pages() -> dict[Path, str]:
     rows = "".join(f"| `{row.name}` | {row.upstream} | {row.repaired} | {row.findings} |\n" for row in votes)
     counts: dict[str, object] = {
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
+        r"\d+(?= further properties\]\(docs/reference/properties)": len(votes_properties.PROPERTIES),
+        r"\d+ of the \d+(?= at run time)": contracts_at_run_time(),
     }
     readme = ROOT / "README.md"
     vote = PAGE.with_name("vote-findings.md")
