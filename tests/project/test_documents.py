@@ -22,9 +22,9 @@ import timeouts
 from hammer2_cluster.core import timing
 from hammer2_oracle.cli import COMMANDS
 from hammer2_spec.original.decision.properties import PROPERTIES
-from tests.support.paths import ROOT
+from tests.support.paths import GUIDES, ROOT
 
-DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("data/**/*.md")])
+DOCUMENTS = sorted([*GUIDES, *ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("data/**/*.md")])
 LINK = re.compile(r"\]\((?!https?://)([^)\s#]*)(?:#([^)\s]*))?\)")
 SOURCE_PAGE = "repository/spec/hammer2_spec/original/decision/resolve.py/index.html"
 

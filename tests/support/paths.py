@@ -1,4 +1,4 @@
-"""Directories of the checkout."""
+"""Files and directories of the checkout."""
 
 from pathlib import Path
 
@@ -6,3 +6,4 @@ TESTS = Path(__file__).resolve().parents[1]
 ROOT = TESTS.parent
 PORTS = TESTS / "ports"
 RELEASED_CHECKS = TESTS / "released" / "28ad891" / "checks.json"
+GUIDES = [ROOT / folder / "README.md" for folder in ("spec", "impl", "proofs", "oracle", "tests")]
