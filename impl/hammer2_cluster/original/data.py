@@ -115,6 +115,7 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
         unread.clear()
         if iocb.error:
             iocb.chain = None
+        iocb.cluster.iocb = iocb
         callback(iocb)
 
     def load(i: int) -> None:
