@@ -2,28 +2,19 @@
 
     python fake_implementation.py SEMANTICS [CLAIMED [HOW [AFTER]]]
 
-HOW names the fault. In each process it occurs once, after AFTER decisions.
+HOW names the fault. In each process it occurs once, after AFTER decisions. The tests start it hundreds of times,
+so it does without the oracle's classes of messages, which are slow to import.
 """
 
+import json
 import os
 import signal
 import sys
 import time
 from typing import Any
 
-import msgspec
-
 from hammer2_cluster.original.resolve import resolve
-from hammer2_oracle.conform.port.messages import (
-    PROTOCOL,
-    Answered,
-    Introduction,
-    Question,
-    RunResolve,
-    Started,
-    answer,
-)
-from hammer2_spec.original.decision.configuration import FOREIGN, Outcome
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
 from hammer2_spec.original.semantics import parse
 
 semantics_text, claimed, how, after = [*sys.argv[1:], *["seed", "", "", "0"][len(sys.argv) - 1 :]]
@@ -33,8 +24,8 @@ WRONG: dict[str, Any] = {"outcome": Outcome.KKASSERT_L520, "focus": FOREIGN, "er
 decided = 0
 
 
-def send(message: msgspec.Struct) -> None:
-    send_bytes(msgspec.json.encode(message) + b"\n")
+def encoded(message: dict[str, Any]) -> bytes:
+    return json.dumps(message, separators=(",", ":")).encode() + b"\n"
 
 
 def send_bytes(text: bytes) -> None:
@@ -42,10 +33,12 @@ def send_bytes(text: bytes) -> None:
     sys.stdout.buffer.flush()
 
 
-def decide(question: Question) -> msgspec.Struct:
+def decide(question: dict[str, Any]) -> dict[str, Any]:
     global decided  # noqa: PLW0603 - one count
     decided += 1
-    verdict = resolve(*question.configuration, SEMANTICS)
+    slots = [ABSENT if member is None else Slot(True, *member) for member in question["s"]]
+    prior = FOREIGN if question["p"] == "foreign" else question["p"]
+    verdict = resolve(slots, question["m"], prior, question["f"], SEMANTICS)
     if how == "assert" and verdict.outcome is not Outcome.OK:
         os.kill(os.getpid(), signal.SIGABRT)
     if how == "unstable" and decided > int(after):
@@ -54,16 +47,17 @@ def decide(question: Question) -> msgspec.Struct:
         verdict = verdict._replace(error=99)
     if how in WRONG and verdict.outcome is Outcome.OK:
         verdict = verdict._replace(**{how: WRONG[how]})
-    if how == "high-tids" and any(slot.tid > 2**63 for slot in question.configuration.slots[2:]):
+    if how == "high-tids" and any(slot.tid > 2**63 for slot in slots[2:]):
         verdict = verdict._replace(error=77)
-    return answer(verdict)
+    focus = "foreign" if verdict.focus == FOREIGN else verdict.focus
+    return {"o": verdict.outcome.text, "F": focus, "e": verdict.error, "g": verdict.flags}
 
 
-def correct_reply(run: int, results: list[msgspec.Struct]) -> bytes:
-    return msgspec.json.encode(Answered(run, results)) + b"\n"  # type: ignore[arg-type]  # a list of answers
+def correct_reply(run: int, results: list[dict[str, Any]]) -> bytes:
+    return encoded({"run": run, "result": results})
 
 
-def faulty_reply(run: int, results: list[msgspec.Struct]) -> bytes:
+def faulty_reply(run: int, results: list[dict[str, Any]]) -> bytes:
     text = correct_reply(run, results)
     if how == "announces":
         print("the test is under way", file=sys.stderr)
@@ -101,10 +95,11 @@ def faulty_reply(run: int, results: list[msgspec.Struct]) -> bytes:
 def main() -> None:
     for line in sys.stdin.buffer:
         if line.startswith(b'{"start"'):
-            protocol = 2 if how == "version" else PROTOCOL
+            protocol = 2 if how == "version" else 1
             if how == "mute":
                 time.sleep(60)
-            send(Started(Introduction(protocol, "fake", "Python", "1", ["resolve"], claimed or semantics_text)))
+            about = {"protocol": protocol, "name": "fake", "language": "Python", "version": "1", "parts": ["resolve"]}
+            send_bytes(encoded({"started": about | {"semantics": claimed or semantics_text}}))
         elif line.startswith(b'{"stop"'):
             if how == "never-stops":
                 time.sleep(60)
@@ -112,12 +107,12 @@ def main() -> None:
                 send_bytes(b"one more thing\n")
             sys.exit(3 if how == "ends-badly" else 0)
         else:
-            asked = msgspec.json.decode(line, type=RunResolve)
+            asked = json.loads(line)
             before = decided
-            results = [decide(question) for question in asked.resolve]
+            results = [decide(question) for question in asked["resolve"]]
             always = how in ("skip-all", "fail-always", "empty-reason", "dies-of-many")
             is_faulty = before <= int(after) < decided or always
-            send_bytes(faulty_reply(asked.run, results) if is_faulty else correct_reply(asked.run, results))
+            send_bytes(faulty_reply(asked["run"], results) if is_faulty else correct_reply(asked["run"], results))
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import re
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -56,21 +56,23 @@ class Import(NamedTuple):
     line: int
 
 
-def imports_of(source: str, own_package: str) -> Iterator[Import]:
-    """Return every import in a source text; one inside a function or for the type checker counts like any other."""
+@cache
+def imports_of(source: str) -> list[Import]:
+    """Return every absolute import in a source text, also inside a function or for the type checker."""
+    imports = []
     for node in ast.walk(ast.parse(source)):
         match node:
             case ast.Import(names=names):
-                for alias in names:
-                    yield Import(alias.name.partition(".")[0], node.lineno)
-            case ast.ImportFrom(module=module, level=level):
-                yield Import(own_package if level else str(module).partition(".")[0], node.lineno)
+                imports += [Import(alias.name.partition(".")[0], node.lineno) for alias in names]
+            case ast.ImportFrom(module=module, level=0):
+                imports.append(Import(str(module).partition(".")[0], node.lineno))
+    return imports
 
 
 def forbidden(package: str, source: str) -> list[Import]:
     """Return the imports in a source text that the package may not have."""
     allowed = MAY_IMPORT[package] | {package} | sys.stdlib_module_names
-    return [found for found in imports_of(source, package) if found.package not in allowed]
+    return [found for found in imports_of(source) if found.package not in allowed]
 
 
 def sources(*directories: str) -> list[Path]:
@@ -116,7 +118,7 @@ def test_the_list_of_packages_is_exact() -> None:
 @pytest.mark.slow
 def test_every_declared_dependency_is_imported() -> None:
     files = sources("impl", "proofs", "oracle")
-    assert DECLARED - {found.package for path in files for found in imports_of(path.read_text(), "")} == set()
+    assert DECLARED - {found.package for path in files for found in imports_of(path.read_text())} == set()
 
 
 def locked() -> dict[str, list[Requirement]]:

@@ -1,18 +1,16 @@
 """Every command that the manual of a release has given is still accepted, with its arguments."""
 
 import ast
-import runpy
 import shlex
 import subprocess
 import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-import click
 import pytest
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.selfcheck.verify.steps import level, selected
+from tests.released.parsing import Accepted, stop_before_the_work
 from tests.support.paths import ROOT
 
 LINES = Path(__file__).with_name("commands.txt").read_text(encoding="utf-8").splitlines()
@@ -24,45 +22,8 @@ def commands_of(program):
     return [line for line in LINES if line.startswith(f"{program} ")]
 
 
-class Accepted(BaseException):
-    """A command line was parsed, and its work would begin."""
-
-
-def stop_before_the_work(setattr):  # noqa: A002 - a test passes monkeypatch's
-    invoke = click.Command.invoke
-
-    def stop(command, context):
-        if isinstance(command, click.Group):
-            return invoke(command, context)
-        if command.name == "verify":
-            selected(level(), context.params["names"])
-        raise Accepted
-
-    setattr(click.Command, "invoke", stop)
-    for files in (click.Path, click.File):  # the examples' files are not there
-        setattr(files, "convert", lambda _, value, *__: value)
-
-
-def parse_as_python_would(words):
-    """In a process of its own: start a module or a script, and end with 0 once its command line is accepted."""
-    stop_before_the_work(setattr)
-    try:
-        if words[0] == "-m":
-            sys.argv = words[1:]
-            runpy.run_module(words[1], run_name="__main__", alter_sys=True)
-        else:
-            sys.argv = words
-            sys.path.insert(0, str(Path(words[0]).parent))
-            runpy.run_path(words[0], run_name="__main__")
-    except Accepted:
-        return
-    except SystemExit as end:
-        sys.exit(end.code or "it has ended without parsing a command line")
-    sys.exit("it has no command line")
-
-
 def problem_with(command):
-    program = "import sys, tests.released.test_commands as test; test.parse_as_python_would(sys.argv[1:])"
+    program = "import sys; from tests.released import parsing; parsing.parse_as_python_would(sys.argv[1:])"
     words = [sys.executable, "-c", program, *shlex.split(command)[1:]]
     finished = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
     return finished.stderr if finished.returncode else ""
