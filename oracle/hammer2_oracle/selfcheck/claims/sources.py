@@ -15,6 +15,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final
 
+from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.source_hash import Syntax, imports_of, module_name, source_hash, syntax_of
 from hammer2_spec._compat import present_name
@@ -139,8 +140,10 @@ def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax
     found: dict[Path, Syntax] = {}
     seen: set[str] = set()
     waiting = {first, f"{first}.__main__"}
-    while waiting := waiting - seen:
+    while waiting:
         name = waiting.pop()
+        if name in seen:
+            continue
         seen.add(name)
         if name == "pytest":
             return None
@@ -186,4 +189,5 @@ def hashes_for_wheel() -> dict[str, dict[str, str]]:
 
 
 if __name__ == "__main__":
-    print(json.dumps(hashes_for_wheel()))
+    with rare_garbage_collection():
+        print(json.dumps(hashes_for_wheel()))
