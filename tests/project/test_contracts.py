@@ -19,6 +19,7 @@ from hypothesis import strategies as st
 from hammer2_cluster.reference import operations
 from hammer2_oracle.selfcheck.verify import steps as verify
 from hammer2_proofs.original.contracts import symbolic_clusters
+from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
 LIST = ROOT / "proofs" / "hammer2_proofs" / "results" / "contracts.toml"
@@ -126,7 +127,7 @@ def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_store_satisfies_the_slow_contracts() -> None:
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/store/tree/test_parts.py"]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}
@@ -137,7 +138,7 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "before", "after"),
-    [
+    first_in_ci(
         ("locking.lock", "    await unlock(on, cluster)\n", ""),
         ("locking.lock", "    resolve(on, cluster)\n", "    resolve(on, cluster)\n    cluster.error = 1\n"),
         ("locking.resolve", "nmasters_of(on, cluster), prior", "1, prior"),
@@ -149,7 +150,7 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
         ("accessors.bref", "replace(focus.bref, ", "replace(focus.bref, modify_tid=0, "),
         ("modifying.modify", "return refusal(cluster, write.granted) if", "return 0 if"),
         ("modifying.modsync", "write) if on.semantics.tolerant_modsync else 0", "write) and 0"),
-    ],
+    ),
 )
 def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):
     assert f"{name}: refuted: post_fail" in run_edited(tmp_path, name, before, after).stdout

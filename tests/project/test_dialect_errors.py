@@ -13,7 +13,7 @@ EXPLORE = "store/protocol/invariants.py", "the_focus_is_valid", "hammer2_oracle 
 RESOLVE = "original/decision/properties.py", "the_past_plays_no_part"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("file", "function", "command", "statement"),
     [

@@ -35,7 +35,7 @@ PORTABLE = {
     "node keys k": 0,
     "store init s --size 1M": 0,
     "store put s vectors.jsonl": 0,
-    "verify recorded-traces claims --html report.html": 0,
+    "verify recorded-real claims --html report.html": 0,
     "fuzz --minutes 0.001 --seed 1": 0,
 }
 """Commands that need neither numba, llvmlite nor cvc5, with their exit statuses."""
@@ -154,6 +154,13 @@ def test_without_the_optional_packages_a_command_works_or_names_the_missing_one(
             2,
             f"hammer2-cluster: this command needs {package}, which is not installed\n",
         )
+
+
+@pytest.mark.long
+def test_the_recordings_of_the_original_are_verified_without_the_optional_packages(python, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(OTHER_SYSTEM)
+    done = python("-m hammer2_oracle verify recorded-traces")
+    assert done.returncode == 0, (done.stdout, done.stderr)
 
 
 @pytest.mark.long

@@ -55,7 +55,7 @@ def suite(tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_failure_prints_a_command_that_reruns_only_that_test(suite: Path) -> None:
     options = "--hypothesis-seed=7 --hypothesis-profile=fuzz"
     printed = run(f"{sys.executable} -m pytest test_planted.py {options}", suite)

@@ -4,5 +4,7 @@ import pytest
 
 
 def first_in_ci(*cases):
-    """Return the cases of a costly test, of which all but the first are long."""
-    return [cases[0], *(pytest.param(*case, marks=pytest.mark.long) for case in cases[1:])]
+    """Return the cases of a costly test, of which all but the first are long. A tuple holds several arguments."""
+    first, *others = cases
+    arguments = [case if isinstance(case, tuple) else (case,) for case in others]
+    return [first, *(pytest.param(*each, marks=pytest.mark.long) for each in arguments)]

@@ -253,7 +253,7 @@ def test_hung_node_and_disconnected_node_do_not_block_a_client_forever() -> None
     service.close()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_slow_large_flush_evicts_no_node() -> None:
     devices: list[Device] = [MemoryDevice(1 << 24) for _ in range(3)]
     Store.make(devices, [PfsType.MASTER] * 3, Ids())
@@ -462,7 +462,7 @@ def test_service_that_is_closed_writes_nothing_more() -> None:
             at_once(device_of(service, n).write(0, bytes(1024)))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_pass_that_times_out_while_starting_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(new_devices(), SHORT_GRACE) as service:
         put(service, b"c", BIG)

@@ -19,6 +19,7 @@ from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.selfcheck.fuzz.record import failing_before
 from hammer2_oracle.terminal.files import require_writable, require_writable_directory
 from hammer2_spec.original.semantics import SEED
+from tests.support.marks import first_in_ci
 from tests.support.toolchain_kit import needs_a_memory_limit
 
 PORT = ("--", "touch", "started")
@@ -110,14 +111,14 @@ def test_brackets_in_a_string_are_no_nesting():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
-    [
+    first_in_ci(
         "fuzz --kept manifest.json",
         "fuzz --kept expanding",
         "conform --baseline expanding -- true",
         "conform --vectors . -- true",
         "check --vectors .",
         "replay expanding",
-    ],
+    ),
 )
 def test_a_huge_file_is_refused_within_a_memory_limit(command):
     needs_a_memory_limit()

@@ -41,6 +41,7 @@ from hammer2_oracle.testing import configurations, semantics
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, parse
 from hammer2_spec.vocabulary import PfsType
+from tests.support.marks import first_in_ci
 from tests.support.paths import PORTS, ROOT
 
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
@@ -81,7 +82,7 @@ def test_a_correct_port_passes(semantics: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("missing", RESOLVE_REPAIRS)
+@pytest.mark.parametrize("missing", first_in_ci(*RESOLVE_REPAIRS))
 def test_a_claimed_but_missing_repair_is_detected(missing: str) -> None:
     found = json_report(f"-{missing}", "repaired")
     assert found["status"] == Status.DIFFER
@@ -621,7 +622,7 @@ def test_hypothesis_uses_the_given_seed(monkeypatch: pytest.MonkeyPatch, port: l
     seed.assert_called_once_with(4711)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_random_cases_depend_only_on_the_seed() -> None:
     """Loaded modules and memory addresses have no effect."""
     loaded = ((), ("hammer2_oracle.cli.store.directory", "hammer2_spec.original.claims"))

@@ -63,7 +63,7 @@ def test_text_from_a_port_is_escaped():
     assert r"p\x1b]0;title\x07\x00\nFORGED" in lines[0]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_an_endless_loop_costs_three_timeouts():
     assert conform("--timeout", "2", *PORT, "hangs").exit_code == 1
     assert Path("hanging").read_text() == "hangs\n" * 3

@@ -19,6 +19,7 @@ from hammer2_spec.upstream.sync.findings import THREE_PATCHES
 from hammer2_spec.upstream.sync.repairs import parse
 from hammer2_spec.upstream.sync.runs import DATA, DIRENT, Case, Event, Tree
 from hammer2_spec.upstream.vote.constants import INODE, MASTER, SLAVE
+from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
 RECORDS = ROOT / "data/real/records"
@@ -61,7 +62,7 @@ def test_a_run_without_a_log_is_bounded(check, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["upstream", "step3", "disk", "cured"])
+@pytest.mark.parametrize("name", first_in_ci("upstream", "step3", "disk", "cured"))
 def test_the_properties_pass_exactly_the_correct_replicas(check, name):
     truth = json.loads((RECORDS / "truth-public.json").read_text())
     wrong = [] if name == "cured" else truth[name]["wrong_replica_ids"]

@@ -28,6 +28,7 @@ from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.transition_system import for_display
 from hammer2_spec.upstream.sync import findings as of_sync
 from hammer2_spec.upstream.vote import reach
+from tests.support.marks import first_in_ci
 
 DECISION_FINDINGS = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
 
@@ -222,7 +223,7 @@ def test_a_finding_of_the_protocol_shows_its_shortest_counterexample(number: str
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", ["F12", "P24", "V08"])
+@pytest.mark.parametrize("number", first_in_ci("F12", "P24", "V08"))
 def test_reproduce_finds_the_stored_counterexample(number: str) -> None:
     found = json.loads(printed(number, "--again", "--json"))["again"]
     assert found.pop("number") == number

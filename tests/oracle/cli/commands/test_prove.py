@@ -23,6 +23,7 @@ from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduce
 from hammer2_proofs.engines.smt.source import Place, Refused
 from hammer2_proofs.proving import FAMILIES
 from hammer2_spec.original.semantics import REPAIRED
+from tests.support.marks import first_in_ci
 from tests.support.terminal_kit import shown_on_a_terminal
 
 X = z3.Int("x")
@@ -109,7 +110,7 @@ def test_a_vacuous_obligation_fails() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("fake_obligations", [["true", "hard"]], indirect=True)
 @pytest.mark.usefixtures("fake_obligations")
-@pytest.mark.parametrize("solver", ["z3", "cvc5", "both"])
+@pytest.mark.parametrize("solver", first_in_ci("z3", "cvc5", "both"))
 def test_a_solver_that_gives_up_is_undecided(solver: str) -> None:
     answers = json_report("--timeout", "2", "--solver", solver)
     expected = 2 if solver == "both" else 1
@@ -147,7 +148,7 @@ def test_nothing_is_shown_as_proved_under_the_name_of_a_false_property() -> None
     assert all(" 0 slots" in line for line in lines if line.startswith("proved "))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["an_added_slave_takes_nothing_away, repaired: 8 slots, case 0", "the focus stays"])
 def test_a_case_or_a_step_of_a_property_is_a_lemma(name: str) -> None:
     [answer] = json_report(name)["answers"]

@@ -47,7 +47,7 @@ def standings(result):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "slots", "shown"),
-    [
+    first_in_ci(
         (SIGNED, 1, "master:9223372036854775808"),
         (("hammer2_tid_t best, limit", "uint32_t best; hammer2_tid_t limit"), 1, "master:4294967296"),
         (
@@ -58,7 +58,7 @@ def standings(result):
         ((NEWER, f"{NEWER} && chain->bref.modify_tid != 0x123456789abcdef1"), 1, f"master:{0x123456789ABCDEF1}"),
         (("\t\t\t\tvotes = 0;\n", ""), 2, "slot 1"),
         (("KKASSERT(pmp != NULL || cluster->nchains == 0)", "KKASSERT(pmp != NULL)"), 0, "the assertion fails"),
-    ],
+    ),
 )
 def test_a_bug_is_refuted_with_the_fewest_slots(changes, slots, shown):
     result = prove(edited(EXAMPLE, *changes), *CHECK)
@@ -67,7 +67,7 @@ def test_a_bug_is_refuted_with_the_fewest_slots(changes, slots, shown):
     assert shown in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "change",
     [
@@ -103,7 +103,7 @@ def test_harmless_rewrites_are_proved():
     assert (result.exit_code, result.stdout.count("holds for 0 to 2 slots")) == (0, 2)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_another_way_to_resolve_is_proved_for_the_original_and_refuted_for_the_repairs():
     assert "proved for 0 to 4 slots" in prove(RESOLVE, "--semantics", "seed", "--slots", "4").stdout
     result = prove(RESOLVE, "--semantics", "+majority_tid")

@@ -165,7 +165,7 @@ def header_and_json(options: Sequence[str]) -> tuple[str, dict[str, Any]]:
     return run_explore(*few).stdout.splitlines()[0], json.loads(run_explore(*few, "--json").stdout)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("model", MODELS)
 def test_every_bound_appears_in_text_and_json(model: str) -> None:
     for options in ([], OTHERS[model]):

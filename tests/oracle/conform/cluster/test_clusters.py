@@ -18,6 +18,7 @@ from hammer2_oracle.conform.cluster.scenario_checker import Guarantees, Scenario
 from hammer2_oracle.conform.cluster.scenarios import judge_program
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.port.messages import Crash, Get, Partition, Pause, Put, ScenarioQuestion, StepResult
+from tests.support.marks import first_in_ci
 from tests.support.paths import PORTS, ROOT
 from tests.support.toolchain_kit import needs
 
@@ -80,7 +81,9 @@ def test_legal_timeouts_pass_by_default_and_fail_the_strict_profile(behaviour):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", ["stale", "early", "lost-on-crash", "minority", "refused-but-done", "cached"])
+@pytest.mark.parametrize(
+    "bug", first_in_ci("stale", "early", "lost-on-crash", "minority", "refused-but-done", "cached")
+)
 def test_the_default_profile_detects_unsafe_clusters(bug):
     report, (safety, _) = conform("--recovery-window 0.1", [sys.executable, str(PORTS / "small_cluster.py"), bug])
     assert (report["status"], safety) == (1, "failed")

@@ -49,6 +49,7 @@ from hammer2_oracle.conform.replaying import ReplayOutcome, replay
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.status import Status as Exit
+from tests.support.marks import first_in_ci
 from tests.support.paths import PORTS, ROOT
 
 PORT = [sys.executable, str(PORTS / "small_cluster.py")]
@@ -124,7 +125,7 @@ def test_our_cluster_fails_if_it_acknowledges_before_flushing() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", BUGS)
+@pytest.mark.parametrize("bug", first_in_ci(*BUGS))
 def test_a_faulty_cluster_violates_its_rule_with_a_minimal_scenario(bug: str) -> None:
     report = conformance_report(bug)
     assert report.status == Exit.DIFFER

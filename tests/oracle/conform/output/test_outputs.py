@@ -21,6 +21,7 @@ from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
+from tests.support.marks import first_in_ci
 from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs
 
@@ -197,7 +198,7 @@ EIGHT = Configuration(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("width", [390, 1200])
+@pytest.mark.parametrize("width", first_in_ci(390, 1200))
 def test_the_page_fits_the_browser_window(tmp_path: Path, width: int) -> None:
     needs("chromium")
     report, divergences = conformance_result("repaired", "seed")

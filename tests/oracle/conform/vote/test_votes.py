@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.commands.harness import DIRECTORY
+from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
@@ -76,7 +77,7 @@ def test_a_bug_is_found_shrunk_and_replayed(bug, slots):
     assert conform()["status"] == run("replay", "divergences").exit_code == 0
 
 
-@pytest.mark.parametrize("fault", ["exit(3)", "for (;;) getchar()", "return out->focus = 9"])
+@pytest.mark.parametrize("fault", first_in_ci("exit(3)", "for (;;) getchar()", "return out->focus = 9"))
 def test_a_port_that_crashes_hangs_or_answers_nonsense_fails(fault):
     build((ENTRY, f"{ENTRY}if (call->nchains > 2) {fault};\n"))
     report = conform("--decision", "check", "--timeout", "2")

@@ -37,7 +37,7 @@ def test_the_text_of_a_step_covers_its_comments_and_all_data_but_not_other_modul
     assert evidence.text_of(MATRIX) != matrix
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_comments_and_docstrings_invalidate_nothing(copy):
     before = evidence.sources_of(SCHEDULES), evidence.digest(evidence.every_source())
     edit(copy / CONTROL, '"""', '# A comment.\n\n"""More words. ')
@@ -98,7 +98,7 @@ def test_modules_that_are_loaded_by_name_are_inputs():
     assert ROOT / "tests/conftest.py" not in inputs
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("statement", ["import hammer2_cluster", "from hammer2_cluster import create"])
 def test_the_lazy_api_is_an_input_only_of_its_users(copy, statement):
     api = copy / "impl/hammer2_cluster/store/api/opening.py"

@@ -18,6 +18,7 @@ from hypothesis import settings
 from hammer2_oracle.selfcheck.fuzz import campaign as campaigns
 from hammer2_oracle.selfcheck.fuzz import pytest_rounds as rounds
 from hammer2_oracle.selfcheck.fuzz import record as records
+from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT, TESTS
 from tests.support.waiting import wait_until
 
@@ -201,7 +202,7 @@ def test_a_replay_that_runs_out_of_time_stays_on_the_list(suite: Path, tmp_path:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", ["5", "6", "7"])
+@pytest.mark.parametrize("seed", first_in_ci("5", "6", "7"))
 def test_a_failure_caused_by_the_time_limit_is_undecided(suite: Path, tmp_path: Path, seed: str) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(INTERRUPTED)
@@ -246,7 +247,7 @@ def test_each_round_shuffles_the_tests(suite: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", first_in_ci(signal.SIGINT, signal.SIGTERM))
 def test_a_signal_stops_the_tests_and_records_the_campaign(suite: Path, tmp_path: Path, number: signal.Signals) -> None:
     kept = tmp_path / "campaigns.jsonl"
     running = tmp_path / "process"

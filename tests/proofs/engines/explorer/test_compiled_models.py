@@ -300,7 +300,7 @@ def invariant_names(models: Sequence[Model[Any, Any]]) -> set[str]:
     }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_checked_invariant_is_violated_in_some_state() -> None:
     checked = invariant_names([prepared(name)[0] for name in EXPLORED])
     switches = {name: frozenset[str]() for name in MODELS} | {"protocol": frozenset({"reader", "strengthened"})}

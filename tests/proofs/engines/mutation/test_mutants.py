@@ -15,6 +15,7 @@ from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
+from tests.support.marks import first_in_ci
 
 ONE_MASTER = Configuration((Slot(True, PfsType.MASTER, 6, 0),), 1, None, 0)
 
@@ -146,7 +147,7 @@ def test_positions_count_bytes_where_a_line_is_not_ascii(mutated: Callable[[str]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("module", [resolve, accessors, data])
+@pytest.mark.parametrize("module", first_in_ci(resolve, accessors, data))
 def test_mutant_differs_from_the_original_in_one_place(module: ModuleType) -> None:
     original = Path(str(module.__file__)).read_text(encoding="utf-8").splitlines()
     for mutant in mutate(module).mutants:

@@ -36,6 +36,7 @@ from hammer2_proofs.original.decision.naive import decide as naive
 from hammer2_spec.original.decision.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
 from hammer2_spec.vocabulary import Error, PfsType
+from tests.support.marks import first_in_ci
 
 
 @cache
@@ -154,7 +155,7 @@ MISTAKES = [
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("old", "new", "semantics"), MISTAKES)
+@pytest.mark.parametrize(("old", "new", "semantics"), first_in_ci(*MISTAKES))
 def test_injected_bug_is_found_within_two_slots(old: str, new: str, semantics: Semantics) -> None:
     assert search(1, resolve, semantics) == configurations(1, 2)
     assert any(search(nslots, wrong(old, new), semantics) < 0 for nslots in range(3))

@@ -106,7 +106,7 @@ def test_counterexample_from_z3_is_reused_for_the_next_mutant(mutation: Mutation
     assert result.outcome is Outcome.REFUTED
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_equivalent_mutants_are_proved_equivalent(mutation: Mutation) -> None:
     equivalent = (
         "`slot.tid > tid` became `slot.tid >= tid`",

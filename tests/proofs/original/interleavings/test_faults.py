@@ -9,6 +9,7 @@ from examples.paxos.test_paxos import Paxos
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
 from hammer2_proofs.original.interleavings.injector import Injector
 from tests.proofs.original.interleavings.test_implementation import OffersEverything, Plain
+from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
 KINDS = {"partition", "loss", "delay", "repeat", "crash"}
@@ -128,7 +129,7 @@ def test_a_correct_design_passes_with_the_defaults(design):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("kind", "design"), BUGS.items())
+@pytest.mark.parametrize(("kind", "design"), first_in_ci(*BUGS.items()))
 def test_each_kind_of_fault_finds_its_bug_and_the_program_names_it(design, kind, monkeypatch):
     inject = Injector.inject
     monkeypatch.setattr(Injector, "inject", lambda self, fault: fault.kind == kind and inject(self, fault))

@@ -13,6 +13,7 @@ from hypothesis.stateful import run_state_machine_as_test
 from examples.register.register import Register, Unavailable, Version
 from hammer2_cluster import UnknownOutcomeError
 from hammer2_proofs.original.interleavings import ImplementationMachine, Refused, check_implementation
+from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
@@ -151,13 +152,13 @@ class RollbackCommits(OffersEverything):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("design", "missing"),
-    [
+    first_in_ci(
         (Plain, {"disk", "vote", "leaks"}),
         (RepairsOnRead, {"vote", "leaks"}),
         (WritesToABareMajority, {"vote", "leaks"}),
         (LosesItsLockInAnyCrash, {"vote", "leaks"}),
         (OffersEverything, set()),
-    ],
+    ),
 )
 def test_a_correct_design_passes_and_learns_what_was_not_checked(design, missing, capsys):
     report = check_implementation(design, masters=[3, 4], runs=15, seed=1)

@@ -66,7 +66,7 @@ def test_a_deep_search_includes_the_default_one():
     assert set(DEFAULT) < set(DEEP)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("heuristic", ["alike_faults", "shared_episodes", "only_masters", "whole_clusters"])
 def test_each_heuristic_only_saves_runs(heuristic):
     programs = {name: PROGRAMS[name] for name in ("copy", "find what some lack")} | {"again": PROGRAMS["copy"]}

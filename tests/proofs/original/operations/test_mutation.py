@@ -86,7 +86,7 @@ def mutant(description: str) -> Mutant:
     return next(mutant for mutant in every_mutant() if mutant.description.endswith(description))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_mutant_is_killed_by_a_covering_case_and_the_original_is_intact() -> None:
     judge = few_traces()
     coverage = coverage_of(judge)

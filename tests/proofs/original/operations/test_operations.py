@@ -64,7 +64,7 @@ def test_snapshot_taken_twice_on_one_node_is_not_a_quorum(monkeypatch: pytest.Mo
     assert [broken.rule for broken in search(every, REPAIRED, 0, Coverage())] == ["A snapshot is on a quorum"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("injected", [False, True])
 def test_unexercised_chain_layer_answer_fails_the_run(
     injected: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -186,7 +186,7 @@ class Clients(OperationsMachine):
             GIVEN.update(self.client.model.given)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.hypothesis
 def test_random_operations_on_clusters_with_shared_chains_obey_the_rules() -> None:
     from hypothesis.stateful import run_state_machine_as_test

@@ -32,7 +32,7 @@ def test_every_property_has_a_bug():
     assert {name: bug.check in BY_NAME[name].operations for name, bug in BUGS.items()} == dict.fromkeys(BY_NAME, True)
 
 
-@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.parametrize("name", first_in_ci(*BUGS))
 @pytest.mark.slow
 def test_the_real_operation_breaks_the_property_in_the_counterexample(name):
     bug, prop = BUGS[name], BY_NAME[name]
@@ -49,7 +49,7 @@ def test_the_abstraction_proves_no_false_property(name, bug):
     assert discharge(obligation, timeout=5).status is Status.UNDECIDED
 
 
-@pytest.mark.parametrize("name", [name for name, bug in LARGE_BUGS.items() if bug.check])
+@pytest.mark.parametrize("name", first_in_ci(*[name for name, bug in LARGE_BUGS.items() if bug.check]))
 @pytest.mark.slow
 def test_z3_refutes_a_bug_that_needs_a_large_cluster(name):
     with LARGE_BUGS[name].injected():

@@ -14,6 +14,7 @@ from hammer2_proofs.store.conditions.building import BYSTANDER, TARGET, build
 from hammer2_proofs.store.conditions.sight import Observer
 from hammer2_proofs.store.conditions.states import Fault, all_states, mixed_states, parse
 from hammer2_proofs.store.conditions.trial import failures_in
+from tests.support.marks import first_in_ci
 
 pytestmark = pytest.mark.slow
 
@@ -30,7 +31,7 @@ HARD_STATES = [
 SAMPLE = [*Random(0).sample(all_states(), 8), *Random(0).sample(mixed_states(), 4)]
 
 
-@pytest.mark.parametrize("name", [*HARD_STATES, *map(str, SAMPLE)])
+@pytest.mark.parametrize("name", [*HARD_STATES, *first_in_ci(*map(str, SAMPLE))])
 def test_no_call_loses_data_and_all_advice_helps(name):
     assert "\n".join(map(str, failures_in(parse(name)))) == ""
 

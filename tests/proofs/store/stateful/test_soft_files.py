@@ -39,7 +39,7 @@ def test_a_bug_breaks_its_promise(edits, steps, promise):
     assert promise in str(failure)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("after", range(0, 120, 12))
 def test_a_client_may_die_anywhere_in_a_merge(after):
     assert Program(LAPTOP, killed_in_a_merge(after)).failure() is None

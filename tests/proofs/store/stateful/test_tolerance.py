@@ -60,7 +60,7 @@ def test_an_unknown_kind_of_damage_is_refused():
         System(damage="some")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", TOO_MUCH)
 def test_only_a_written_program_can_exceed_the_tolerance(name):
     setup, steps = TOO_MUCH[name]
