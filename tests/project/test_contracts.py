@@ -138,19 +138,22 @@ def test_the_store_satisfies_the_slow_contracts() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "before", "after"),
-    first_in_ci(
-        ("locking.lock", "    await unlock(on, cluster)\n", ""),
-        ("locking.lock", "    resolve(on, cluster)\n", "    resolve(on, cluster)\n    cluster.error = 1\n"),
-        ("locking.resolve", "nmasters_of(on, cluster), prior", "1, prior"),
-        ("locking.unlock", "    forget_decision(on, cluster)\n", ""),
+    [
+        # These two need more than one reference or lock, which the check once left out.
         ("locking.unlock", "cluster.refs -= 1", "cluster.refs = 0"),
         ("locking.unlock", "cluster.refs -= 1", "cluster.refs -= 1 + any(c.locks > 3 for _, c in cluster.members())"),
-        ("locking.resolve", " and not item.owes", ""),
-        ("locking.resolve", "max(cluster.pmp.pfs_nmasters, ", "max(0, "),
-        ("accessors.bref", "replace(focus.bref, ", "replace(focus.bref, modify_tid=0, "),
-        ("modifying.modify", "return refusal(cluster, write.granted) if", "return 0 if"),
-        ("modifying.modsync", "write) if on.semantics.tolerant_modsync else 0", "write) and 0"),
-    ),
+        *first_in_ci(
+            ("locking.lock", "    await unlock(on, cluster)\n", ""),
+            ("locking.lock", "    resolve(on, cluster)\n", "    resolve(on, cluster)\n    cluster.error = 1\n"),
+            ("locking.resolve", "nmasters_of(on, cluster), prior", "1, prior"),
+            ("locking.unlock", "    forget_decision(on, cluster)\n", ""),
+            ("locking.resolve", " and not item.owes", ""),
+            ("locking.resolve", "max(cluster.pmp.pfs_nmasters, ", "max(0, "),
+            ("accessors.bref", "replace(focus.bref, ", "replace(focus.bref, modify_tid=0, "),
+            ("modifying.modify", "return refusal(cluster, write.granted) if", "return 0 if"),
+            ("modifying.modsync", "write) if on.semantics.tolerant_modsync else 0", "write) and 0"),
+        ),
+    ],
 )
 def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):
     assert f"{name}: refuted: post_fail" in run_edited(tmp_path, name, before, after).stdout
