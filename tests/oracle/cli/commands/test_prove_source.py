@@ -88,7 +88,7 @@ def test_large_sizes_are_sampled_before_their_proof(monkeypatch):
     assert "a counterexample with 1 slot is not ruled out" in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_harmless_rewrites_are_proved():
     text = edited(
         EXAMPLE,

@@ -215,7 +215,7 @@ def assert_stale_read(report, verdicts):
     assert run("check", "divergences/history.jsonl").exit_code == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_our_cluster_fails_with_a_quorum_of_one():
     command = [sys.executable, THREADED, "quorum-of-one"]
     options = "--concurrent-only --fault-rounds 2 --recovery-window 60 --timeout 60 --seed"

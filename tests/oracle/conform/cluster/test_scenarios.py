@@ -567,7 +567,7 @@ def test_the_drawing_shows_which_nodes_are_up() -> None:
     assert [row.result for row in drawing] == ["", "", "", "'1'"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_violated_rule_cites_a_claim() -> None:
     assert all(judgement.standing in GOOD for judgement in failures(conformance_report()))
     rules = {

@@ -177,6 +177,7 @@ def test_the_page_draws_a_timeline_for_each_node():
     assert "<pre" not in page
 
 
+@pytest.mark.long
 def test_a_one_node_port_is_told_its_profile_and_passes_with_it():
     build(files=["one_node.c"])
     assert "--profile one-node" in run("conform", *QUICK, "--", "./port").stdout

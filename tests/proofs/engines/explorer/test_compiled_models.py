@@ -311,7 +311,7 @@ def test_every_checked_invariant_is_violated_in_some_state() -> None:
     assert checked - never == set().union(*(compare_random_states(name)[0] for name in EXPLORED))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_each_witness_of_the_models_is_reached_somewhere() -> None:
     witnesses = {stable_name(witness) for name in EXPLORED for witness in prepared(name)[0].witnesses}
     assert witnesses == frozenset().union(*(compare_random_states(name)[1] for name in EXPLORED))

@@ -130,7 +130,7 @@ def test_mutant_that_survives_makes_the_command_fail(
     assert f"Reproduce with: {program()} prove --mutation" in printed
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_prover_refutes_a_mutant_that_the_known_calls_miss(mutation: Mutation) -> None:
     weak = Bank([asked(Configuration((), 1, None, 0), REPAIRED)])
     [result] = MutationTester(weak).judge(chosen(mutation, "`focus is None or error != 0` became `focus is None`"))
