@@ -67,7 +67,7 @@ def test_a_bug_is_refuted_with_the_fewest_slots(changes, slots, shown):
     assert shown in result.stdout
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [
