@@ -123,6 +123,8 @@ def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None
     """Refuse arguments that the operations pass on unchecked, as in C, and that would corrupt a node."""
     if operation in ("set_chainflags", "clr_chainflags") and arguments["flags"] & ~ChainFlag.UNLINKED:
         raise ValueError(f"{operation} may change only UNLINKED here, because the chain layer owns the other flags")
+    if operation == "narrowed" and arguments["prefer"] is not None:
+        check_number("prefer", arguments["prefer"], 0, arguments["cluster"].nchains - 1)
     if operation == "resize":
         check_number("nradix", arguments["nradix"], MIN_RADIX, MAX_RADIX)
     if operation in ("lookup", "next"):

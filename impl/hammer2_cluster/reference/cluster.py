@@ -55,7 +55,7 @@ class ReferenceCluster:
         soft_slaves: the nodes that can be read without a quorum.
         caches: the nodes that never vote, and supply data to ``lock_read_only``. Only ``resync`` fills them.
         links: whether the operations under a lock reach the nodes only through messages, which ``cut`` can lose.
-            Commit and resync cross no link.
+            Commit, resync and soft locks cross no link.
         clients: the number of clients, 1 to 4. Each can have one lock at a time.
         semantics: the repairs of the operations. "repaired-2" has all, "original" has none, and
             "repaired-2,-rechecked_write" lacks one. The replication protocol is always the repaired one.
@@ -318,6 +318,7 @@ class ReferenceCluster:
         Raises:
             NoQuorumError: no node is up. Nothing has happened then.
         """
+        self._engine.require_no_step()
         planned, cuts = self.planned_failures, self.planned_cuts
         if not any(disk.has_power for disk in self._disks):
             raise NoQuorumError("no node is up; reconnect one first")
@@ -338,6 +339,7 @@ class ReferenceCluster:
 
     def close(self) -> None:
         """Discard the cluster, and release all locks without a commit."""
+        self._engine.require_no_step()
         for lock in self.soft_locks if self._close_engine.alive else ():
             end_lock(lock, ValueError("the cluster is closed, so the lock commits nothing"))
         self._close_engine()
@@ -460,6 +462,8 @@ class ReferenceCluster:
     def _soft_member(self, node: int, client: int, *, shared: bool) -> SteppedMember:
         self._require_up(node)
         self._require_idle(client)
+        if self._types[node] == PfsType.CACHE:  # its disk says that it is a slave
+            raise StoreError(f"node {node} is a cache, not a soft member")
         for lock in self.soft_locks:
             if lock.node == node and not (shared and lock.shared):
                 raise WouldBlockError(f"client {client} must wait for the lock of client {lock.client}; unlock that")
@@ -479,6 +483,7 @@ class ReferenceCluster:
         self._require_open()
         check_switches(queue=queue)
         self._require_idle(client)
+        self._engine.require_no_step()
         transaction = new_transaction()
         self._engine.step()
         if transaction.state is LockState.WAITING and not queue:

@@ -121,5 +121,5 @@ class ReadOnlyLock(LockedFile):
     def data(self) -> bytes:
         """The content as of the lock. Raises NoQuorumError once the retained member has failed."""
         if self.state is LockState.HELD and self.retained is None:
-            raise NoQuorumError("the retained member has failed; unlock, and lock again")
+            raise NoQuorumError("the retained member has failed or was remounted; unlock, and lock again")
         return super().data

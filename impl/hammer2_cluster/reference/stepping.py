@@ -65,6 +65,8 @@ class RequestedResync(Resync):
 
     async def _copy(self, client: int, sources: Sources, live: Copies) -> SnapshotCopy | None:
         snapshots = await super()._copy(client, sources, live)
+        if self.request is Request.HALFWAY:  # no timeout would end the wait of the clients behind its turn
+            self.control.queue.leave(self._turn)
         await self.on.wait(lambda: self.request is Request.WHOLE or self._is_pointless(), "the second half")
         return snapshots
 
@@ -87,6 +89,7 @@ class SteppedEngine(Engine[Inline]):
     ) -> None:
         self._lined_up: Final[dict[int, bool]] = {}
         """The clients that wait in ``line_up``, and whether each wants a shared lock."""
+        self._is_stepping = False
         self.disks: Final = disks
         self.caches: Final = caches
         """The nodes that the operations see as CACHE members. To the protocol and on their disks they are slaves."""
@@ -118,12 +121,22 @@ class SteppedEngine(Engine[Inline]):
 
     def step(self) -> None:
         """Run until every node and client waits. Raises Stuck in a livelock, or the error of a resync worker."""
-        self._run_until_all_wait()
-        while self._disconnect_a_failed_node() or self._end_a_lost_session() or self._admit_a_client():
+        self.require_no_step()
+        self._is_stepping = True
+        try:
             self._run_until_all_wait()
+            while self._disconnect_a_failed_node() or self._end_a_lost_session() or self._admit_a_client():
+                self._run_until_all_wait()
+        finally:
+            self._is_stepping = False
         for node, resync in enumerate(self.resyncs):
             if self.is_in_sync(node) or not self.disks[node].has_power:
                 resync.request = Request.NONE
+
+    def require_no_step(self) -> None:
+        """Raise ValueError within a step, in which the only code of the caller that runs is a callback."""
+        if self._is_stepping:
+            raise ValueError("a callback cannot take a step of the cluster; do that after the call has returned")
 
     def open_session(self, client: int) -> None:
         """Let a new session of an idle client decide which version counts, as far as it gets without waiting."""

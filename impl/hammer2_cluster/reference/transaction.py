@@ -83,6 +83,7 @@ class Transaction:
 
     def perform(self, command: Command[Result]) -> Result:
         """Run a command under the lock, and return its result. Its error ends the transaction, and is raised."""
+        self.engine.require_no_step()
         self._command = command
         self.engine.step()
         if self._command is not None:
@@ -116,6 +117,7 @@ class Transaction:
 
     def cancel(self, reason: Exception | None = None) -> None:
         """End the transaction without a commit, and bring back the masters that have discarded its changes."""
+        self.engine.require_no_step()
         self._stop(reason)
         if self.cluster is not None and not self.shared:
             self.engine.readmit_masters(self.client)

@@ -11,6 +11,7 @@ from hammer2_cluster.reference import (
     NoQuorumError,
     NotFoundError,
     ReferenceCluster,
+    StoreError,
     WouldBlockError,
 )
 from hammer2_cluster.reference import operations as op
@@ -194,3 +195,20 @@ def test_narrowed_can_be_called_like_an_operation(cluster):
 def test_too_many_or_too_few_caches_are_refused(caches):
     with pytest.raises(ValueError, match="must be from"):
         ReferenceCluster(3, caches=caches)
+
+
+def test_a_cache_is_no_soft_member_and_a_preferred_member_must_exist(cluster):
+    with pytest.raises(StoreError, match="is a cache"):
+        cluster.lock(soft=CACHE)
+    with cluster.lock_directory(shared=True) as directory, pytest.raises(ValueError, match="prefer"):
+        directory.call(op.narrowed, directory.call(op.copy, directory.cluster), bool, CACHE + 1)
+
+
+@pytest.mark.parametrize("step", ["restart", "close", "lock", "fail", "entries", "unlock", "rollback"])
+def test_a_callback_cannot_take_a_step(cluster, step):
+    directory = cluster.lock_directory(1, shared=True)
+    call = getattr(directory if step in ("entries", "unlock", "rollback") else cluster, step)
+    with pytest.raises(ValueError, match="callback"):
+        directory.call(op.load_async, directory.cluster, lambda _: call(0) if step == "fail" else call(), None)
+    assert cluster.locks == cluster.leaks() == []
+    write(cluster, b"two")

@@ -143,3 +143,24 @@ def test_the_key_of_a_soft_members_mark_is_refused():
         create_inode(directory, directory.cluster, 9, InodeData(type=REGULAR_FILE))
         with pytest.raises(ValueError, match="key 10 of the directory is reserved"):
             create_inode(directory, directory.cluster, 10, InodeData(type=REGULAR_FILE))
+
+
+def test_a_late_master_that_refuses_an_abandoned_write_is_not_taken_for_damaged(cluster):
+    reader = cluster.lock_read_only(1)
+    writer = cluster.lock(0)
+    writer.modify(b"abandoned")
+    assert cluster.late_nodes == [0]
+    cluster.fail(2)
+    writer.rollback()
+    reader.unlock()
+    assert cluster.resync(0)
+
+
+def test_a_resync_that_has_stopped_halfway_lets_another_one_end():
+    with ReferenceCluster(2, slaves=2) as cluster:
+        first, second = cluster.lock(0), cluster.lock(1, queue=True)
+        cluster.resync(3, halfway=True)
+        first.unlock()
+        second.rollback()
+        assert cluster.resync(2)
+        assert cluster.resync(3)

@@ -32,6 +32,7 @@ from hammer2_cluster.reference.links.messages import (
     encoded,
 )
 from hammer2_cluster.store.runners.node import Fenced
+from hammer2_spec.vocabulary import Error
 
 _BLOCKREF_FIELDS: Final = {f"bref.{each.name}": each.name for each in fields(Blockref)}
 
@@ -115,6 +116,8 @@ class _End(ABC):
             chain.data = None if value is None else bytearray(value)
         elif name == "parent":
             chain.parent = None if value is None else self._chain(value)
+        elif name == "error":
+            chain.error = Error(value)
         elif name == "pmp":
             chain.pmp = self._pfs if value else None
         else:

@@ -179,7 +179,10 @@ class Failures:
             self._cannot_read(chain)
 
     def _cannot_read(self, chain: Chain) -> None:
-        self.cannot_be_read(own(chain).volume.hmp, point_above(chain))
+        volume = own(chain).volume
+        is_only_fenced = chain.error and not volume.unreadable and volume.failed is None  # a refused edit sets it too
+        if not is_only_fenced:
+            self.cannot_be_read(volume.hmp, point_above(chain))
 
     def cannot_be_read(self, n: int, point: Point) -> None:
         """Queue a point of a node for repair from the others. The node stays active."""
