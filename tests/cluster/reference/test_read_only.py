@@ -212,3 +212,17 @@ def test_a_callback_cannot_take_a_step(cluster, step):
         directory.call(op.load_async, directory.cluster, lambda _: call(0) if step == "fail" else call(), None)
     assert cluster.locks == cluster.leaks() == []
     write(cluster, b"two")
+
+
+def test_a_master_that_a_reader_has_delayed_creates_no_snapshot_after_its_rollback():
+    with ReferenceCluster() as cluster:
+        reader = cluster.lock_read_only(0)
+        directory = cluster.lock_directory(1)
+        directory.entries()
+        assert cluster.late_nodes == [0]
+        assert directory.call(op.snapshot, directory.cluster, "abandoned") == 0
+        directory.rollback()
+        reader.unlock()
+        assert cluster.leaks() == []
+        write(cluster, b"later", 0)
+        assert [cluster.snapshots(node) for node in range(3)] == [{}] * 3

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem, Inode, Pfs
+from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Pfs
 from hammer2_cluster.store.runners.node import Fenced
 from hammer2_spec.vocabulary import BrefFlag, ChainFlag, Error
 
@@ -57,7 +57,9 @@ class Journal:
 
     def _fence(self, chain: Chain) -> None:
         """Raise Fenced unless the chain's node may be changed."""
-        node = deref(chain.hmp)
+        self._fence_node(deref(chain.hmp))
+
+    def _fence_node(self, node: int) -> None:
         if not self.may_change(node, self._begun_in.get(node, 0)):
             self.refusing.add(node)
             raise Fenced(f"node {node}: another session has begun")
@@ -124,3 +126,8 @@ class Journal:
         await self._below.resize(ip, parent, chain, nradix, flags)
         if not chain.error:
             self._note(chain, self.resize)
+
+    async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
+        """Create the directory of a snapshot. The ``modify`` that follows it enters the digest."""
+        self._fence_node(hmp)
+        return await self._below.inode_create(hmp, name, flags)
