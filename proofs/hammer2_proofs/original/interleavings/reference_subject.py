@@ -61,6 +61,8 @@ class ReferenceSubject:
         failed = self.look_again().nodes_in(NodeState.FAILED)
         for request in self._requests.values():
             request.sound_masters = request.sound_masters.difference(failed)
+            if request.retained in failed:  # the crash has struck inside a call, which has ended the lock
+                request.sound_masters = frozenset()
         direct = [answer._replace(sound_masters=answer.sound_masters.difference(failed)) for answer in answers]
         return [*direct, *self._ended_locks(), *self._granted_locks()]
 

@@ -89,8 +89,9 @@ def test_the_twin_follows_a_cut_between_steps_and_is_given_up_at_one_inside_a_st
     assert failure_of([Step.of("cut", node=SLAVE, after=None), *WRITE, Step.of("cut", node=0, after=5), LOCK]) is None
 
 
-def test_a_read_only_lock_may_refuse_a_call_once_its_complete_member_has_failed():
-    assert failure_of([*READ, Step.of("fail", node=SLAVE, during=None), Step.of("inspect", client=1)]) is None
+@pytest.mark.parametrize("after", [None, 2], ids=["before the call", "inside the call"])
+def test_a_read_only_lock_may_refuse_a_call_once_its_complete_member_has_failed(after):
+    assert failure_of([*READ, Step.of("cut", node=SLAVE, after=after), Step.of("inspect", client=1)]) is None
 
 
 def test_an_entry_is_moved_from_a_later_key_of_its_name():
