@@ -105,6 +105,7 @@ FRONT_END = (
     "original.as_of",
     "store.runners.front_end",
     "store.runners.loading",
+    "store.runners.sources",
     "store.runners.nodes",
     "core.retry",
     "original.sequential",

@@ -38,7 +38,7 @@ def test_the_test_of_each_mutant_checks_its_claim() -> None:
     ("changes", "status", "said"),
     [
         ({}, 0, "noticed by test_cached_data_is_delivered_without_reading"),
-        ({"new": "if len(ready):"}, 1, "survives: C71"),
+        ({"new": "(chains[i].data is None, i)"}, 1, "survives: C71"),
         (IMPORT_FAILS, 3, "crashed: C71"),
         ({"old": "if no_such_name:"}, 2, "0 times"),
     ],

@@ -21,7 +21,7 @@ from tests.support.paths import ROOT
 
 BUGS = read_bugs(Path(__file__).with_name("step_bugs.toml"))
 OF_MAKE_VERIFY = {step.name for step in steps_for(["original"], STEPS, deep=False)}
-WITH_OTHER_OUTPUT = {"properties", "quorum"}
+WITH_OTHER_OUTPUT = {"mutation", "properties", "quorum"}
 """Their checks here do not print the output of the step that `make verify` runs."""
 
 

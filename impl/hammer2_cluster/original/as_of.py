@@ -115,10 +115,12 @@ async def focus_a_cache(on: Runner, directory: Cluster, cluster: Cluster) -> Non
     def is_over(answered: Collection[int]) -> bool:
         return retained in answered or cluster.focus is None
 
-    await wait_for(on.ask(cluster, search, slots=sorted([retained, *caches]), even_empty=True, until=is_over))
+    asked = sorted([retained, *caches])
+    await wait_for(on.ask(cluster, search, slots=asked, even_empty=True, until=is_over))
     elements = by_slot({i: element(chain) for i, chain in cluster.members()})
     modified = {i for i, chain in cluster.members() if chain.flags & ChainFlag.MODIFIED}
-    hits = votes.confirmed(slots_of(on, cluster), elements, modified, retained)
-    await on.tell(cluster, leave, slots=[i for i in caches if i not in hits], fills=cluster)
+    staying = votes.confirmed(slots_of(on, cluster), elements, modified, retained)
+    await on.tell(cluster, leave, slots=[i for i in asked if i not in staying], fills=cluster)
+    hits = staying - {retained}
     if hits:
         cluster.focus = cluster.array[min(hits)].chain

@@ -6,7 +6,7 @@ from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors, votes
 from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation
-from hammer2_cluster.original.locking import focus_of, tid_of
+from hammer2_cluster.original.locking import focus_of
 from hammer2_cluster.original.membership import view_of
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
@@ -99,49 +99,34 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
         NullDereference: no member has data, and slot 0 is empty.
     """
     cluster = deref(cluster)
-    unread = {i: cluster.array[i].chain for i in members_to_load(on, cluster)}
-    awaited: set[int] = set()
+    unread = members_to_load(on, cluster)
 
     def loaded(iocb: Iocb) -> None:
-        """Deliver the first valid result, or the last failure."""
-        if iocb.lbase not in awaited:
-            return
-        awaited.remove(iocb.lbase)
-        if iocb.error and (awaited or unread):
-            if not awaited:
-                load_next()
-            return
-        awaited.clear()
-        unread.clear()
+        """Deliver the result of a read, or try the next member if it failed."""
         if iocb.error:
+            another = next(iter(unread), None)
+            if another is not None:
+                load(another)
+                return
             iocb.chain = None
-        iocb.cluster.iocb = iocb
         callback(iocb)
 
     def load(i: int) -> None:
-        iocb = Iocb(loaded if on.semantics.valid_data else callback, cluster, unread.pop(i), ptr, i)
+        unread.remove(i)
+        iocb = Iocb(loaded if on.semantics.valid_data else callback, cluster, cluster.array[i].chain, ptr, i)
         cluster.iocb = iocb
         chain = deref(iocb.chain)
-        awaited.add(i)
         if is_resolved(on, chain):
             if on.semantics.zero_filled and chain.data is None:
                 iocb.dio = bytes(chain.bytes)
             on.chains.callback(iocb)
         else:
             on.chains.adjreadcounter(chain)
-            on.read(iocb)
+            on.read(iocb, unread)
 
-    def load_next() -> None:
-        """Without a focus the sources may differ in their versions, and timing must not choose between those."""
-        first, *others = unread
-        chains = dict(unread)
-        load(first)
-        for i in others if on.reads_concurrently else ():
-            if i in unread and tid_of(on, deref(chains[i])) == tid_of(on, deref(chains[first])):
-                load(i)
-
-    if unread:
-        load_next()
-    else:
+    first = next(iter(unread), None)
+    if on.semantics.valid_data and first is None:
         cluster.iocb = Iocb(callback, cluster, None, ptr, error=cluster.error or Error.INCOMPLETE)
         on.chains.callback(cluster.iocb)
+    else:
+        load(deref(first))

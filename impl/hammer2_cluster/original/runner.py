@@ -45,12 +45,11 @@ class Runner(Protocol):
     def semantics(self) -> Semantics:
         """The enabled repairs."""
 
-    @property
-    def reads_concurrently(self) -> bool:
-        """Whether a load reads all its sources at once, instead of each after the failure of the one before."""
+    def read(self, iocb: Iocb, unread: list[int]) -> None:
+        """Start to read the control block's member, without waiting. Its callback is called once, in the client.
 
-    def read(self, iocb: Iocb) -> None:
-        """Start to read the control block's member, without waiting. Its callback is called once, in the client."""
+        unread: further members with valid data. The runner may read them too, and then removes them from the list.
+        """
 
     def ask(
         self,

@@ -38,13 +38,11 @@ class _Answers(Generic[Answer]):
 class Sequential:
     """A runner for a chain layer that never waits."""
 
-    reads_concurrently: Final = False
-
     def __init__(self, chains: ChainLayer, semantics: Semantics = SEED) -> None:
         self.chains: Final = chains
         self.semantics: Final = semantics
 
-    def read(self, iocb: Iocb) -> None:
+    def read(self, iocb: Iocb, unread: list[int]) -> None:  # noqa: ARG002 - one member at a time
         """Pass the read to the I/O layer (L1371)."""
         self.chains.io_getblk(iocb)
 

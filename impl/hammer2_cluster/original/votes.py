@@ -145,18 +145,14 @@ def to_retain(believed: set[int], intact: set[int], preferred: int | None, focus
 
 
 def confirmed(slots: tuple[Slot, ...], elements: tuple[Hashable, ...], modified: set[int], retained: int) -> set[int]:
-    """Return the caches whose copy is the retained member's element, at its tid.
+    """Return the members that stay: the retained one, and the caches whose copy is its element at its tid.
 
     A modified chain has no tid until its flush, so it neither confirms nor is confirmed.
     """
     settled = sound(slots) - modified
-    if retained not in settled:
-        return set()
-    return {
-        i
-        for i in settled
-        if slots[i].type == PfsType.CACHE and elements[i] == elements[retained] and slots[i].tid == slots[retained].tid
-    }
+    caches = {i for i in settled if slots[i].type == PfsType.CACHE and retained in settled}
+    current = {i for i in caches if elements[i] == elements[retained] and slots[i].tid == slots[retained].tid}
+    return current | {i for i, _ in enumerate(slots) if i == retained}
 
 
 # ---- the vote

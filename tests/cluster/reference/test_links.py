@@ -141,6 +141,18 @@ def test_a_planned_cut_outlasts_a_restart_and_can_be_cancelled():
         assert {node.state for node in cluster.nodes} == {NodeState.IN_SYNC}
 
 
+def test_a_planned_cut_lets_exactly_so_many_messages_arrive():
+    with ReferenceCluster(links=True) as cluster:
+        cluster.cut(1, after=1000)
+        write(cluster, b"new")
+        needed = 1000 - cluster.planned_cuts[1]
+    for after, state in ((needed, NodeState.IN_SYNC), (needed - 1, NodeState.FAILED)):
+        with ReferenceCluster(links=True) as cluster:
+            cluster.cut(1, after=after)
+            write(cluster, b"new")
+            assert cluster.nodes[1].state is state
+
+
 def test_wrong_cuts_are_refused():
     with ReferenceCluster() as cluster, pytest.raises(ValueError, match="links=True"):
         cluster.cut(0)

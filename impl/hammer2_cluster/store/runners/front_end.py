@@ -27,6 +27,7 @@ from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Answer, Step, Until
 from hammer2_cluster.store.runners.node import Errand, Fenced, Suspended, suspended
 from hammer2_cluster.store.runners.nodes import Back, Gone, Mail, Nodes
+from hammer2_cluster.store.runners.sources import read_all
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType, Resolve
@@ -71,8 +72,6 @@ class FrontEnd:
     ``owes`` of a slot counts the sent steps that may still change it. Each answer lowers the count, and a Gone message
     clears it. Decisions read only the slots at zero, so the client needs no lock against the nodes.
     """
-
-    reads_concurrently: Final = True
 
     def __init__(
         self,
@@ -150,8 +149,14 @@ class FrontEnd:
         uncertain = () if fills is None else (fills,)
         self._send(cluster, step, range(cluster.nchains) if slots is None else slots, False, uncertain, None)
 
-    def read(self, iocb: Iocb) -> None:
-        """See ``Runner.read``. The member does not become late, because no decision needs the answer."""
+    def read(self, iocb: Iocb, unread: list[int]) -> None:
+        """See ``Runner.read``. It reads all the members."""
+        others = unread.copy()
+        unread.clear()
+        read_all(self, self._read_one, iocb, others)
+
+    def _read_one(self, iocb: Iocb) -> None:
+        """The member does not become late, because no decision needs the answer."""
         reading: _Question[Any] = _Question(self, None)
         self._reads[reading] = iocb
         self._send(iocb.cluster, partial(self._read_at, iocb), [iocb.lbase], False, (), reading)

@@ -3,7 +3,9 @@
 Each raises NoQuorumError if an operation reports an error. The caller must then give up the lock.
 """
 
+from collections.abc import Callable, Collection
 from itertools import count
+from typing import Any
 
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
@@ -34,7 +36,28 @@ def inspect(lock: reference.Lock) -> None:
     lock.call(operations.drop, copy)
 
 
-def touch(lock: reference.Lock) -> None:
+class _NodeLost(Exception):
+    """A link was cut inside a call that takes no vote."""
+
+
+def _set_attributes(lock: reference.Lock, file: Cluster, running: Callable[[], Collection[int]]) -> None:
+    """If a node is lost meanwhile, begin again with the quorum that is left."""
+
+    def call(*arguments: Any) -> object:  # noqa: ANN401 - passed on
+        before = running()
+        result = lock.call(*arguments)
+        if running() != before:
+            raise _NodeLost
+        return result
+
+    try:
+        set_attributes(call, file, lock.decision.quorum)
+    except _NodeLost:
+        _expect_success(lock, 0, file)
+        _set_attributes(lock, file, running)
+
+
+def touch(lock: reference.Lock, running: Callable[[], Collection[int]]) -> None:
     """Climb to the file's parent, and rewrite the inode with new attributes and the same data."""
     file = lock.cluster
     parent = _parent_of(lock, file)
@@ -43,7 +66,7 @@ def touch(lock: reference.Lock) -> None:
     lock.call(operations.unlock, parent)
     focus = lock.call(operations.modify_ip, Inode(0, vp=False), file, 0)
     _expect_success(lock, focus is None, file)
-    set_attributes(lock.call, file, lock.decision.quorum)
+    _set_attributes(lock, file, running)
     _expect_success(lock, lock.call(operations.modsync, file), file)
 
 

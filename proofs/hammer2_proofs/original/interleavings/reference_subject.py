@@ -175,7 +175,7 @@ class ReferenceSubject:
 
     def _touch(self, client: int) -> None:
         with self._giving_up_on_refusal(client) as lock:
-            reference_calls.touch(lock)
+            reference_calls.touch(lock, lambda: self._cluster.mounted_nodes)
 
     def _snapshot(self, client: int) -> Answer | None:
         label = b"snapshot %d" % next(self._snapshot_numbers)

@@ -280,8 +280,10 @@ def cache(s: Situation) -> Result:
     retained = {i for i in heard if i == s.focus}
     elements = tuple(node.element for node in s.nodes)
     modified = {i for i, node in enumerate(s.nodes) if node.modified}
-    hits = set() if s.focus is None else confirmed(_answers(s, s.roster, found | retained), elements, modified, s.focus)
-    return _resolved(s.roster, _answers(s, s.roster, hits | retained), None, hits, s.focus not in _silent(s, True))
+    slots = _answers(s, s.roster, found | retained)
+    staying = set() if s.focus is None else confirmed(slots, elements, modified, s.focus) & heard
+    stops = s.focus not in _silent(s, True)
+    return _resolved(s.roster, _answers(s, s.roster, staying), None, staying - retained, stops)
 
 
 OUTLINES: Final[Mapping[str, Callable[[Situation], Result]]] = {

@@ -198,9 +198,9 @@ class Client(FrontEnd):
         self.let_nodes_reply()
         return answers
 
-    def read(self, iocb: Iocb) -> None:
-        """Note a source of a load."""
-        self._used.add(iocb.lbase)
+    def read(self, iocb: Iocb, unread: list[int]) -> None:
+        """Note the sources of a load."""
+        self._used.update((iocb.lbase, *unread))
 
     async def known(self, *clusters: Cluster) -> None:
         """See ``Runner.known``."""

@@ -1,5 +1,7 @@
 """The machine's checks of links, read-only locks and caches can fail."""
 
+from itertools import count
+
 import pytest
 
 from hammer2_proofs.engines.mutation.injection import Edit, injected
@@ -92,6 +94,24 @@ def test_the_twin_follows_a_cut_between_steps_and_is_given_up_at_one_inside_a_st
 @pytest.mark.parametrize("after", [None, 2], ids=["before the call", "inside the call"])
 def test_a_read_only_lock_may_refuse_a_call_once_its_complete_member_has_failed(after):
     assert failure_of([*READ, Step.of("cut", node=SLAVE, after=after), Step.of("inspect", client=1)]) is None
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("masters", [2, 3])
+@pytest.mark.parametrize("node", [0, 1])
+@pytest.mark.parametrize("rule", ["touch", "inspect", "modify"])
+def test_no_cut_inside_a_call_raises_an_alarm(masters, node, rule):
+    for after in count():
+        machine = InterleavingMachine()
+        machine.start(BOUNDS._replace(masters=masters, slaves=0))
+        machine.lock(0)
+        machine.cut(node, after)
+        getattr(machine, rule)(0)
+        has_struck = not machine.cluster.planned_cuts
+        assert not isinstance(machine.replay([UNLOCK]), Failure), after
+        if not has_struck:
+            break
+    assert after > 1
 
 
 def test_an_entry_is_moved_from_a_later_key_of_its_name():

@@ -92,9 +92,9 @@ class _NotingQuestions(Sequential):
         self.has_asked = True
         return super().ask(*args, **options)
 
-    def read(self, iocb: Iocb) -> None:
+    def read(self, iocb: Iocb, unread: list[int]) -> None:
         self.has_asked = True
-        super().read(iocb)
+        super().read(iocb, unread)
 
 
 class SequentialRun(Caller):
