@@ -40,7 +40,7 @@ def test_the_test_of_each_mutant_checks_its_claim() -> None:
         ({}, 0, "noticed by test_cached_data_is_delivered_without_reading"),
         ({"new": "(chains[i].data is None, i)"}, 1, "survives: C71"),
         (IMPORT_FAILS, 3, "crashed: C71"),
-        ({"old": "if no_such_name:"}, 2, "0 times"),
+        ({"old": "if no_such_name:"}, 2, "has no expression"),
     ],
 )
 def test_a_mutant_is_killed_only_if_its_test_runs_and_fails(

@@ -349,9 +349,7 @@ class StoredBesideModel(RuleBasedStateMachine):
             else:
                 bref = None if to is None else Blockref(key=key, keybits=keybits)
                 at_once(layer.rename(item, chain, bref, 0))
-        at_once(
-            self.layers[0].modify(pair.model, 0)
-        )  # the store does that itself, so that a moved element gets a new tid
+        at_once(self.layers[0].modify(pair.model, 0))  # the store does so itself, to give it a new tid
         self._release(items)
         self.assert_equal(pair)
 

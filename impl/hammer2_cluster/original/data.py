@@ -104,15 +104,14 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
     def loaded(iocb: Iocb) -> None:
         """Deliver the result of a read, or try the next member if it failed."""
         if iocb.error:
-            another = next(iter(unread), None)
-            if another is not None:
-                load(another)
+            if unread:
+                load_next()
                 return
             iocb.chain = None
         callback(iocb)
 
-    def load(i: int) -> None:
-        unread.remove(i)
+    def load_next() -> None:
+        i = unread.pop(0)
         iocb = Iocb(loaded if on.semantics.valid_data else callback, cluster, cluster.array[i].chain, ptr, i)
         cluster.iocb = iocb
         chain = deref(iocb.chain)
@@ -124,9 +123,8 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
             on.chains.adjreadcounter(chain)
             on.read(iocb, unread)
 
-    first = next(iter(unread), None)
-    if on.semantics.valid_data and first is None:
+    if on.semantics.valid_data and not unread:
         cluster.iocb = Iocb(callback, cluster, None, ptr, error=cluster.error or Error.INCOMPLETE)
         on.chains.callback(cluster.iocb)
     else:
-        load(deref(first))
+        load_next()

@@ -42,8 +42,8 @@ ONLY_INODES_AND_DATA: Final = "callers edit only inodes and data blocks"
 UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[tuple[str, str, bool], str]]] = {
     (): {
         ("data", "if iocb.error:", True): UNTOLD,
-        ("data", "if another is not None:", True): UNTOLD,
-        ("data", "if another is not None:", False): UNTOLD,
+        ("data", "if unread:", True): UNTOLD,
+        ("data", "if unread:", False): UNTOLD,
         ("searches", "if is_focus_late:", True): NO_LATE_NODE,
         ("locking", "for _ in range(KEY_BITS):", False): "block tables form no cycle",
         ("modifying", 'raise KernelPanic("illegal_node_type")', True): ONLY_INODES_AND_DATA,

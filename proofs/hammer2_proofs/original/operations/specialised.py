@@ -48,6 +48,8 @@ QUIET: Final = frozenset(
     }
 )
 """Functions and methods known to have no side effects. Others are inferred."""
+EFFECTS_OF_RUNNERS: Final = frozenset({"Runner.read"})
+"""The plain methods of a runner that call the chain layer. Their empty bodies in the protocol do not show that."""
 IGNORED_KEYWORDS: Final = frozenset({"until", "fills"})
 """Keywords of ask and tell that the sequential runner ignores."""
 WAITS: Final = frozenset({"known", "decided"})
@@ -681,6 +683,8 @@ class Code:
 
     def _learn_from_body(self, name: str, function: AnyFunction, facts: Facts) -> None:
         """Add the facts about a function's result and side effects."""
+        if name in EFFECTS_OF_RUNNERS:
+            return
         is_method = "." in name
         if not is_method:
             answer = one_answer(function)
