@@ -182,7 +182,7 @@ def test_the_state_before_a_step_is_drawn_from_the_record_alone() -> None:
         trace = decode(line)
         replay = Replay(RecordedWorld(trace.world))
         for n, step in enumerate(trace.steps):
-            named = [getattr(step.args, name, None) for name in ("cparent", "cluster")]
+            named = dict.fromkeys(getattr(step.args, name, None) for name in ("cparent", "cluster"))
             live = replay.world.clusters
             if getattr(step.args, "chain", None) is not None:
                 chain = replay.world.chains[step.args.chain]

@@ -395,7 +395,7 @@ def test_the_digest_depends_on_file_contents_and_names(tmp_path: Path, monkeypat
 def test_a_gap_is_reported_once() -> None:
     entry = claims.page().partition("**C03**")[2].partition("**C04**")[0]
     for text in (run("C03").stdout, entry):
-        assert text.count("cache-coherency state in chains") == 1
+        assert text.count("the states of cache coherency") == 1
         assert "not modelled" not in text
 
 

@@ -20,8 +20,10 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, coverage, invariants, repairs
 from hammer2_proofs.original.interleavings.__main__ import STANDARD, Explore, main
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, check_short_runs
+from hammer2_proofs.original.interleavings.linked_subject import EQUALS
 from hammer2_proofs.original.interleavings.model.runner import OF_A_CLUSTER
 from hammer2_proofs.original.interleavings.model.values import World
+from hammer2_proofs.original.interleavings.reference_read_only import NO_ABSENCE, PREFERS, RETAINS
 from tests.support.bug_kit import with_each_of_its_bugs
 from tests.support.paths import ROOT
 
@@ -203,5 +205,6 @@ def test_the_manual_lists_exactly_the_invariants_that_are_checked():
     checked = {invariants.HEALING, *(invariant.__name__ for group in groups for invariant in group)}
     for source in Path(invariants.__file__).parent.rglob("*.py"):
         checked.update(re.findall(r'violation\(\s*"(\w+)"', source.read_text()))
+    checked |= {EQUALS, NO_ABSENCE, PREFERS, RETAINS}
     manual = ROOT / "docs/explanation/interleavings.md"
     assert set(re.findall(r"^\| `(\w+)` \|", manual.read_text(), re.MULTILINE)) == checked

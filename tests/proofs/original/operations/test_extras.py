@@ -59,8 +59,8 @@ def test_a_part_of_the_checks_calls_every_function():
 @pytest.mark.parametrize(
     ("old", "new", "rule"),
     [
-        ("believed(on, cluster)", "dict(cluster.members())", "a trusted and intact member is chosen"),
-        ("(prefer, focus, *candidates)", "(focus, *candidates)", "a trusted and intact member is chosen"),
+        ("set(believed(on, cluster))", "set(dict(cluster.members()))", "a trusted and intact member is chosen"),
+        ("min(candidates, default=None)", "min(intact, default=None)", "a trusted and intact member is chosen"),
         ("PfsType.SOFT_SLAVE", "PfsType.SOFT_MASTER", "the view is one member that is only read"),
         ("prefer not in late_ones()", "True", "A slow node gives no worse a view"),
     ],

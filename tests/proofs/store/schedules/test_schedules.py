@@ -285,7 +285,8 @@ def test_scripted_schedule_fails_only_without_its_repair(repair: str) -> None:
     with without_halves(repair):
         assert script.run() is None, "the guard is enough"
         assert script.run(without=repair) is not None
-    assert (script.run(without=repair) is None) == (repair == "check_predecessor"), "the code repeats that guard"
+    is_repeated = repair in ("check_predecessor", "refuse_lower_epochs")
+    assert (script.run(without=repair) is None) == is_repeated, "the code repeats that guard"
 
 
 def test_exception_during_a_fault_is_a_counterexample(monkeypatch: pytest.MonkeyPatch) -> None:
