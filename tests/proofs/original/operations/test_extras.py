@@ -60,7 +60,11 @@ def test_a_part_of_the_checks_calls_every_function():
     ("old", "new", "rule"),
     [
         ("set(believed(on, cluster))", "set(dict(cluster.members()))", "a trusted and intact member is chosen"),
-        ("min(candidates, default=None)", "min(intact, default=None)", "a trusted and intact member is chosen"),
+        (
+            "votes.to_retain(set(believed(on, cluster)), intact, prefer, cluster.slot_of(cluster.focus))",
+            "votes.to_retain(set(believed(on, cluster)), intact, None, cluster.slot_of(cluster.focus))",
+            "a trusted and intact member is chosen",
+        ),
         ("PfsType.SOFT_SLAVE", "PfsType.SOFT_MASTER", "the view is one member that is only read"),
         ("prefer not in late_ones()", "True", "A slow node gives no worse a view"),
     ],
