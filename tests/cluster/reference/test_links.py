@@ -167,12 +167,20 @@ def test_wrong_cuts_are_refused():
 
 
 @pytest.mark.parametrize(
-    "data", [b"", b"\xc1", encoded(Forget(1)), encoded(Call("sync", [])), bytes(MAX_MESSAGE_BYTES + 1)], ids=len
+    ("data", "cause"),
+    [
+        (b"", "truncated"),
+        (b"\xc1", "malformed"),
+        (encoded(Forget(1)), "takes no Forget"),
+        (encoded(Call("sync", [])), "no call 'sync'"),
+        (bytes(MAX_MESSAGE_BYTES + 1), "at most"),
+    ],
+    ids=["empty", "no message", "for a client", "unknown call", "too large"],
 )
-def test_a_node_refuses_a_wrong_message(data):
+def test_a_node_refuses_a_wrong_message(data, cause):
     with ReferenceCluster(1) as cluster:
         engine = engine_of(cluster)
-        with pytest.raises(ValueError):  # noqa: PT011 - each has its own text
+        with pytest.raises(ValueError, match=cause):
             at_once(NodeEnd(engine.chains, engine.roots()[0]).receive(data))
 
 

@@ -81,7 +81,8 @@ def steps_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> It
     """
     dice = Random(ticket)  # noqa: S311 - no secret
     delays = {rule: dice.expovariate(weight) for rule, weight in _weights(now).items()}
-    more_dice = Random(b"more" + ticket)  # noqa: S311 - separate, so that runs without these rules do not depend on them
+    # These rules have their own dice, so that the runs without them do not depend on them.
+    more_dice = Random(b"more" + ticket)  # noqa: S311 - no secret
     delays |= {rule: more_dice.expovariate(weight) for rule, weight in _weights_of_links_and_caches(now).items()}
     rule = min(rules, key=delays.__getitem__)
     preferred = _preferences(now).get(rule, {}) if dice.random() < PREFERRED_SHARE else {}

@@ -10,6 +10,7 @@ from hammer2_cluster.reference.inspection import disks_of
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_proofs.original.interleavings.invariants import violation
+from hammer2_proofs.original.interleavings.subject import majority_of
 from hammer2_spec.vocabulary import PfsType
 
 RETAINS: Final = "a_read_only_lock_retains_a_complete_member"
@@ -79,5 +80,5 @@ def read_entries(cluster: reference.ReferenceCluster, client: int, names: Iterab
             return
         masters = _nodes_of(cluster, PfsType.MASTER, *NodeState)
         stored = [cluster.entries(master).get(name) for master in masters]
-        if 2 * stored.count(data) <= len(masters):
+        if stored.count(data) < majority_of(len(masters)):
             raise violation(NO_ABSENCE, f"{name!r} is read as {data!r}, but the masters have {stored}")
