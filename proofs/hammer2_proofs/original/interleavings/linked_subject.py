@@ -1,4 +1,4 @@
-"""A reference cluster with links as a subject. A plain twin takes the same steps, until a link is cut inside one."""
+"""A reference cluster with links as a subject. A plain twin takes the same steps, until a cut is planned."""
 
 from collections.abc import Sequence
 from typing import Final
