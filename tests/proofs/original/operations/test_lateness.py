@@ -42,6 +42,15 @@ def test_the_printed_command_finds_the_violation_again():
     assert (first.exit_code, again.exit_code, again.stdout) == (1, 1, first.stdout)
 
 
+def test_a_load_before_the_first_vote_does_not_end_the_search_of_its_program():
+    """The first vote drops both slaves, and the second load comes after it."""
+    size = Size("four masters, and slaves behind and ahead", calls=1, whole_clusters=True)
+    records = SequentialRun(PROGRAMS["load"], size.world, REPAIRED_2).records
+    [first_vote] = [number for number, record in enumerate(records) if record.call.name == "lock"]
+    starts = {result.plan.start for result in search(size, {"load": PROGRAMS["load"]})}
+    assert {0, first_vote, first_vote + 1} <= starts
+
+
 def test_a_pass_names_its_bounds_and_heuristics():
     result = run("copy", "four masters, and slaves behind and ahead")
     assert result.exit_code == 0

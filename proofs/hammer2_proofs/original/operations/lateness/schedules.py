@@ -64,7 +64,7 @@ class Size(NamedTuple):
     only_masters: bool = False
     """A heuristic: no other node is slow or has a fault."""
     whole_clusters: bool = False
-    """A heuristic: an episode is varied only until the sequential run drops a node that it has trusted at first."""
+    """A heuristic: an episode is varied only until the sequential run drops a node that its first vote has trusted."""
 
     @property
     def world(self) -> World:
@@ -289,10 +289,10 @@ def _kind_of(record: Record) -> Hashable:
 def _first_plans(records: Sequence[Record], size: Size, known: set[Hashable]) -> Iterator[Plan]:
     """Yield a plan without choices for each episode to vary. known: the kinds of earlier episodes."""
     starts = [0, *(number + 1 for number, record in enumerate(records) if record.asks)]
-    first_end = [*starts[1:], len(records)][0]
+    first_vote = next((record for record in records if record.asks and record.has_usable_cluster), records[-1])
     for index, start in enumerate(starts):
         ends = [*starts[index + 1 :], len(records)][: size.calls]
-        if size.whole_clusters and records[ends[0] - 1].in_sync != records[first_end - 1].in_sync:
+        if size.whole_clusters and first_vote.in_sync - records[ends[0] - 1].in_sync:
             return
         kinds = [
             tuple(_kind_of(record) for record in records[start:end] if record.call.name not in _RELEASES)

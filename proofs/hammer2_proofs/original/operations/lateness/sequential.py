@@ -77,6 +77,8 @@ class Record(NamedTuple):
     call: Call
     asks: bool
     """Whether the call needs answers of the nodes."""
+    has_usable_cluster: bool
+    """Whether a vote has given some cluster a focus. A load can ask before that."""
     trusted: tuple[frozenset[int], ...]
     """The trusted nodes in each of the program's clusters."""
     in_sync: frozenset[int]
@@ -126,10 +128,13 @@ class SequentialRun(Caller):
         """Check the references and locks, and record the state."""
         self.judge()
         trusted = tuple(trusted_nodes(self, cluster) for cluster in self.held)
-        for cluster, nodes in zip(self.held, trusted, strict=True):
-            if cluster.focus is not None and not cluster.error:
-                self._in_sync &= nodes
-        self.records.append(Record(call, self._runner.has_asked, trusted, self._in_sync, self._facts()))
+        usable = [
+            nodes
+            for cluster, nodes in zip(self.held, trusted, strict=True)
+            if cluster.focus is not None and not cluster.error
+        ]
+        self._in_sync = self._in_sync.intersection(*usable)
+        self.records.append(Record(call, self._runner.has_asked, bool(usable), trusted, self._in_sync, self._facts()))
         self._runner.has_asked = False
 
     def _facts(self) -> tuple[frozenset[Fact], ...]:
