@@ -10,6 +10,10 @@ from tests.support.bug_kit import BUGS
 
 LAPTOP = Setup(3, 1, seed=1, layout="mixed", disks="laptop")
 WRITE, READ, RIVAL = ("soft_write", (0, 0, 700)), ("soft_read", (0, 0)), ("rival_put", (0, 0, 8))
+OTHER_RIVAL = "rival_put", (1, 0, 8)
+CHECKER_FORGETS_OWN_PUTS = Edit(
+    "hammer2_proofs.store.stateful.checks.soft_files:SoftFiles.begin", "(client, name) in self._last_puts", "False"
+)
 REPLACE_MERGES_NOTHING = Edit(
     "hammer2_cluster.store.api.maintenance.repair:Repair.swap", "self._merge_for_the_last_time(node)", "pass"
 )
@@ -37,6 +41,30 @@ def test_a_bug_breaks_its_promise(edits, steps, promise):
         failure = program.failure()
     assert isinstance(failure, Violation)
     assert promise in str(failure)
+
+
+def missed_by_the_soft_master(*rivals):
+    """The soft master returns when there is no quorum, so it cannot catch up before the write."""
+    absence = ("away", (3,)), *rivals, ("away", (0,)), ("away", (1,)), ("away", (3,))
+    steps = READ, *absence, WRITE, ("recover", ()), ("merge", ())
+    return Program(LAPTOP._replace(layout="network"), steps)
+
+
+@pytest.mark.slow
+def test_a_soft_write_may_replace_its_client_s_own_put_that_the_node_has_missed():
+    program = missed_by_the_soft_master(RIVAL)
+    assert program.failure() is None
+    with injected(CHECKER_FORGETS_OWN_PUTS):
+        assert "overwrites nothing" in str(program.failure())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rivals", [(OTHER_RIVAL,), (RIVAL, OTHER_RIVAL)])
+def test_a_soft_write_may_not_replace_another_client_s_put_that_the_node_has_missed(rivals):
+    program = missed_by_the_soft_master(*rivals)
+    assert program.failure() is None
+    with injected(*BUGS["unseen content is overwritten"].edits, with_contracts=True):
+        assert "overwrites nothing" in str(program.failure())
 
 
 @pytest.mark.long

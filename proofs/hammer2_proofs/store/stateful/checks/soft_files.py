@@ -44,7 +44,7 @@ class SoftWrite:
     client: int
     outcome: Outcome = Outcome.UNKNOWN
     bases: set[Content] = field(default_factory=set)
-    """The contents that the node's own tree has had under the name while the call ran."""
+    """The client's last ordinary put to the name, and the contents of the node's own tree while the call ran."""
 
 
 class _Ancestry(NamedTuple):
@@ -68,6 +68,8 @@ class SoftFiles:
         self._writes: Final[dict[str, list[SoftWrite]]] = defaultdict(list)
         self._running: SoftWrite | None = None
         self._rivals: Final[dict[str, set[bytes]]] = defaultdict(set)
+        self._last_puts: Final[dict[tuple[int, str], bytes]] = {}
+        """By client and name. The soft master may not have received them yet."""
         self._ancestries: Final = {_id_of(world.disk(0).version): _Ancestry({}, frozenset())}
         self._is_followed = world.soft_node is not None
         world.events.prepared.listeners.append(self._prepared)
@@ -81,6 +83,8 @@ class SoftFiles:
         self._running = write = SoftWrite(name, content, client)
         disk = self._world.disk(self._world.nodes[-1])
         write.bases.update(version.soft_files.get(name) for version in (disk.version, disk.prepared) if version)
+        if (client, name) in self._last_puts:
+            write.bases.add(self._last_puts[client, name])
         self._writes[name].append(write)
         return write
 
@@ -91,6 +95,10 @@ class SoftFiles:
     def note_rival(self, name: str, content: bytes) -> None:
         """Record an ordinary put that may take effect from now on."""
         self._rivals[name].add(content)
+
+    def note_acknowledged_rival(self, name: str, content: bytes, client: int) -> None:
+        """Record that a client knows the content of its own ordinary put."""
+        self._last_puts[client, name] = content
 
     def _candidates(self, name: str) -> list[SoftWrite]:
         """Return the writes that may be the last: the last acknowledged one, and the later ones of unknown outcome."""

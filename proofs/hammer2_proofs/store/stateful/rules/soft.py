@@ -76,6 +76,7 @@ class SoftCalls(Run):
         def perform(_: Call, cluster: Cluster) -> None:
             with suppress(ClusterError):  # the rules on the other files check when a put must succeed
                 cluster.put(name, data)
+                self.checks.soft_files.note_acknowledged_rival(name, data, self._client(client))
 
         if self.world.soft_node is not None:
             self.checks.soft_files.note_rival(name, data)
