@@ -8,6 +8,8 @@ import pytest
 from hammer2_cluster.store.files.directory import NoSpaceError
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.local import Store
+from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import PfsType
 from tests.support.crash_kit import THOROUGH, SharedJournal, checked
 from tests.support.store_kit import SIZE, Files, make, memory, put, reopen
 
@@ -63,3 +65,17 @@ def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(
             allowed = [found, found | {name: name * 200}]
             images = second.images(chance.randrange(len(second.order) + 1), chance)
             found = checked(images, allowed, f"{where}, and cut again while {name!r} was put")
+
+
+@pytest.mark.parametrize("masters", [1, 3])
+def test_a_written_slave_gets_the_tid_of_changes_that_cancel_out(masters):
+    devices = memory(masters + 1, SIZE)
+    store = make(
+        devices, [PfsType.MASTER] * masters + [PfsType.SLAVE], semantics=REPAIRED_2._replace(believed_writes=False)
+    )
+    filesystem = store.mount()
+    put(store, filesystem, b"brief", b"")
+    store.run(filesystem.remove(b"brief"))
+    store.run(filesystem.flush())
+    [tid] = {node.root.mirror_tid for node in reopen(devices).status()}
+    assert tid > 0

@@ -145,11 +145,13 @@ def test_the_key_of_a_soft_members_mark_is_refused():
             create_inode(directory, directory.cluster, 10, InodeData(type=REGULAR_FILE))
 
 
-def test_a_late_master_that_refuses_an_abandoned_write_is_not_taken_for_damaged(cluster):
+@pytest.mark.parametrize("earlier_error", ["", "a read has failed once"])
+def test_a_late_master_that_refuses_an_abandoned_write_is_not_taken_for_damaged(cluster, earlier_error):
     reader = cluster.lock_read_only(1)
+    reader.cluster.focus.volume.unreadable = earlier_error
     writer = cluster.lock(0)
     writer.modify(b"abandoned")
-    assert cluster.late_nodes == [0]
+    assert cluster.late_nodes == [reader.retained] == [0]
     cluster.fail(2)
     writer.rollback()
     reader.unlock()

@@ -11,6 +11,7 @@ from hammer2_cluster.store.device.device import ReadError, WriteError
 from hammer2_cluster.store.files.directory import UnavailableError, with_name
 from hammer2_cluster.store.replication.assembly import Assembly, Mounted
 from hammer2_cluster.store.replication.engine import GRACE_TICKS
+from hammer2_cluster.store.replication.session.flushing import write_blocks
 from hammer2_cluster.store.replication.session.opening import Opener
 from hammer2_cluster.store.replication.session.sessions import Session, Unwritten
 from hammer2_cluster.store.replication.state.control import Control
@@ -110,7 +111,7 @@ class BufferedWriter:
         for chain in self._members(masters=False):
             if chain.flags & CHAIN_FLUSH_MASK:
                 async with to_be_flushed(chain):
-                    await flush.flush(chain, tid)
+                    await write_blocks(chain, tid)
                 await flush.sync(chain.volume, tid)
 
     def _stop(self, error: Exception) -> str:

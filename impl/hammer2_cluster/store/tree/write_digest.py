@@ -69,7 +69,7 @@ class Journal:
         try:
             self._fence(chain)
         except Fenced:
-            chain.error = Error.IO  # until it is loaded again
+            chain.error = chain.error or Error.INCOMPLETE  # until it is loaded again
             raise
 
     def _note(self, chain: Chain, what: Callable[..., object]) -> None:

@@ -35,7 +35,7 @@ from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import ANY_TID
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.store.protocol.state import Phase
-from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag
+from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag, Error
 
 Point = tuple[int, ...]
 """A place to resync: the keys of the inodes on the path from the PFS root, which is ()."""
@@ -179,10 +179,8 @@ class Failures:
             self._cannot_read(chain)
 
     def _cannot_read(self, chain: Chain) -> None:
-        volume = own(chain).volume
-        is_only_fenced = chain.error and not volume.unreadable and volume.failed is None  # a refused edit sets it too
-        if not is_only_fenced:
-            self.cannot_be_read(volume.hmp, point_above(chain))
+        if chain.error != Error.INCOMPLETE:  # the error of an edit that the fence has refused
+            self.cannot_be_read(own(chain).volume.hmp, point_above(chain))
 
     def cannot_be_read(self, n: int, point: Point) -> None:
         """Queue a point of a node for repair from the others. The node stays active."""
