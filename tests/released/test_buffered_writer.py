@@ -5,13 +5,13 @@ from contextlib import suppress
 
 import pytest
 
-from hammer2_cluster.store.files.directory import NoSpaceError
+from hammer2_cluster.store.files.directory import NoSpaceError, UnavailableError
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.local import Store
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 from tests.support.crash_kit import THOROUGH, SharedJournal, checked
-from tests.support.store_kit import SIZE, Files, make, memory, put, reopen
+from tests.support.store_kit import SIZE, Files, content_of, make, memory, put, reopen
 
 
 def one_change(store: Store, filesystem: Filesystem, files: Files, chance: random.Random) -> None:
@@ -79,3 +79,18 @@ def test_a_written_slave_gets_the_tid_of_changes_that_cancel_out(masters):
     store.run(filesystem.flush())
     [tid] = {node.root.mirror_tid for node in reopen(devices).status()}
     assert tid > 0
+
+
+@pytest.mark.parametrize("masters", [1, 3])
+@pytest.mark.parametrize("soft_type", [PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE])
+def test_a_flush_reaches_the_masters_beside_a_soft_member(masters, soft_type):
+    devices = memory(masters + 1, SIZE)
+    store = make(devices, [PfsType.MASTER] * masters + [soft_type])
+    for content in (b"first", b"second, when the soft member lags"):
+        filesystem = store.mount()
+        put(store, filesystem, b"file", content)
+        store.run(filesystem.flush())
+        store = reopen(devices)
+        assert content_of(store, store.mount()) == {b"file": content}
+    with pytest.raises(UnavailableError):
+        reopen([*[None] * masters, devices[-1]]).mount()

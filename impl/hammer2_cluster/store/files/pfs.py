@@ -177,6 +177,8 @@ async def assemble(on: Runner, chains: StoredChains, label: bytes) -> tuple[Clus
             roots[slot] = None
             left_out[slot] = f"has an older {shown(label)}"
     types = [PfsType.NONE if root is None else root.inode.pfs_type for root in roots]
+    if label == LABEL and newest.pfs_nmasters:  # a soft master would take the writes alone, which no commit stores
+        types = [PfsType.SLAVE if pfs_type in membership.SOFT_TYPES else pfs_type for pfs_type in types]
     pmp = Pfs(0, types + [0] * (MAXCLUSTER - len(types)), newest.pfs_nmasters)
     cluster = chains.kmalloc()
     cluster.pmp = pmp

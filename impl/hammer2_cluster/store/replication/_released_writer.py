@@ -107,7 +107,7 @@ class BufferedWriter:
         await self._session.leave_receipts()
 
     async def _flush_non_voters(self, tid: int) -> None:
-        """Flush members that took the write without a vote, such as a soft master."""
+        """Flush members that took the write without a vote, as slaves do without the repair ``believed_writes``."""
         for chain in self._members(masters=False):
             if chain.flags & CHAIN_FLUSH_MASK:
                 async with to_be_flushed(chain):

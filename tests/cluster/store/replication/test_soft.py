@@ -1,7 +1,7 @@
 """Soft masters and soft slaves in a service."""
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import partial
 
 import pytest
@@ -52,8 +52,7 @@ def test_a_soft_master_keeps_following_and_its_writes_wait_for_a_merge(devices):
         service.soft[MASTER].remove(b"before")
         assert put(service, b"after") == []
     store = Store.open(devices, Ids())
-    with suppress(UnavailableError):  # the buffered interface must not erase the writes either
-        store.run(store.mount().flush())
+    store.run(store.mount().flush())  # the buffered interface must not erase the writes either
     with closing(Service(devices)) as service:
         assert put(service, b"restarted") == []
         assert service.soft[MASTER].follows
