@@ -450,7 +450,7 @@ class Judge(ReleasedMethods):
                 candidate = cluster.array[follows].chain
                 fit = candidate is not None and candidate.error == 0 and self.is_trusted(cluster, candidate)
                 if fit and self.type_in(cluster, follows) in SOFT_TYPES:
-                    fit = deref(candidate).bref.mirror_tid == deref(cluster.array[chosen].chain).bref.mirror_tid
+                    fit = self.tid(deref(candidate)) == self.tid(deref(cluster.array[chosen].chain))
                 if fit:
                     chosen = follows
             self.demand(

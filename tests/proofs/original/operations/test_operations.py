@@ -19,6 +19,7 @@ from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs
 from hammer2_oracle.operations.kind import KIND, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import __main__ as run_all
 from hammer2_proofs.original.operations import search as search_module
 from hammer2_proofs.original.operations.__main__ import MAX_QUESTIONS, is_small
@@ -26,7 +27,7 @@ from hammer2_proofs.original.operations.chain_model import QUESTIONS
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.original.operations.search import Coverage, Script, cases, search
+from hammer2_proofs.original.operations.search import Case, Coverage, Script, cases, search
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, Resolve
@@ -42,6 +43,17 @@ def test_repaired_operations_obey_all_rules_under_faults() -> None:
     coverage = Coverage()
     assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED_2, 1, coverage)]
     assert coverage.runs > 2000
+
+
+@pytest.mark.slow
+def test_the_focus_follows_a_soft_member_by_the_tid_of_its_inode_and_not_of_its_block_table() -> None:
+    """A read error moves the focus to the second member, and another client then adds a block table on one node."""
+    case = Case("climb", PROGRAMS["climb"], "two soft masters", WORLDS["two soft masters"])
+    assert not [str(broken) for broken in search([case], REPAIRED_2, 2, Coverage())]
+    follow = "follow(on, cparent, focus_slot)"
+    only_without_tables = f"if all(above.bref.type != BrefType.INDIRECT for _, above in cparent.members()): {follow}"
+    with injected(Edit("hammer2_cluster.original.searches:resolve_parent", follow, only_without_tables)):
+        assert next(search([case], REPAIRED_2, 2, Coverage())).operation == "parent"
 
 
 @pytest.mark.long
