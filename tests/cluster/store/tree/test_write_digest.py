@@ -121,12 +121,14 @@ def test_change_from_an_ended_session_is_fenced(what: str) -> None:
 
 
 @pytest.mark.parametrize("what", ["modify", "resize"])
-def test_fenced_chain_gets_an_error_that_prevents_edits(what: str) -> None:
+@pytest.mark.parametrize(("before", "after"), [(Error.NONE, Error.INCOMPLETE), (Error.CHECK, Error.CHECK)])
+def test_fenced_chain_gets_an_error_that_prevents_edits_and_hides_no_damage(what, before, after):
     journal, edited = Journal(cast("ChainLayer", Below())), chain()
+    edited.error = before
     journal.may_change = lambda _n, _epoch: False
     with pytest.raises(Fenced):
         at_once(CHANGES[what](journal, chain(), edited))
-    assert edited.error == Error.IO
+    assert edited.error == after
 
 
 def test_spoiled_digest_stays_spoiled_until_the_next_write() -> None:
