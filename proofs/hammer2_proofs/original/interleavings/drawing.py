@@ -79,10 +79,10 @@ def steps_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> It
     The ticket gives each rule a delay, which its weight shortens, and the earliest enabled rule is taken. A ticket so
     keeps its meaning in similar states, and Hypothesis can delete a step without changing the later ones.
     """
-    dice = Random(ticket)  # noqa: S311 - no secret
+    dice = Random(ticket)  # noqa: S311 - a test must repeat its draws
     delays = {rule: dice.expovariate(weight) for rule, weight in _weights(now).items()}
     # These rules have their own dice, so that the runs without them do not depend on them.
-    more_dice = Random(b"more" + ticket)  # noqa: S311 - no secret
+    more_dice = Random(b"more" + ticket)  # noqa: S311 - a test must repeat its draws
     delays |= {rule: more_dice.expovariate(weight) for rule, weight in _weights_of_links_and_caches(now).items()}
     rule = min(rules, key=delays.__getitem__)
     preferred = _preferences(now).get(rule, {}) if dice.random() < PREFERRED_SHARE else {}
