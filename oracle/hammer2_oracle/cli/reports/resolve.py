@@ -22,7 +22,7 @@ from hammer2_oracle.decision.explanation import (
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
 from hammer2_spec.original.decision.notation import draw, format_flags, format_focus
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, SEED, Semantics, describe
+from hammer2_spec.original.semantics import SEED, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 
@@ -57,8 +57,9 @@ def show(configuration: Configuration, explanation: Explanation, decision: Decis
     screen.line(f"flags     {format_flags(verdict.flags)}")
     if not verdict.outcome:
         screen.line(f"access    {access_in_words(explanation)}")
-    if semantics == REPAIRED and decision.implementation(*configuration, REPAIRED_2) != verdict:
-        screen.line("note      pfs_nmasters is below the number of masters (F44); repaired-2 decides differently")
+    with_all_masters_counted = semantics._replace(counted_masters=True)
+    if semantics != SEED and decision.implementation(*configuration, with_all_masters_counted) != verdict:
+        screen.line("note      pfs_nmasters is below the number of masters (F44); counted_masters changes the decision")
 
 
 def summary(

@@ -266,7 +266,21 @@ def test_every_assertion_is_explained_and_cites_its_line() -> None:
         assert f"L{outcome.value} " in text
 
 
-@pytest.mark.parametrize(("nmasters", "noted"), [("0", True), ("2", False)])
-def test_a_note_says_when_repaired_2_decides_differently(nmasters, noted):
-    words = ["resolve", "--semantics", "repaired", "--nmasters", nmasters, "master:6", "master:5"]
-    assert ("repaired-2 decides differently" in CliRunner().invoke(main, words).stdout) == noted
+@pytest.mark.parametrize(
+    ("semantics", "lacks_the_repair"),
+    [
+        ("repaired", True),
+        ("repaired,-fresh_focus", True),
+        ("-fresh_focus", True),
+        ("repaired-2,-counted_masters", True),
+        ("+fresh_focus", True),
+        ("repaired-2", False),
+        ("repaired-2,-fresh_focus", False),
+    ],
+)
+@pytest.mark.parametrize(("nmasters", "too_low"), [("0", True), ("2", False)])
+def test_a_note_says_when_a_set_of_repairs_lets_a_minority_decide(semantics, lacks_the_repair, nmasters, too_low):
+    words = ["resolve", f"--semantics={semantics}", "--nmasters", nmasters, "master:6", "master:5"]
+    result = CliRunner().invoke(main, words)
+    assert result.exit_code == 0
+    assert ("F44" in result.stdout) == (lacks_the_repair and too_low)
