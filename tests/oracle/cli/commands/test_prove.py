@@ -318,3 +318,13 @@ def test_a_released_name_of_the_induction_selects_the_proof_for_any_repairs(repa
     listed = run("--list", f"induction: quorum, any slots, {repairs}: return")
     assert listed.exit_code == Status.AGREE
     assert listed.stdout == run("--list", "induction: quorum, any slots, any repairs: return").stdout
+
+
+@pytest.mark.slow
+def test_a_proof_of_the_operations_names_its_repairs_and_is_refused_for_fewer():
+    name = "operation-votes: parent: a_majority_agrees_with_the_focus"
+    [answer] = json_report(name)["answers"]
+    assert (answer["name"], answer["answer"]) == (f"{name}, repaired-2", "proved")
+    assert run("--list", name).stdout.split(maxsplit=1)[1].strip() == answer["name"]
+    assert run("--semantics", "repaired-2", answer["name"]).exit_code == 0
+    assert run("--semantics", "repaired", name).exit_code == 2
