@@ -48,13 +48,13 @@ PROPERTY_OF_THE_TITLE: Final = {
 """The property to show for a repair whose simplest counterexample is only a side effect on MSYNCED."""
 
 LOST_QUORUM: Final = (
-    "from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine",
-    "machine = InterleavingMachine('repaired-2,-rechecked_write')",
-    "machine.start(Bounds(faults=2, phases=()))",
-    "machine.fail(node=0, during=None)",
-    "machine.lock(client=0, shared=False)",
-    "machine.fail(node=2, during=None)",
-    "machine.modify(client=0)",
+    "from hammer2_cluster import ReferenceCluster",
+    "from hammer2_cluster.reference.operations import modify",
+    "cluster = ReferenceCluster(masters=3, semantics='original')",
+    "file = cluster.lock()",
+    "cluster.fail(1)",
+    "cluster.fail(2)",
+    "print(file.call(modify, file.cluster, flags=0))",
 )
 """A program that shows F21 on three masters."""
 
@@ -205,7 +205,10 @@ class _InResolve(_Original):
             for row in stored["rows"]
         }
         items = [f"- `{prop.name}` ({', '.join(prop.claims)}); holds with {enough[prop.name]}" for prop, _, _ in broken]
-        refuted = f"If `repaired` loses this repair, z3 refutes {counted(len(broken), 'property')}:"
+        refuted = (
+            "The properties are proved under `repaired`, which lacks the repairs of F44 to F46. If that set also "
+            f"loses this repair, z3 refutes {counted(len(broken), 'property')}:"
+        )
         yield Section("Affected properties", [refuted, *items])
         without = f"With all repairs but this one (`{_without(self.repair)}`), resolve"
         alone = broken[0]._replace(semantics=all_other_repairs(self.repair))
@@ -271,11 +274,12 @@ class _LostQuorum(_InAnOperation):
 
     def counterexample(self) -> list[str | list[str]]:
         return [
-            "One of three masters is down when the client locks the file, and a second one fails under the lock:",
+            "Two of three masters fail while a client holds the lock, and the client then calls `modify`:",
             self.drawing(),
             (
-                "The write reaches only one master, but `modify` reports no error. Its caller therefore goes on, and "
-                "runs into the assertion at line 1274. With `repaired-2`, the write is refused for lack of a quorum."
+                "The program prints 0, which means success, although only one master was modified. With "
+                "`repaired-2,-rechecked_write` it also prints 0, and no master is modified. With `repaired-2` it "
+                "prints 3, which is the error INCOMPLETE."
             ),
             "The same defect in `resize` already shows on a single master.",
             *super().counterexample(),

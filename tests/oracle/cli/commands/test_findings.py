@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.core.program import program, python
 from hammer2_oracle.cli import main
 from hammer2_oracle.findings import original, rendering, vote
@@ -29,6 +28,7 @@ from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.transition_system import for_display
 from hammer2_spec.upstream.sync import findings as of_sync
 from hammer2_spec.upstream.vote import reach
+from hammer2_spec.vocabulary import ChainFlag, Error
 from tests.support.marks import first_in_ci
 
 DECISION_FINDINGS = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
@@ -159,12 +159,19 @@ def test_in_the_example_of_f03_one_master_with_a_higher_tid_breaks_the_quorum() 
     assert efforts()["F03"]["size"] == "3 slots"
 
 
-def test_the_program_of_f21_fails_only_without_its_repair() -> None:
+@pytest.mark.parametrize(
+    ("semantics", "error", "modified"),
+    [("original", 0, [0]), ("repaired-2,-rechecked_write", 0, []), ("repaired-2", Error.INCOMPLETE, [])],
+)
+def test_in_the_program_of_f21_a_write_without_a_majority_succeeds_unless_repaired(semantics, error, modified, capsys):
     steps = "\n".join(entries()["F21"].drawing())
     assert in_one_line(steps) in in_one_line(printed("F21"))
-    with pytest.raises(KernelAssert, match="L1274"):
-        exec(steps, {})  # noqa: S102 - as a reader would
-    exec(steps.replace(",-rechecked_write", ""), {})  # noqa: S102 - as a reader would
+    variables = {}
+    exec(steps.replace("'original'", repr(semantics)), variables)  # noqa: S102 - as a reader would
+    with variables["cluster"]:
+        members = variables["file"].cluster.members()
+        assert [node for node, chain in members if chain.flags & ChainFlag.MODIFIED] == modified
+    assert int(capsys.readouterr().out) == error
 
 
 def test_most_findings_of_the_decision_have_an_example_of_the_original() -> None:
