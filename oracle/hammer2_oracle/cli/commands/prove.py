@@ -124,10 +124,10 @@ def prove(  # noqa: PLR0913 - one parameter per option
 ) -> ExitStatus:
     """Prove all obligations, or those whose names contain a NAME.
 
-    Properties are proved with the repairs that --semantics selects. Those of the operations (operation-votes) are
-    proved only under repaired-2, so they are left out if you name another set. The remaining obligations cover every
-    set of repairs, or name the set that they cover. Each result is proved, refuted (with a counterexample that was
-    executed), vacuous (its assumptions are contradictory) or undecided. A lemma is proved, but is only one step.
+    Properties are proved with the repairs that --semantics selects, but those of the operations (operation-votes)
+    only with repaired-2. The remaining obligations cover every set of repairs, or name the set that they cover. Each
+    result is proved, refuted (with a counterexample that was executed), vacuous (its assumptions are contradictory) or
+    undecided. A lemma is proved, but is only one step.
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
 
@@ -173,11 +173,14 @@ def prove(  # noqa: PLR0913 - one parameter per option
             if isinstance(semantics, Repairs):
                 asked = named(names, semantics, lift=not listing)
             else:
-                asked = obligations(names, semantics if given_options("semantics") else None, lift=not listing)
+                asked = obligations(names, semantics, lift=not listing)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     except KeyboardInterrupt:
         raise KeyboardInterrupt("while lifting the sources; nothing was proved yet") from None
+    about_other_repairs = [prove_report.needs_more_repairs(obligation, semantics) for obligation in asked]
+    if given_options("semantics") and asked and all(about_other_repairs):
+        raise click.UsageError("these obligations are proved only with all repairs; use --semantics repaired-2")
     if listing:
         prove_report.list_obligations(asked, as_json)
         return ExitStatus.AGREE

@@ -24,9 +24,10 @@ from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script
 from hammer2_proofs.engines.smt.obligations import Status as Answer
 from hammer2_proofs.engines.smt.values import negation
+from hammer2_proofs.original.votes.obligations import FAMILY as OPERATION_VOTES
 from hammer2_proofs.proving import NOT_PROVED, Tally, questions
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, Semantics
 from hammer2_spec.upstream.vote.repairs import Repairs
 
 STATUS: Final = {
@@ -70,7 +71,7 @@ def prove(
         *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [ExitStatus.UNDECIDED])
     )
     again = _reproduction(tally, names, solvers, timeout, semantics, decision) if status else None
-    restrictions = [*_restrictions(names, solvers, semantics), ONLY_THE_REFERENCE]
+    restrictions = [*_restrictions(asked, names, solvers, semantics), ONLY_THE_REFERENCE]
     if as_json:
         more = {"restrictions": restrictions_json(restrictions), "reproduce": again}
         click.echo(json.dumps(_as_json(tally, semantics, decision, status) | more))
@@ -88,11 +89,18 @@ def prove(
     return status
 
 
+def needs_more_repairs(obligation: Obligation, semantics: Semantics | Repairs) -> bool:
+    """Return whether an obligation is about repaired-2, and so says nothing about the chosen repairs."""
+    return obligation.name.startswith(f"{OPERATION_VOTES}: ") and semantics != REPAIRED_2
+
+
 def _restrictions(
-    names: Sequence[str], solvers: Sequence[Solver], semantics: Semantics | Repairs
+    asked: Sequence[Obligation], names: Sequence[str], solvers: Sequence[Solver], semantics: Semantics | Repairs
 ) -> Iterator[Restriction]:
     if names:
         yield Restriction("only the named obligations", " ".join(map(quoted, names)))
+    if any(needs_more_repairs(obligation, semantics) for obligation in asked):
+        yield Restriction(f"{OPERATION_VOTES} only under repaired-2")
     if len(solvers) == 1:
         yield Restriction("only one solver", f"--solver {solvers[0]}")
     if semantics_name(semantics) != semantics_name(REPAIRED):

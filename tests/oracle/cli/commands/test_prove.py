@@ -321,10 +321,11 @@ def test_a_released_name_of_the_induction_selects_the_proof_for_any_repairs(repa
 
 
 @pytest.mark.slow
-def test_a_proof_of_the_operations_names_its_repairs_and_is_refused_for_fewer():
-    name = "operation-votes: parent: a_majority_agrees_with_the_focus"
-    [answer] = json_report(name)["answers"]
-    assert (answer["name"], answer["answer"]) == (f"{name}, repaired-2", "proved")
-    assert run("--list", name).stdout.split(maxsplit=1)[1].strip() == answer["name"]
-    assert run("--semantics", "repaired-2", answer["name"]).exit_code == 0
-    assert run("--semantics", "repaired", name).exit_code == 2
+def test_a_proof_of_the_operations_never_passes_for_one_with_fewer_repairs():
+    vote = "operation-votes: parent: a_majority_agrees_with_the_focus"
+    assert run("--semantics", "repaired", vote).exit_code == 2
+    assert run("--semantics", "repaired-2", vote).exit_code == 0
+    for arguments in [vote], ["--semantics", "repaired", vote, "properties: a_majority_of_sound_masters"]:
+        report = json_report(*arguments)
+        assert report["status"] == 0
+        assert any("repaired-2" in restriction["what"] for restriction in report["restrictions"])

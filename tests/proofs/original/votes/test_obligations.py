@@ -11,7 +11,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.engines.smt.obligations import NotReproduced, Status, discharge
 from hammer2_proofs.original.votes import obligations as module
 from hammer2_proofs.original.votes.obligations import counterexample, obligations, of_size
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, SEED
+from hammer2_spec.original.semantics import REPAIRED_2, SEED
 from hammer2_spec.original.votes.properties import PROPERTIES
 from tests.support.marks import first_in_ci
 
@@ -98,8 +98,7 @@ def test_a_counterexample_of_a_wrong_outline_is_not_reported_as_one_of_the_opera
         counterexample(partial(of_size, "parent", BY_NAME["the_focus_follows"]))
 
 
-@pytest.mark.parametrize("semantics", [SEED, REPAIRED, REPAIRED_2._replace(counted_masters=False)])
-def test_the_properties_are_offered_only_for_the_repairs_that_they_are_proved_with(semantics):
+def test_the_properties_are_not_offered_for_the_original():
     assert len(proving.obligations(["operation-votes: parent: two_clients"], REPAIRED_2, lift=False)) == 1
-    with pytest.raises(ValueError, match="only under repaired-2"):
-        proving.obligations(["operation-votes: parent: two_clients"], semantics, lift=False)
+    with pytest.raises(ValueError, match="operation-votes needs all repairs"):
+        proving.obligations(["operation-votes: parent: two_clients"], SEED, lift=False)
