@@ -1,6 +1,10 @@
-"""Marks for some of a test's cases."""
+"""Marks for tests, or for some of their cases."""
+
+import os
 
 import pytest
+
+needs_seek_hole = pytest.mark.skipif(not hasattr(os, "SEEK_HOLE"), reason="this Python cannot find the holes of a file")
 
 
 def first_in_ci(*cases):

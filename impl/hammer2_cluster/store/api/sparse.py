@@ -40,6 +40,8 @@ def _gaps(descriptor: int, start: int, end: int) -> Iterator[tuple[int, int]]:
 
 def holes_in(file: object, start: int, size: int) -> list[range]:
     """Return the runs of whole blocks that are holes in a file's content, as offsets from ``start``."""
+    if not hasattr(os, "SEEK_HOLE"):  # some builds of Python lack it, so the whole file is read
+        return []
     if (regular := _regular_file(file)) is None:
         return []
     descriptor = regular.fileno()

@@ -21,6 +21,7 @@ from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.replication.outbox.memory import ClusterMemory
 from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_spec.vocabulary import PfsType
+from tests.support.marks import needs_seek_hole
 from tests.support.paths import ROOT
 from tests.support.recovery_kit import data, opened
 from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, TYPES, files_of, new_disks
@@ -299,6 +300,7 @@ def test_the_healer_merges_and_the_next_merge_returns_its_conflicts(tmp_path, mo
 
 
 @pytest.mark.slow
+@needs_seek_hole
 def test_holes_take_no_space_on_either_side(disks, tmp_path):
     with (tmp_path / "sparse").open("w+b") as sparse, opened(disks) as cluster:
         os.pwrite(sparse.fileno(), b"end", 4 << 20)

@@ -8,6 +8,7 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES, WrongSizeError
+from tests.support.marks import needs_seek_hole
 
 SIZE = 3 << 20
 """Larger than the store."""
@@ -42,6 +43,7 @@ def is_sparse(path):
 
 @pytest.mark.parametrize(("start", "size"), [(0, SIZE), (1000, SIZE + 77)])
 @pytest.mark.parametrize("layout", LAYOUTS)
+@needs_seek_hole
 def test_a_sparse_file_goes_in_and_out(cluster, tmp_path, layout, start, size):
     source = sparse_file(tmp_path / "source", LAYOUTS[layout], size)
     content = source.read_bytes()[start:]
@@ -59,6 +61,7 @@ def test_a_sparse_file_goes_in_and_out(cluster, tmp_path, layout, start, size):
     assert is_sparse(tmp_path / "copy")
 
 
+@needs_seek_hole
 def test_a_hole_can_be_written_to(cluster, tmp_path):
     with sparse_file(tmp_path / "source", [], SIZE + 5).open("rb") as file:
         cluster.put("file", file)
@@ -77,6 +80,7 @@ def test_a_sparse_file_is_no_larger_than_any_other(cluster, tmp_path):
         cluster.put("file", file)
 
 
+@needs_seek_hole
 def test_a_file_that_loses_its_last_hole_meanwhile_is_not_stored(cluster, tmp_path):
     source = sparse_file(tmp_path / "source", [0])
     with source.open("rb") as file, pytest.raises(WrongSizeError):
@@ -98,6 +102,7 @@ def test_zeros_are_written_where_a_hole_would_change_the_content(cluster, tmp_pa
     assert gzip.decompress(path.read_bytes()) == content
 
 
+@needs_seek_hole
 def test_a_named_temporary_file_gets_holes(cluster, tmp_path):
     with sparse_file(tmp_path / "source", [0]).open("rb") as file:
         cluster.put("file", file)
@@ -111,3 +116,14 @@ def test_holes_do_not_count_for_the_size_of_a_new_image():
         cluster.put("file", b"")
         cluster.write("file", SIZE, b"x")
         assert cluster.replace(0, size=2 << 20)[0].in_step
+
+
+def test_a_python_that_cannot_seek_holes_stores_the_whole_file(cluster, tmp_path, monkeypatch):
+    monkeypatch.delattr(os, "SEEK_HOLE", raising=False)
+    monkeypatch.delattr(os, "SEEK_DATA", raising=False)
+    with (tmp_path / "source").open("w+b") as file:
+        file.seek(BLOCK_BYTES)
+        file.write(b"x")
+        file.seek(0)
+        cluster.put("file", file)
+    assert cluster.get("file") == bytes(BLOCK_BYTES) + b"x"

@@ -13,6 +13,7 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
+from tests.support.marks import needs_seek_hole
 from tests.support.network_kit import serving
 from tests.support.paths import ROOT
 from tests.support.store_command_kit import COMMAND
@@ -123,6 +124,7 @@ def test_a_backup_that_fails_says_so_and_leaves_no_snapshot(store, copy_store):
         assert source.snapshots() == []
 
 
+@needs_seek_hole
 def test_a_sparse_file_stays_sparse(store, copy_store):
     with h2.open(store) as source, h2.create(masters=1, size=1 << 20) as target:
         source.write("empty", 5 << 20, b"x")
