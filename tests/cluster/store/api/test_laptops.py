@@ -1,7 +1,9 @@
 """A soft member follows cheaply, may be away, and does not wait for background work."""
 
+import fcntl
 import math
 import threading
+from contextlib import closing, contextmanager
 from unittest.mock import Mock
 
 import pytest
@@ -12,8 +14,10 @@ from hammer2_cluster.core.deadline import pause
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember
 from hammer2_cluster.store.api.maintenance import healing
 from hammer2_cluster.store.api.opening import watch
+from hammer2_cluster.store.api.storage import background
 from hammer2_cluster.store.api.storage.directory import Directory
 from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_cluster.store.device.file import FileDevice
 from tests.support.network_kit import Network
 from tests.support.recovery_kit import data, opened
 from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, new_disks, view_of
@@ -79,17 +83,88 @@ def test_the_healer_gives_way_to_a_soft_write(tmp_path, endless_copy):
         assert {"a", "b"} <= {*image.names()}
 
 
-def test_a_watcher_hands_over_the_images(tmp_path, endless_copy):
+@contextmanager
+def running(work):
+    """Run a function in a thread, and pass it the event that tells it to stop."""
     stop = threading.Event()
-    (watcher := threading.Thread(target=watch, args=(Directory(tmp_path), stop))).start()
+    thread = threading.Thread(target=work, args=(stop,))
+    thread.start()
     try:
-        wait_until(endless_copy.is_set)
-        with h2.open(tmp_path, auto_resync=False) as cluster:
-            cluster.soft(SOFT_MASTER).put("note", b"")
-            assert cluster.soft(SOFT_MASTER).pending() == ["note"]
+        yield
     finally:
         stop.set()
-        watcher.join()
+        thread.join()
+
+
+def test_a_watcher_hands_over_the_images_although_a_merge_follows_its_copy(tmp_path, endless_copy, monkeypatch):
+    monkeypatch.setattr(healing, "merge_all", lambda *_, **__: pause(math.inf))
+    monkeypatch.setattr(healing.RepairSchedule, "is_due", True)
+    with running(lambda stop: watch(Directory(tmp_path), stop)):
+        wait_until(endless_copy.is_set)
+        for name in "abcde":
+            with h2.open(tmp_path, auto_resync=False) as cluster:
+                cluster.soft(SOFT_MASTER).put(name, b"")
+                pending = cluster.soft(SOFT_MASTER).pending()
+            wait_until((tmp_path / background.FILE).exists)
+            pause(0.2)
+    assert pending == [*"abcde"]
+
+
+@pytest.mark.parametrize(("jobs", "closing_seconds"), [(3, 0), (1, 0.5)])
+@pytest.mark.parametrize("read_only", [False, True])
+def test_opening_outwaits_further_jobs_and_an_image_that_closes_late(tmp_path, jobs, closing_seconds, read_only):
+    with h2.create(tmp_path, size=1 << 20) as cluster:
+        cluster.put("file", b"kept")
+    asked = []
+
+    def work(stop):
+        with closing(FileDevice(tmp_path / "0.img")):
+            for _ in range(jobs):
+                with background.announced(tmp_path) as is_asked_to_stop:
+                    if read_only:
+                        stop.wait(3 * timing.GIVE_WAY_SECONDS)
+                    else:
+                        wait_until(lambda: is_asked_to_stop() or stop.is_set())
+                    asked.append(is_asked_to_stop())
+            stop.wait(closing_seconds)
+
+    with running(work):
+        wait_until((tmp_path / background.FILE).exists)
+        with h2.open(tmp_path, auto_resync=False, read_only=read_only) as cluster:
+            assert cluster.get("file") == b"kept"
+    assert asked == [not read_only] * jobs
+
+
+def test_opening_gives_up_on_work_that_never_ends(tmp_path, monkeypatch):
+    monkeypatch.setattr(timing, "BUSY_SECONDS", 0.1)
+    with (
+        h2.create(tmp_path, size=1 << 20),
+        background.announced(tmp_path),
+        pytest.raises(h2.StoreError, match="in use"),
+    ):
+        h2.open(tmp_path)
+
+
+def test_opening_does_not_wait_for_another_client_after_a_watcher_was_killed(tmp_path, monkeypatch):
+    with h2.create(tmp_path, size=1 << 20):
+        (tmp_path / background.FILE).touch()
+        monkeypatch.setattr(background, "pause", Mock(side_effect=AssertionError("it waits")))
+        with pytest.raises(h2.StoreError, match="in use"):
+            h2.open(tmp_path)
+
+
+def test_work_is_announced_although_a_client_is_just_probing_the_lock(tmp_path, monkeypatch):
+    monkeypatch.setattr(timing, "GIVE_WAY_SECONDS", 30)
+    with (tmp_path / background.FILE).open("wb") as probe:
+        fcntl.flock(probe, fcntl.LOCK_SH)
+
+        def end_probe(stop):
+            stop.wait(0.1)
+            fcntl.flock(probe, fcntl.LOCK_UN)
+
+        with running(end_probe), background.announced(tmp_path) as is_asked_to_stop:
+            probe.truncate(1)
+            assert is_asked_to_stop()
 
 
 @pytest.mark.parametrize(("absent", "works"), [([0], True), ([0, 1], False)])

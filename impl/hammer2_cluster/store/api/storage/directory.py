@@ -229,13 +229,17 @@ class Directory(Media):
             _close_all(opened)
 
     def _open_after_background_work(self, open_node: Callable[[], None]) -> None:
-        try:
-            open_node()
-        except BusyError as error:
-            if self._is_in_background or isinstance(error, _StillOpeningError):
-                raise
-            background.await_end(self._path, is_urgent=self._must_write)
-            open_node()
+        reason = ""
+        for _ in background.chances_to_open(self._path, is_urgent=self._must_write):
+            try:
+                open_node()
+            except BusyError as error:
+                if self._is_in_background or isinstance(error, _StillOpeningError):
+                    raise
+                reason = str(error)
+            else:
+                return
+        raise BusyError(reason)
 
     def release(self) -> None:
         """See ``Media``."""
