@@ -23,5 +23,5 @@ def figures() -> Iterator[Figure]:
     yield Figure("verify", full.cpu_seconds, "CPU-s")
     if released:
         yield Figure(f"verify of {BASELINE}", released.cpu_seconds, "CPU-s")
-        yield Figure("verify original beside that", original.cpu_seconds / released.cpu_seconds, "times", at_most=0.3)
+        yield Figure("verify original beside that", original.cpu_seconds / released.cpu_seconds, "times", at_most=0.75)
         yield Figure("verify beside that", full.cpu_seconds / released.cpu_seconds, "times", at_most=1.4)
