@@ -14,6 +14,7 @@ from hammer2_oracle.selfcheck.fuzz.record import failing_before, read_campaigns
 from tests.released.test_interface import RELEASES
 
 RELEASE = Path(__file__).with_name("07c0c7e")
+WITH_A_SOFT_WRITE = RELEASES[RELEASES.index("d5ebfae") :]
 
 
 def run(*arguments, status=0):
@@ -45,7 +46,7 @@ def test_the_store_opens_whole(tmp_path, release, modified):
     )
     if release == "cda4b16":
         del snapshot["a/../b//"]  # it was stored after the snapshot
-    pending = {"pending": (tmp_path / "pending").read_bytes()} if release in ("d5ebfae", "28ad891") else {}
+    pending = {"pending": (tmp_path / "pending").read_bytes()} if release in WITH_A_SOFT_WRITE else {}
     for name, content in pending.items():
         assert run("store", "get", store, name, "--soft", 4) == content
     if modified:
