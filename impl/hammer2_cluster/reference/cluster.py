@@ -1,9 +1,9 @@
 """The reference cluster: nodes that fail, return and resynchronize, and clients that lock its file or directory."""
 
+import sys
 import weakref
 from collections.abc import Callable
 from functools import partial
-from itertools import count
 from random import Random
 from typing import Final, NoReturn, Self, overload
 
@@ -102,7 +102,7 @@ class ReferenceCluster:
             check_number("crash_seed", crash_seed, 0, MAX_SEED)
             for node, disk in enumerate(self._disks):
                 disk.crash_dice = Random(crash_seed * MAXCLUSTER + node)  # noqa: S311 - no secret
-        self._snapshot_ids: Final = count(1)
+        self._snapshot_ids = iter(range(1, sys.maxsize))  # unlike itertools.count, it can be copied
         self._transactions: Final[dict[int, Transaction]] = {}
         self._locks: Final[dict[int, Lock]] = {}
         self._soft_locks: Final[dict[int, SoftLock]] = {}

@@ -8,6 +8,9 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.membership import SOFT_TYPES
+from hammer2_cluster.original.modifying import INODE_PFS_TYPE, TABLE
+from hammer2_cluster.original.objects import Blockref
+from hammer2_cluster.original.snapshot import FSID
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.store.files.catalog import MARKS
 from hammer2_cluster.store.files.filesystem import mount
@@ -32,6 +35,7 @@ FILE_NAME: Final = b"file"
 """The entry that ``ReferenceCluster.lock`` locks."""
 MAX_DATA_BYTES: Final = EMBEDDED_BYTES
 """The most data in one entry, which is the size that fits into its inode."""
+_PFS_TYPE: Final = slice(INODE_PFS_TYPE, INODE_PFS_TYPE + 1)
 
 
 class Version(NamedTuple):
@@ -50,16 +54,31 @@ class Contents(NamedTuple):
 
 
 class Element(NamedTuple):
-    """All that the operations show of a block, except what belongs to one node: its address and its table."""
+    """All that the operations show of a block, except the fields that belong to one node.
+
+    Those are its address, its check code, its block table, and the ``pfs_type`` and ``pfs_fsid`` of the live root.
+    """
 
     key: int
+    keybits: int
     type: int
+    flags: int
     tid: int
     methods: int
     content: bytes | None
-    """None if it is damaged."""
-    below: tuple["Element", ...] | None
+    """With zeros for the fields of one node. None if it is damaged."""
+    below: tuple["Element", ...] | None = ()
     """None if a table is damaged."""
+
+    @classmethod
+    def of(cls, bref: Entry | Blockref, content: bytes | None, *, is_live_root: bool = False) -> "Element":
+        """Return a block without the elements below it."""
+        if content is not None and bref.type == BrefType.INODE and not is_direct(content):
+            shared = bytearray(content)
+            for field in (TABLE, _PFS_TYPE, FSID) if is_live_root else (TABLE,):
+                shared[field] = bytes(len(shared[field]))
+            content = bytes(shared)
+        return cls(bref.key, bref.keybits, bref.type, bref.flags, bref.mirror_tid, bref.methods, content)
 
 
 def new_disks(types: Sequence[int]) -> list[Disk]:
@@ -118,10 +137,10 @@ def snapshots_in(image: Image) -> Mapping[bytes, Mapping[bytes, bytes]]:
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)
-def elements_in(image: Image) -> Mapping[int, tuple[Element, ...] | None]:
-    """Return the tree of the directory and of each snapshot in the same version, by the key of its root."""
+def elements_in(image: Image) -> Mapping[int, Element]:
+    """Return the directory and each snapshot in the same version, by key."""
     tree, roots = _mounted(image)
-    return {key: at_once(_read_elements(tree, root)) for key, root in roots.items()}
+    return {key: at_once(_read_element(tree, root, is_live_root=key == dirhash(LABEL))) for key, root in roots.items()}
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)
@@ -169,23 +188,18 @@ def _mounted(image: Image) -> tuple[Replicas, Mapping[int, Copies]]:
     return tree, at_once(tree.roots({0: table_in(BrefType.VOLUME, bytes(header.sroot))[0]}))
 
 
-async def _read_elements(tree: Replicas, inode: Copies) -> tuple[Element, ...] | None:
-    children = await tree.children(inode)
+async def _read_element(tree: Replicas, copies: Copies, *, is_live_root: bool = False) -> Element:
+    element = Element.of(copies[0], await tree.content(copies), is_live_root=is_live_root)
+    if element.type != BrefType.INODE or (element.content is not None and is_direct(element.content)):
+        return element
+    children = await tree.children(copies)
     if children.gaps:
-        return None
-    elements = []
-    for key, copies in children.found.items():
-        entry = copies[0]
-        content = await tree.content(copies)
-        below: tuple[Element, ...] | None = ()
-        if content is not None and entry.type == BrefType.INODE and not is_direct(content):
-            content, below = content[:TABLE_AT], await _read_elements(tree, copies)
-        elements.append(Element(key, entry.type, entry.mirror_tid, entry.methods, content, below))
-    return tuple(elements)
+        return element._replace(below=None)
+    return element._replace(below=tuple([await _read_element(tree, child) for child in children.found.values()]))
 
 
 def _entries_in(image: Image, root_key: int) -> dict[bytes, bytes]:
-    elements = elements_in(image)[root_key]
+    elements = elements_in(image)[root_key].below
     if elements is None:
         raise DamagedError("a block of the directory is damaged")
     entries = {}

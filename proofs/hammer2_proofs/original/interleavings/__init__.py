@@ -4,7 +4,7 @@ Read ``subject``, ``rules`` and ``invariants`` first. Three subjects share them:
 
 - ``model``: the real operations over plain values, which ``fixed_point`` explores completely.
 - ``reference_subject``: the real engine, in random runs (``reference_machine``), short sequences (``exhaustive``),
-  the ``absences`` of a node, and a search of its ``classes`` of states.
+  the ``absences`` of a node, changes of small ``trees``, and a search of its ``classes`` of states.
 - ``implementation_subject``: another implementation, in random runs (``implementation``, ``rounds``).
   If it asks for ``faults`` inside its calls, ``storms`` draws them, and the ``injector`` applies them.
 """

@@ -4,6 +4,7 @@ import gc
 import sys
 from collections import Counter
 from collections.abc import Sequence
+from enum import Enum
 from typing import Final, NamedTuple
 
 import click
@@ -18,6 +19,7 @@ from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.original.interleavings.prepared import BASIC, OF_HARD_WRITES, OF_SOFT_WRITES, PREPARED, Prepared
+from hammer2_proofs.original.interleavings.trees.search import STARTS, sampled_pairs, single_changes
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.progress import progress_display
@@ -81,6 +83,25 @@ class Absences(NamedTuple):
         print(f"real cluster, absences of {self.shape}: {self.coverage.value}, {len(absences):,} runs", flush=True)
 
 
+class Trees(Enum):
+    """Changes of small trees on the reference cluster, which one node misses or alone has."""
+
+    SINGLE = "every single change"
+    PAIRS = f"a sample of pairs of changes, seed {DEFAULT_SEED}"
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        where = f"real cluster, {len(STARTS)} small trees"
+        cases = list(single_changes() if self is Trees.SINGLE else sampled_pairs(DEFAULT_SEED))
+        with progress_display("changes of small trees", len(cases)) as update:
+            for case in cases:
+                if failure := case.failure():
+                    raise Refuted(failure.report(where))
+                update(1)
+        totals["trees"] += len(cases)
+        print(f"{where}: {self.value}, {len(cases):,} runs", flush=True)
+
+
 class Classes(NamedTuple):
     """Every move of the reference cluster, from every class of states."""
 
@@ -128,7 +149,7 @@ class RemoveRepairs:
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-OnCluster = Replay | Absences | Classes
+OnCluster = Replay | Absences | Trees | Classes
 Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
 _OTHER_SHAPES: Final = [shape for shape in SHAPES if shape != THREE_MASTERS]
 
@@ -149,6 +170,7 @@ STANDARD: Final[Sequence[Part]] = (
     Absences(THREE_MASTERS, Coverage.PAIRS),
     *(Absences(shape, Coverage.PARTS) for shape in _OTHER_SHAPES),
     Classes(Scope(clients=1), pinned=Counts(359, 2660, 3)),
+    Trees.SINGLE,
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -164,6 +186,7 @@ DEEP: Final[Sequence[Part]] = (
     *(Absences(shape, Coverage.PAIRS) for shape in _OTHER_SHAPES),
     Classes(Scope(clients=2), pinned=Counts(578, 4834, 8)),
     Classes(Scope(1, (COMMIT_PHASES, (Phase.PROMISE,), (Phase.READ,))), pinned=Counts(370, 4534, 4)),
+    Trees.PAIRS,
 )
 
 
@@ -189,6 +212,8 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"a systematic test of the real cluster, and no proof: {counts}")
     if totals["absences"]:
         results.append(f"{totals['absences']:,} absences of a node")
+    if totals["trees"]:
+        results.append(f"{totals['trees']:,} resyncs of changed trees")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
     results += [

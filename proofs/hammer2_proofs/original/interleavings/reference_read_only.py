@@ -24,7 +24,7 @@ def _nodes_of(cluster: reference.ReferenceCluster, pfs_type: PfsType, *states: N
 
 def _version_on(cluster: reference.ReferenceCluster, node: int, name: bytes) -> tuple[int, int] | None:
     """Return the key and the tid of an entry on a node's disk."""
-    elements = elements_in(disks_of(cluster)[node].durable)[dirhash(LABEL)] or ()
+    elements = elements_in(disks_of(cluster)[node].durable)[dirhash(LABEL)].below or ()
     named = (each for each in elements if each.content and listed_name(each.key, each.content) == name)
     return next(((each.key, each.tid) for each in named), None)
 

@@ -1,0 +1,72 @@
+"""Read a disk, or all that a lock shows, into the form of the model.
+
+The model has every byte and every field of a blockref, with these exceptions:
+
+- The fields that belong to one node, which ``contents.Element`` lists.
+- Tids, and the two ids of a root. The model cannot predict them, so they are compared between the nodes.
+- The file, its conflict copies and the marks of the soft members. The machine's other rules change and check those.
+"""
+
+from collections.abc import Iterable, Mapping
+from functools import lru_cache
+from typing import Final
+
+from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.snapshot import CLID, FSID
+from hammer2_cluster.reference import FILE_NAME, Lock, contents, operations
+from hammer2_cluster.reference.disk import Image
+from hammer2_cluster.store.replication.outbox.marks import is_mark
+from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+from hammer2_proofs.original.interleavings.trees.calls import Caller
+from hammer2_proofs.original.interleavings.trees.model import ROOT, Element, Path
+from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, BrefType
+
+_IDS: Final = slice(CLID.start, FSID.stop)
+
+
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def trees_in(image: Image) -> Element:
+    """Return the super-root of the last confirmed version on a disk."""
+    return Element(below=_modelled(contents.elements_in(image).values()))
+
+
+def trees_under(lock: Lock) -> Element:
+    """Return the super-root as the operations show it. Raises NoQuorumError."""
+    caller = Caller(lock)
+    with caller.unlocking():
+        return Element(below=_modelled(_scan(caller, caller.element_at(()), ())))
+
+
+def _scan(caller: Caller, table: operations.Cluster, path: Path) -> tuple[contents.Element, ...]:
+    call = caller.lock.call
+    elements = []
+    with caller.unlocking():
+        parent = caller.start_at(table)
+        found, key = call(operations.lookup, parent, 0, 0, KEY_MAX, caller.flags)
+        while found is not None:
+            focus = deref(caller.sound(found).focus)
+            own_path = (*path, focus.bref.key)
+            element = contents.Element.of(focus.bref, bytes(deref(focus.data)), is_live_root=own_path == (ROOT,))
+            if element.type == BrefType.INODE and not is_direct(deref(element.content)):
+                inode = caller.lock.cluster if own_path == (ROOT,) else found
+                element = element._replace(below=_scan(caller, inode, own_path))
+            elements.append(element)
+            found, key = call(operations.next, parent, caller.sound(found), key, 0, KEY_MAX, caller.flags)
+        caller.sound(parent)
+    return tuple(elements)
+
+
+def _modelled(elements: Iterable[contents.Element]) -> Mapping[int, Element]:
+    modelled = {}
+    for element in elements:
+        if element.content is None or element.below is None:
+            raise DamagedError(f"the element at key {element.key:#x} is damaged")
+        data = bytearray(element.content)
+        if element.type == BrefType.INODE:
+            if is_mark(element.key, data) or InodeData.read(data).name.startswith(FILE_NAME):
+                continue
+            data[_IDS] = bytes(len(data[_IDS]))
+        fields = element.type, element.keybits, element.flags, element.methods
+        modelled[element.key] = Element(*fields, bytes(data), _modelled(element.below))
+    return modelled

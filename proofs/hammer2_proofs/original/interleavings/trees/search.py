@@ -1,0 +1,200 @@
+"""Apply each change to a few small trees, while one of three masters misses it or alone has it.
+
+After each commit, and after the resync of that master, the disks must equal the model.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import cache
+from itertools import count
+from random import Random
+from typing import Final, NamedTuple
+
+from hammer2_cluster.reference import FILE_NAME, NodeState, Phase, ReferenceCluster, UnknownOutcomeError
+from hammer2_cluster.reference.inspection import disks_of, miscounts_of, restart_from, trees_of
+from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.invariants import HEALING, violation
+from hammer2_proofs.original.interleavings.trees.calls import EQUALS_THE_MODEL, make
+from hammer2_proofs.original.interleavings.trees.choices import LABELS, SMALL_TREES, SPECIAL_KEYS, changes_of
+from hammer2_proofs.original.interleavings.trees.model import ROOT, Change, Draft, Element, differences, first_version
+from hammer2_proofs.original.interleavings.trees.reading import trees_in
+
+ABSENT: Final = 0
+"""It becomes the focus after its resync."""
+OTHERS: Final = (1, 2)
+MASTERS: Final = (ABSENT, *OTHERS)
+_SERIALS_OF_A_START: Final = 100
+
+Commit = Sequence[Change]
+
+
+class Start(NamedTuple):
+    """The changes that build a first tree, each in one commit, and the further keys that its changes use."""
+
+    changes: Sequence[Change]
+    special_keys: Sequence[int] = ()
+
+
+def _plant(name: str) -> Change:
+    return Change("plant", (ROOT,), name)
+
+
+_SNAPSHOTS: Final = [Change("snapshot", (ROOT,), label) for label in LABELS]
+STARTS: Final = {
+    **{name: Start([_plant(name)]) for name in SMALL_TREES if name != "one file"},
+    "special keys": Start([_plant("one file")], SPECIAL_KEYS),
+    "a deep snapshot": Start([_plant("three levels"), _SNAPSHOTS[0]]),
+    "two snapshots": Start([_plant("one file"), *_SNAPSHOTS]),
+}
+
+
+class Case(NamedTuple):
+    """A first tree, and the commits that follow in this order."""
+
+    start: str
+    before: Sequence[Commit] = ()
+    """All masters have these."""
+    lost: Sequence[Commit] = ()
+    """At most one, which only the absent master stores."""
+    missed: Sequence[Commit] = ()
+    after: Sequence[Commit] = ()
+    """These follow the resync."""
+
+    def __repr__(self) -> str:
+        stages = [f"{stage}={commits!r}" for stage, commits in self._asdict().items() if commits]
+        return f"Case({', '.join(stages)})"
+
+    def run(self) -> None:
+        """Raise AssertionError if the cluster differs from the model."""
+        built, trees = _built(self.start)
+        with ReferenceCluster(len(MASTERS), clients=1) as cluster:
+            restart_from(cluster, built)
+            run = _Run(cluster, trees, count(_SERIALS_OF_A_START))
+            for changes in self.before:
+                run.commit(changes, MASTERS)
+            for changes in self.lost:
+                run.lose(changes)
+            if not self.lost:
+                cluster.fail(ABSENT)
+            for changes in self.missed or [()]:  # an empty commit decides against a lost one
+                run.commit(changes, OTHERS)
+            cluster.reconnect(ABSENT)
+            cluster.resync(ABSENT)
+            run.require_health()
+            for changes in self.after:
+                run.commit(changes, MASTERS)
+                run.require_health()
+
+    def failure(self) -> Failure | None:
+        """Run the case, and return its failure, if any."""
+        try:
+            self.run()
+        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
+            return Failure(error, (), f"from {__name__} import Case\n{self!r}.run()")
+        return None
+
+
+class _Run:
+    """A cluster, and the model of its last commit."""
+
+    def __init__(self, cluster: ReferenceCluster, trees: Element, serials: Iterator[int]) -> None:
+        self._cluster: Final = cluster
+        self._serials: Final = serials
+        self.trees = trees
+
+    def commit(self, changes: Commit, nodes: Iterable[int]) -> None:
+        """Commit changes, and require them on these nodes."""
+        self.trees = self._lock_and_make(changes)
+        self._cluster.locks[0].unlock()
+        self._require(self.trees, nodes, "a commit")
+
+    def lose(self, changes: Commit) -> None:
+        """Store changes only on the absent master, which then crashes."""
+        trees = self._lock_and_make(changes)
+        for node in OTHERS:
+            self._cluster.fail(node, during=Phase.BLOCKS)
+        with suppress(UnknownOutcomeError):
+            self._cluster.locks[0].unlock()
+        self._require(trees, [ABSENT], "a commit")
+        self._cluster.fail(ABSENT)
+        for node in OTHERS:
+            self._cluster.reconnect(node)
+
+    def require_health(self) -> None:
+        """Require that all nodes are in sync, equal and sound."""
+        cluster = self._cluster
+        if any(node.state is not NodeState.IN_SYNC for node in cluster.nodes):
+            raise violation(HEALING, f"the nodes are {cluster.nodes}")
+        self._require(self.trees, MASTERS, "the resync")
+        if len({trees_of(cluster, node) for node in MASTERS}) > 1:
+            raise violation("nodes_at_one_tid_agree", "the nodes differ in a tid, or in the id of a root")
+        for leak in cluster.leaks():
+            raise violation("unlocking_releases_everything", leak)
+        for node in (ABSENT, OTHERS[0]):  # the other two have done the same
+            for miscount in miscounts_of(cluster, node):
+                raise violation("each_block_counts_its_references", f"node {node}, {miscount}")
+
+    def _lock_and_make(self, changes: Commit) -> Element:
+        lock = self._cluster.lock_directory()
+        draft = Draft.of(self.trees)
+        for change in changes:
+            draft = make(lock, draft, Change(*change), self._serials)
+        return draft.trees
+
+    def _require(self, trees: Element, nodes: Iterable[int], event: str) -> None:
+        for node in nodes:
+            for difference in differences(trees_in(disks_of(self._cluster)[node].durable), trees):
+                raise violation(EQUALS_THE_MODEL, f"on node {node} after {event}, {difference}")
+
+
+@cache
+def _built(start: str) -> tuple[ReferenceCluster, Element]:
+    """Return a closed cluster with a first tree, and its model."""
+    with ReferenceCluster(len(MASTERS), clients=1) as cluster:
+        with cluster.lock_directory() as directory:
+            directory.delete(FILE_NAME)
+        run = _Run(cluster, first_version(len(MASTERS)), count())
+        for change in STARTS[start].changes:
+            run.commit([change], MASTERS)
+        return cluster, run.trees
+
+
+def _draft_of(start: str) -> Draft:
+    draft = Draft.of(first_version(len(MASTERS)))
+    for change in STARTS[start].changes:
+        draft = Draft.of(make(None, draft, change, count()).trees)
+    return draft
+
+
+def single_changes() -> Iterator[Case]:
+    """Yield every change of every first tree, once missed and once lost."""
+    for name, start in STARTS.items():
+        for change in changes_of(_draft_of(name), start.special_keys):
+            yield Case(name, missed=[[change]])
+            yield Case(name, lost=[[change]])
+
+
+def sampled_pairs(seed: int) -> Iterator[Case]:
+    """Yield one case for each first tree, each pair of verbs, and each timing of two changes."""
+    dice = Random(seed)  # noqa: S311 - a test must repeat its draws
+    for name, start in STARTS.items():
+        alike: dict[object, list[Case]] = {}
+        draft = _draft_of(name)
+        for first in changes_of(draft, start.special_keys):
+            for timing, second, case in _pairs_with(name, draft, first):
+                alike.setdefault((timing, first.verb, second.verb), []).append(case)
+        yield from map(dice.choice, alike.values())
+
+
+def _pairs_with(start: str, draft: Draft, first: Change) -> Iterator[tuple[str, Change, Case]]:
+    special_keys = STARTS[start].special_keys
+    changed = make(None, draft, first, count())
+    for second in changes_of(changed, special_keys):
+        yield "missed together", second, Case(start, missed=[[first, second]])
+        yield "lost together", second, Case(start, lost=[[first, second]])
+    for second in changes_of(Draft.of(changed.trees), special_keys):
+        yield "both missed", second, Case(start, missed=[[first], [second]])
+        yield "the second missed", second, Case(start, before=[[first]], missed=[[second]])
+        yield "the first missed", second, Case(start, missed=[[first]], after=[[second]])
+    for second in changes_of(draft, special_keys):
+        yield "lost and missed", second, Case(start, lost=[[first]], missed=[[second]])
