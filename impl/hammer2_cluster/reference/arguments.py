@@ -1,23 +1,21 @@
 """Check the arguments of the reference cluster's calls, before they can change its state."""
 
 import inspect
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from types import UnionType
 from typing import Any, get_args, get_origin
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.locking import inode_of
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.reference.contents import MAX_DATA_BYTES
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.operations import OPERATIONS, narrowed
-from hammer2_cluster.store.files.catalog import MARKS
-from hammer2_cluster.store.tree.inode_data import NAME_MAX
-from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS, Range, live_ranges
+from hammer2_cluster.store.tree.inode_data import NAME_MAX, is_direct
+from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS
 from hammer2_cluster.store.tree.layout import MAX_RADIX, MIN_RADIX
-from hammer2_spec.vocabulary import KEY_MAX, BrefFlag, BrefType, ChainFlag, Lookup, Resolve
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Lookup, Resolve
 
 
 def check_number(name: str, value: object, least: int, most: int) -> None:
@@ -96,29 +94,6 @@ def locks_exclusively(operation: str, arguments: Mapping[str, Any]) -> bool:
     return operation == "parent"
 
 
-def check_key_is_free(operation: str, arguments: Mapping[str, Any], soft_nodes: Collection[int] = ()) -> None:
-    """Raise ValueError if a call would attach an element at a key that is taken, or that belongs to another block."""
-    if operation not in ("create", "rename") or (cparent := arguments["cparent"]) is None:
-        return
-    if cparent.slot_of(cparent.focus) is None or cparent.focus.data is None:
-        return  # the operation reports a parent without a usable focus
-    if operation == "create":
-        wanted = [Range(arguments["key"], arguments["keybits"])]
-    elif arguments["key"] is not None:
-        wanted = [Range(*arguments["key"])]
-    else:
-        wanted = [Range(chain.bref.key, chain.bref.keybits) for _, chain in deref(arguments["cluster"]).members()]
-    parent = at_its_node(cparent.focus)
-    is_the_root = inode_of(parent).bref.flags & BrefFlag.PFSROOT
-    for new in wanted:
-        for node in soft_nodes if is_the_root else ():
-            if MARKS[node] in new:  # a merge would replace the element
-                raise ValueError(f"key {MARKS[node]} of the directory is reserved for the soft member {node}")
-        is_outside = parent.bref.type == BrefType.INDIRECT and not parent.bref.key <= new.key <= parent.last
-        if is_outside or any(new.key in taken or taken.key in new for taken in live_ranges(parent)):
-            raise ValueError(f"key {new.key:#x} is taken, or belongs to another block; call lookup before {operation}")
-
-
 def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None:
     """Refuse arguments that the operations pass on unchecked, as in C, and that would corrupt a node."""
     if operation in ("set_chainflags", "clr_chainflags") and arguments["flags"] & ~ChainFlag.UNLINKED:
@@ -140,7 +115,7 @@ def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None
         if len(arguments["key"]) != 2:
             raise ValueError(f"key must be (key, keybits), not {arguments['key']!r}")
         _check_key_range(*arguments["key"])
-    if operation in ("create", "rename") and arguments["cparent"] is not None:
+    if operation in ("create", "rename", "delete") and arguments["cparent"] is not None:
         _check_new_parent(arguments["cparent"])
     attached = arguments["cluster"] if operation == "rename" else arguments.get("supplied")
     if attached is not None:
@@ -167,8 +142,10 @@ def _check_new_block(block_type: int, size: int) -> None:
 
 
 def _check_new_parent(cparent: Cluster) -> None:
-    if any(chain.data is not None and not at_its_node(chain).has_table() for _, chain in cparent.members()):
-        raise ValueError("cparent holds data instead of a block table, so it cannot have elements")
+    for _, chain in cparent.members():
+        is_loaded_inode = chain.bref.type == BrefType.INODE and len(chain.data or b"") == chain.bytes
+        if chain.bref.type == BrefType.DATA or (is_loaded_inode and is_direct(deref(chain.data))):
+            raise ValueError("cparent holds data instead of a block table, so it cannot have elements")
 
 
 def _classes_in(annotation: object) -> tuple[type, ...]:

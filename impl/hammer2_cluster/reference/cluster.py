@@ -2,10 +2,11 @@
 
 import sys
 import weakref
-from collections.abc import Callable
-from functools import partial
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial, wraps
 from random import Random
-from typing import Final, NoReturn, Self, overload
+from typing import Any, Final, NoReturn, Self, TypeVar, cast, overload
 
 from hammer2_cluster.core.errors import NoQuorumError, StoreError
 from hammer2_cluster.core.outcomes import deref
@@ -31,6 +32,19 @@ from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 MAX_CLIENTS: Final = 4
 MAX_SEED: Final = 2**64 - 1
 MAX_MESSAGES: Final = 1_000_000
+
+_Method = TypeVar("_Method", bound=Callable[..., Any])
+
+
+def _interruptible(method: _Method) -> _Method:
+    """Let the cluster recover if Ctrl-C ends a step."""
+
+    @wraps(method)
+    def step(self: "ReferenceCluster", *arguments: object, **options: object) -> object:
+        with self._engine.interruptible():
+            return method(self, *arguments, **options)
+
+    return cast("_Method", step)
 
 
 class ReferenceCluster:
@@ -135,6 +149,7 @@ class ReferenceCluster:
     @overload
     def lock(self, client: int = 0, *, shared: bool = False, soft: int) -> SoftLock: ...
 
+    @_interruptible
     def lock(
         self, client: int = 0, *, shared: bool = False, queue: bool = False, soft: int | None = None
     ) -> LockedFile | SoftLock:
@@ -163,6 +178,7 @@ class ReferenceCluster:
         self._locks[client] = file
         return file
 
+    @_interruptible
     def lock_directory(self, client: int = 0, *, shared: bool = False, queue: bool = False) -> LockedDirectory:
         """Lock and resolve the directory, to list, create, delete and rename its entries.
 
@@ -181,6 +197,7 @@ class ReferenceCluster:
         self._locks[client] = directory
         return directory
 
+    @_interruptible
     def lock_read_only(self, client: int = 0, *, name: bytes = FILE_NAME, queue: bool = False) -> ReadOnlyLock:
         """Validate the directory with a quorum, narrow it to one complete member, and lock an entry there (L333-342).
 
@@ -202,6 +219,7 @@ class ReferenceCluster:
         lock = self._locks[client] = ReadOnlyLock(transaction, owner=self)
         return lock
 
+    @_interruptible
     def merge(self, node: int, client: int = 0, *, halfway: bool = False) -> list[Conflict]:
         """Commit the pending writes of a soft master under a lock on the directory, and resync the node.
 
@@ -225,6 +243,7 @@ class ReferenceCluster:
         member.vote(ClusterFlag.RDSOFT)
         return member.merge()
 
+    @_interruptible
     def fail(self, node: int, *, during: str | None = None) -> None:
         """Crash a node. It loses its memory, its locks and its unsynced writes, or with ``crash_seed`` some of those.
 
@@ -270,6 +289,7 @@ class ReferenceCluster:
         for disk in self._disks:
             disk.fails_during = disk.messages_until_cut = None
 
+    @_interruptible
     def reconnect(self, node: int) -> None:
         """Restart a failed node from its disk. It is out of sync until ``resync`` or a new session admits it.
 
@@ -286,6 +306,7 @@ class ReferenceCluster:
         self._engine.failures.returned(node)
         self._engine.step()
 
+    @_interruptible
     def resync(self, node: int, *, halfway: bool = False) -> bool:
         """Copy the quorum's version to a node, and return whether the node is in sync.
 
@@ -309,6 +330,7 @@ class ReferenceCluster:
             self._engine.open_session(idle_clients[0])
         return self._state_of(node) is NodeState.IN_SYNC
 
+    @_interruptible
     def restart(self) -> None:
         """Crash all clients, and start again from the disks, which lose unsynced writes as in ``fail``.
 
@@ -319,23 +341,11 @@ class ReferenceCluster:
             NoQuorumError: no node is up. Nothing has happened then.
         """
         self._engine.require_no_step()
-        planned, cuts = self.planned_failures, self.planned_cuts
+        self._require_open()
         if not any(disk.has_power for disk in self._disks):
             raise NoQuorumError("no node is up; reconnect one first")
-        for lock in self.locks:
-            self._transactions[lock.client].error = RestartedError(f"client {lock.client} was restarted")
-        self.cancel_planned_failures()
-        for soft_lock in self.soft_locks:
-            end_lock(soft_lock, RestartedError(f"client {soft_lock.client} was restarted"))
-        self._close_engine()
-        for disk in self._disks:
-            disk.discard_cache()
-        self._start_engine(len(self._engine.clients))
-        self._engine.step()
-        for node, phase in planned.items():
-            self.fail(node, during=phase)
-        for node, messages in cuts.items():
-            self.cut(node, after=messages)
+        with self._without_planned_failures():
+            self._restart("restarted")
 
     def close(self) -> None:
         """Discard the cluster, and release all locks without a commit."""
@@ -458,6 +468,42 @@ class ReferenceCluster:
         caches = [node for node, pfs_type in enumerate(self._types) if pfs_type == PfsType.CACHE]
         self._engine = self._engine_type(self._disks, clients, self._semantics, self._snapshot_ids, caches)
         self._close_engine = weakref.finalize(self, self._engine.close)  # suspended steps must end in order
+        cluster = weakref.proxy(self)  # the finalizer keeps the engine, which must not keep the cluster
+        self._engine.on_interruption = partial(ReferenceCluster._recover, cluster)
+
+    def _restart(self, cause: str) -> None:
+        for transaction in self._transactions.values():
+            transaction.note_restart(cause)
+        for lock in self.soft_locks:
+            end_lock(lock, RestartedError(f"client {lock.client} was {cause}"))
+        self._transactions.clear()
+        self._locks.clear()
+        self._close_engine()
+        for disk in self._disks:
+            disk.discard_cache()
+        self._start_engine(len(self._engine.clients))
+        self._engine.step()
+
+    def _recover(self) -> None:
+        """Treat an interrupted step as a crash of all clients, which the protocol survives at any moment."""
+        with self._without_planned_failures():
+            is_down = not any(disk.has_power for disk in self._disks)
+            self._disks[0].has_power |= is_down  # an engine needs one disk to start
+            self._restart("interrupted")
+            if is_down:
+                self.fail(0)
+            self._engine.readmit_masters(client=0)
+
+    @contextmanager
+    def _without_planned_failures(self) -> Iterator[None]:
+        planned = [(disk, disk.fails_during, disk.messages_until_cut) for disk in self._disks]
+        try:
+            for disk in self._disks:
+                disk.fails_during = disk.messages_until_cut = None
+            yield
+        finally:
+            for disk, phase, messages in planned:
+                disk.fails_during, disk.messages_until_cut = phase, messages
 
     def _soft_member(self, node: int, client: int, *, shared: bool) -> SteppedMember:
         self._require_up(node)

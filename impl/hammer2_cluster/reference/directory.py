@@ -1,18 +1,25 @@
 """The directory of a reference cluster, as one client sees it under its lock."""
 
 from functools import partial
+from typing import NamedTuple
 
 from hammer2_cluster.core.errors import ExistsError, NotFoundError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import lookups
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.reference.arguments import check_data, check_entry_name
-from hammer2_cluster.reference.contents import data_in, listed_name
+from hammer2_cluster.reference.contents import data_in
+from hammer2_cluster.reference.filesystem import name_of, ranges_of
 from hammer2_cluster.reference.lock import Lock
 from hammer2_cluster.store.files.directory import lock_again, must_have_answered, shown, trusted
-from hammer2_cluster.store.replication.outbox.marks import is_mark
+from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_spec.vocabulary import DIRHASH_LOMASK, KEY_MAX, BrefType
+from hammer2_spec.vocabulary import KEY_MAX
+
+
+class _Entry(NamedTuple):
+    key: int
+    data: bytes
 
 
 class LockedDirectory(Lock):
@@ -28,7 +35,8 @@ class LockedDirectory(Lock):
     def entries(self) -> dict[bytes, bytes]:
         """Return the content of each entry by name, with ``lookup`` and ``next``."""
         self._require_lock("entries")
-        return self._transaction.perform(partial(self._scan, 0, KEY_MAX))
+        entries = self._transaction.perform(partial(self._scan, 0, KEY_MAX))
+        return {name: entry.data for name, entry in entries.items()}
 
     def read(self, name: bytes) -> bytes:
         """Return the content of one entry.
@@ -37,10 +45,7 @@ class LockedDirectory(Lock):
             name: an entry that exists.
         """
         self._require_lock("read")
-        data = self._find(name)
-        if data is None:
-            raise NotFoundError(f"there is no {shown(name)}")
-        return data
+        return self._existing(name).data
 
     def create(self, name: bytes, data: bytes = b"") -> None:
         """Add an entry, with ``lookup``, ``create``, ``modify`` and ``modsync``.
@@ -52,7 +57,7 @@ class LockedDirectory(Lock):
         check_data(data)
         self._require_lock("create", exclusive=True)
         self._require_free(name)
-        self._put(name, data)
+        self._transaction.perform(partial(self._transaction.filesystem.put, name, [bytes(data)], len(data)))
 
     def modify(self, name: bytes, data: bytes) -> None:
         """Replace the content of an entry, with ``lookup``, ``modify`` and ``modsync``.
@@ -63,8 +68,13 @@ class LockedDirectory(Lock):
         """
         check_data(data)
         self._require_lock("modify", exclusive=True)
-        self.read(name)
-        self._put(name, data)
+        key = self._existing(name).key
+
+        async def overwrite() -> None:
+            await self._transaction.filesystem.put(name, [bytes(data)], len(data))
+            self._transaction.edits.note_overwritten((dirhash(LABEL), key))
+
+        self._transaction.perform(overwrite)
 
     def delete(self, name: bytes) -> None:
         """Remove an entry, with ``lookup`` and ``delete``.
@@ -88,29 +98,33 @@ class LockedDirectory(Lock):
         self._require_free(new)
         self._transaction.perform(partial(self._transaction.filesystem.rename, old, new))
 
-    def _put(self, name: bytes, data: bytes) -> None:
-        self._transaction.perform(partial(self._transaction.filesystem.put, name, [bytes(data)], len(data)))
+    def _existing(self, name: bytes) -> _Entry:
+        entry = self._find(name)
+        if entry is None:
+            raise NotFoundError(f"there is no {shown(name)}")
+        return entry
 
     def _require_free(self, name: bytes) -> None:
         if self._find(name) is not None:
             raise ExistsError(f"there is already a {shown(name)}")
 
-    def _find(self, name: bytes) -> bytes | None:
+    def _find(self, name: bytes) -> _Entry | None:
         check_entry_name(name)
-        first = dirhash(name)
-        return self._transaction.perform(partial(self._scan, first, first | DIRHASH_LOMASK)).get(name)
+        for first, last in ranges_of(name):
+            if entry := self._transaction.perform(partial(self._scan, first, last)).get(name):
+                return entry
+        return None
 
-    async def _scan(self, first: int, last: int) -> dict[bytes, bytes]:
+    async def _scan(self, first: int, last: int) -> dict[bytes, _Entry]:
         on = self._transaction.on
         flags = self._transaction.lookup_flags
         entries = {}
-        parent = await lock_again(on, self.cluster, flags)
+        parent = await lock_again(on, self._cluster, flags)
         entry, key = await lookups.lookup(on, parent, 0, first, last, flags)
         while entry is not None:
             focus = rdata(trusted(entry))
-            if focus.bref.type == BrefType.INODE and not is_mark(focus.bref.key, deref(focus.data)):
-                inode = deref(focus.data)
-                entries[listed_name(focus.bref.key, inode)] = data_in(inode)
+            if (name := name_of(focus)) is not None:
+                entries[name] = _Entry(focus.bref.key, data_in(deref(focus.data)))
             entry, key = await lookups.next(on, parent, entry, key, first, last, flags)
         must_have_answered(parent)
         await lookups.lookup_done(on, parent)

@@ -77,7 +77,7 @@ class Disk:
             return
         [loss] = random_losses(writes, self.crash_dice.getrandbits(32), count=1)
         for write, torn in zip(writes, loss, strict=True):
-            block = bytearray(self._block_at(write.offset, len(write.data)))
+            block = bytearray(self.block_at(write.offset, len(write.data)))
             apply(block, [write._replace(offset=0)], [torn])
             self._put_in_cache(write.offset, block)
         self._store_cache()
@@ -86,7 +86,7 @@ class Disk:
         """Read a block."""
         check_block(self.size, offset, length)
         self._enter(Phase.READ)
-        return self._block_at(offset, length)
+        return self.block_at(offset, length)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Write a block to the cache."""
@@ -107,7 +107,8 @@ class Disk:
     def close(self) -> None:
         """Do nothing."""
 
-    def _block_at(self, offset: int, length: int) -> bytes:
+    def block_at(self, offset: int, length: int) -> bytes:
+        """Return a block without a call of the device, so that no failure strikes."""
         pages = range(offset, offset + length, UNIT_BYTES)
         return b"".join([self._cache.get(page) or self.durable.pages.get(page, _ZEROS) for page in pages])
 

@@ -1,69 +1,277 @@
-"""Refuse to commit edits that bypassed ``modify`` or ``modsync``.
+"""The rule for edits: every node that commits has each byte that the caller has edited, or nothing is committed.
 
-The caller edits a chain's data in place, as in C, so no operation sees the edit. The commit compares only the calls
-that each node has performed, and would store different data under one tid.
+The caller edits a chain's data in place, as in C, so no operation sees the edit. But nothing else runs between two
+steps of the engine, so each byte that has changed since the last step is an edit. It stays *open* until a ``modsync``
+has copied it. The order of the calls is free: only the commit asks whether the nodes have the open bytes anyway.
+
+A block's length, its block table and the fields by which a node mounts can never be committed in this way. An edit of
+those is refused before a node would use it.
 """
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
 
 from icontract import ViolationError
 
-from hammer2_cluster.original.modifying import PFS_IDENTITY
+from hammer2_cluster.original.modifying import PFS_IDENTITY, TABLE, Edited, copy_edited
 from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.reference.links.engine import at_its_node
+from hammer2_cluster.reference.peeking import content_of, modified_at
 from hammer2_cluster.reference.stepping import SteppedEngine
-from hammer2_cluster.store.replication.failure.failures import point_above
 from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.check_codes import matches
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, is_direct
-from hammer2_spec.vocabulary import BrefType, ChainFlag
+from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics
+from hammer2_spec.store.protocol.state import majority
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, EMBEDDED_BYTES, INODE_BYTES, BrefType, ChainFlag, OpFlag
+
+_COMPLEMENTS: Final = bytes(reversed(range(256)))
+_FLAGS_OF_A_WRITE: Final = ChainFlag.MODIFIED | ChainFlag.DELETED | ChainFlag.UNLINKED
 
 
-def require_modify_before_edits(engine: SteppedEngine, client: int) -> None:
-    """Raise ViolationError if a client holds an edited chain that no flush would write."""
-    for root in engine.roots().values():
-        for chain in root.subtree():
-            is_clean = not (chain.error or chain.flags & ChainFlag.MODIFIED)
-            if is_clean and chain.lock.is_held_by(client) and chain.data is not None:
-                if not matches(chain.bref.methods, chain.check, chain.data):
-                    raise ViolationError(f"{chain.place} was edited, but is not writable; call modify first")
+class _Byte(NamedTuple):
+    """An open byte."""
+
+    old: int
+    new: int
+    step: int
 
 
-def require_modsync_after_edits(engine: SteppedEngine, client: int) -> None:
-    """Raise ViolationError if nodes that have performed the same calls differ in a modified element."""
-    first_copies: dict[Hashable, StoredChain] = {}
-    for node, digest in engine.write_digests(client).items():
-        for chain in engine.failures.root(node).subtree():
-            if chain.flags & ChainFlag.MODIFIED and chain.bref.type != BrefType.INDIRECT and not chain.error:
-                path = () if chain.is_boundary() else (*point_above(chain), chain.bref.key)
-                first = first_copies.setdefault((digest, path), chain)
-                if _replicated_part(first) != _replicated_part(chain):
-                    raise ViolationError(
-                        f"nodes {first.hmp} and {node} differ in the data at key {chain.bref.key:#x}; "
-                        "call modsync after the last edit, and edit no block table"
-                    )
+@dataclass(eq=False)
+class _Buffer:
+    """Data that the caller can reach. The caller may keep it after its chain has let go of it."""
+
+    chain: Chain
+    stored: StoredChain
+    """The chain at its node."""
+    data: bytearray
+    seen: bytes
+    """The data after the last step."""
+    sound: bytes
+    """The last data without a forbidden edit."""
+    forbidden: str = ""
+    """The description of such an edit."""
+    open: dict[int, _Byte] = field(default_factory=dict)
+    """By offset."""
+
+    def violation(self, mistake: str) -> ViolationError:
+        return ViolationError(f"the data at key {self.chain.bref.key:#x} {mistake}")
+
+    def notice(self, step: int) -> None:
+        for offset, (seen, new) in enumerate(zip(self.seen, self.data, strict=False)):
+            if seen != new:
+                old = self.open.pop(offset).old if offset in self.open else seen
+                if old != new:
+                    self.open[offset] = _Byte(old, new, step)
+        self.forbidden = _forbidden_edit(self.stored, self.sound, self.data)
+        self.remember()
+
+    def remember(self) -> None:
+        self.seen = bytes(self.data)
+        if not self.forbidden:
+            self.sound = self.seen
+
+    def missing_in(self, data: bytes | bytearray) -> dict[int, _Byte]:
+        """Return the open bytes that a block lacks, without those that a resize has cut off."""
+        return {offset: byte for offset, byte in self.open.items() if offset < len(data) and data[offset] != byte.new}
 
 
-def require_modsync_after_a_lost_focus(clusters: Iterable[Cluster]) -> None:
-    """Raise ViolationError if only the copy of a disconnected focus has an edit, which the next vote would discard."""
-    for cluster in clusters:
-        lost = cluster.lost_focus
-        if lost is None or not lost.flags & ChainFlag.MODIFIED or lost.bref.type == BrefType.INDIRECT:
-            continue
-        written = [chain for _, chain in cluster.members() if chain.flags & ChainFlag.MODIFIED and not chain.error]
-        if written and _replicated_part(lost) != _replicated_part(written[0]):
-            raise ViolationError(f"only node {lost.hmp} has the last edit, and it has failed; call modsync first")
+class Edits:
+    """The edits under one lock."""
+
+    def __init__(self, engine: SteppedEngine, client: int, *, shared: bool) -> None:
+        self._engine: Final = engine
+        self._client: Final = client
+        self._on: Final = engine.clients[client].on
+        self._shared: Final = shared
+        self._clusters: list[Cluster] = []
+        self._buffers: Final[list[_Buffer]] = []
+        self._loaded: Final[dict[Chain, _Buffer]] = {}
+        """The last buffer of each chain."""
+        self._step = 0
+
+    # ---- finding edits
+
+    def watch(self, cluster: Cluster) -> None:
+        """Call this when the caller gets a cluster."""
+        if cluster not in self._clusters:
+            self._clusters.append(cluster)
+            self._watch_chains_of(cluster)
+
+    def _watch_chains_of(self, cluster: Cluster) -> None:
+        for chain in (cluster.lost_focus, *[item.chain for item in cluster.array[: cluster.nchains]]):
+            if (
+                chain is None
+                or chain.data is None
+                or (chain in self._loaded and self._loaded[chain].data is chain.data)
+            ):
+                continue
+            seen = bytes(chain.data)
+            with suppress(KeyError):  # a lost link has kept the client from learning that it no longer holds the chain
+                self._loaded[chain] = _Buffer(chain, at_its_node(chain), chain.data, seen, seen)
+                self._buffers.append(self._loaded[chain])
+
+    def before_a_step(self) -> None:
+        """Take each change for an edit."""
+        self._step += 1
+        for chain, buffer in self._loaded.items():
+            if chain.data is not None and chain.data is not buffer.data:  # the caller has assigned new data
+                buffer.data = chain.data = _as_buffer(chain.data)
+        for buffer in self._buffers:
+            if buffer.data != buffer.seen:
+                buffer.notice(self._step)
+
+    def after_a_step(self) -> None:
+        """Take each change for the work of an operation."""
+        self._clusters = [cluster for cluster in self._clusters if cluster.refs]
+        for chain, buffer in list(self._loaded.items()):
+            if chain.data is not None and chain.data is not buffer.data:
+                del self._loaded[chain]
+        for cluster in self._clusters:
+            if cluster.lost_focus is not None and not self._shared:
+                self._update_lost_focus(cluster, cluster.lost_focus)
+            self._watch_chains_of(cluster)
+        for buffer in self._buffers:
+            if buffer.data != buffer.seen:
+                buffer.remember()
+
+    def _update_lost_focus(self, cluster: Cluster, lost: Chain) -> None:
+        """The caller reads and edits its copy until the next vote. It must get the writes through other clusters."""
+        buffer = self._loaded.get(lost)
+        if lost.data is None or lost.bref.type == BrefType.INDIRECT or (buffer and buffer.forbidden):
+            return
+        for _, chain in cluster.members():
+            if chain.bref.type == lost.bref.type and chain.data is not None and not chain.error:
+                lost.flags = lost.flags & ~_FLAGS_OF_A_WRITE | chain.flags & _FLAGS_OF_A_WRITE
+                lost.bref.key, lost.bref.keybits = chain.bref.key, chain.bref.keybits
+                lost.bref.methods, lost.bytes = chain.bref.methods, chain.bytes
+                lost.data[:] = chain.data
+                for offset, byte in buffer.missing_in(lost.data).items() if buffer else ():
+                    lost.data[offset] = byte.new
+                return
+
+    # ---- closing edits
+
+    def note_modsync(self, cluster: Cluster, source: Chain) -> None:
+        """Close the bytes that a successful ``modsync`` has copied, and the earlier ones that those replace."""
+        reached = {*cluster.late(), *(chain.hmp for _, chain in cluster.members())}
+        if source not in self._loaded or not reached.issuperset(self._engine.writing_nodes(self._client)):
+            return
+        synced = self._loaded[source]
+        copied = _after_modsync(self._on.semantics, source.bref.type, synced.seen)
+        replacing = synced.open
+        for buffer in self._open_at(synced.stored.path()):
+            buffer.open = {
+                offset: byte
+                for offset, byte in buffer.missing_in(copied).items()
+                if offset not in replacing or replacing[offset].step <= byte.step
+            }
+
+    def note_overwritten(self, path: tuple[int, ...]) -> None:
+        """Close the edits of an inode that the caller has replaced as a whole."""
+        for buffer in self._open_at(path):
+            buffer.open = {offset: byte for offset, byte in buffer.open.items() if offset >= INODE_BYTES}
+
+    def _open_at(self, path: tuple[int, ...]) -> Iterator[_Buffer]:
+        return (buffer for buffer in self._buffers if buffer.open and buffer.stored.path() == path)
+
+    def undo(self) -> None:
+        """Take back the edits of a lock that commits nothing. Other locks may share the data."""
+        for buffer in self._buffers:
+            if buffer.forbidden:
+                buffer.data[:] = buffer.sound
+            for offset, byte in buffer.open.items():
+                if offset < len(buffer.data):
+                    buffer.data[offset] = byte.old
+
+    # ---- the checks, which raise ViolationError
+
+    def require_sound_blocks(self, *, uses_tables: bool = True) -> None:
+        """Refuse a forbidden edit. While no table is used, a modified inode may be halfway to or from embedded data."""
+        for buffer in self._buffers:
+            if buffer.forbidden:
+                may_be_halfway = buffer.chain.flags & ChainFlag.MODIFIED and len(buffer.data) == len(buffer.sound)
+                if uses_tables or not may_be_halfway:
+                    raise buffer.violation(buffer.forbidden)
+            if uses_tables and _hides_changes(buffer.stored):
+                raise buffer.violation("is embedded in place of a block table that has changes; commit those first")
+
+    def require_all_on_all_nodes(self) -> None:
+        """Refuse a commit that would lose an edit, or store it on only some of the nodes."""
+        self.require_sound_blocks()
+        for buffer in self._buffers:
+            if not buffer.open or _is_deleted(buffer.chain) or _is_deleted(buffer.stored):
+                continue
+            if not buffer.chain.flags & ChainFlag.MODIFIED:
+                raise buffer.violation("was edited, but is not writable; call modify first")
+            nodes = self._engine.writing_nodes(self._client)
+            if len(nodes) < majority(self._engine.control.setup):
+                continue  # the commit fails
+            for node in nodes:
+                if missing := self._missing_on(node, buffer):
+                    offset = min(missing)
+                    raise buffer.violation(f"lacks an edit of byte {offset} on node {node}; {_remedy(buffer, offset)}")
+
+    def _missing_on(self, node: int, buffer: _Buffer) -> dict[int, _Byte]:
+        copy = modified_at(self._engine.failures.root(node).volume, buffer.stored.path())
+        if copy is None or self._on.owed[node]:
+            return buffer.open
+        return buffer.missing_in(content_of(self._engine.disks, copy))
 
 
-def _replicated_part(chain: Chain) -> Hashable:
-    """Return a value that all copies of an element share. Block tables and the ids of a root belong to one node."""
-    content = chain.content if isinstance(chain, StoredChain) else chain.data
-    if content is None:  # it was written early, or is a mirror that is not locked
-        return chain.check if isinstance(chain, StoredChain) else None
-    if chain.bref.type != BrefType.INODE or is_direct(content):
-        return bytes(content)
-    fields = content[:TABLE_AT]
-    if chain.flags & ChainFlag.PFSBOUNDARY and chain.pmp is not None:
-        for part in PFS_IDENTITY:
-            fields[part] = bytes(len(fields[part]))
-    is_new = not chain.flags & ChainFlag.BMAPPED  # its table stays empty until the first flush
-    return bytes(fields), is_new and any(content[TABLE_AT:])
+def _as_buffer(assigned: object) -> bytearray:
+    if isinstance(assigned, bytearray):
+        return assigned
+    return bytearray(assigned if isinstance(assigned, bytes | memoryview) else b"")
+
+
+def _after_modsync(semantics: Semantics, block_type: int, source: bytes) -> bytearray:
+    """Return what ``modsync`` makes of a copy that differs in every byte."""
+    copy = bytearray(source.translate(_COMPLEMENTS))
+    copy_edited(semantics, Edited(block_type, len(source), bytearray(source)), copy)
+    return copy
+
+
+def _remedy(buffer: _Buffer, offset: int) -> str:
+    copied = _after_modsync(REPAIRED_2, buffer.chain.bref.type, buffer.seen)
+    if offset < len(copied) and copied[offset] != buffer.seen[offset]:
+        return "modsync does not copy that byte of this inode"
+    return "call modsync first, while the edited data is still that of the focus"
+
+
+def _forbidden_edit(chain: StoredChain, before: bytes, after: bytearray) -> str:
+    if len(after) != len(before):
+        return f"must keep its length of {len(before)} bytes, but has {len(after)}; call resize to change it"
+    if chain.bref.type == BrefType.DATA or after == before:
+        return ""
+    if chain is chain.volume.super_root:
+        return "is the super-root, which belongs to one node and cannot be edited"
+    if chain.bref.type == BrefType.INDIRECT or not (is_direct(after) or _table_in(after) == _table_in(before)):
+        return "has an edit in its block table, which belongs to one node, and which modsync does not copy"
+    if chain.is_boundary() and _fields_for_mounting(after) != _fields_for_mounting(before):
+        return "is the root directory, whose name, flags and PFS fields cannot be edited"
+    return ""
+
+
+def _table_in(inode: bytes | bytearray) -> bytes | bytearray:
+    return bytes(EMBEDDED_BYTES) if is_direct(inode) else inode[TABLE]
+
+
+def _fields_for_mounting(root: bytes | bytearray) -> list[object]:
+    inode = InodeData.read(root)
+    flags = inode.op_flags & (OpFlag.DIRECTDATA | OpFlag.PFSROOT)
+    return [inode.name, inode.pfs_nmasters, flags, *(root[part] for part in PFS_IDENTITY)]
+
+
+def _hides_changes(chain: StoredChain) -> bool:
+    """Return whether a flush would write the entry of a child into embedded data."""
+    if not len(chain.children) or chain.content is None or chain.has_table():
+        return False
+    return any(child.flags & CHAIN_FLUSH_MASK for child in chain.children.all())
+
+
+def _is_deleted(chain: Chain | None) -> bool:
+    while chain is not None and not chain.flags & (ChainFlag.DELETED | ChainFlag.DESTROY):
+        chain = chain.parent
+    return chain is not None

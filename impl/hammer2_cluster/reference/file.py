@@ -1,12 +1,12 @@
 """The file of a reference cluster, as one client sees it under its lock."""
 
-from functools import partial
-
 from hammer2_cluster.core.errors import NoQuorumError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.modifying import modify
 from hammer2_cluster.reference.arguments import check_data
 from hammer2_cluster.reference.contents import FILE_NAME, data_in
+from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.lock import Lock
 from hammer2_cluster.store.files.directory import edit_inode
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
@@ -23,7 +23,7 @@ class LockedFile(Lock):
         focus = self.focus
         if focus is None:
             raise NoQuorumError("too few of the masters that were locked are left")
-        return data_in(deref(deref(self.cluster.array[focus].chain).data))
+        return data_in(deref(deref(self._cluster.array[focus].chain).data))
 
     def modify(self, data: bytes) -> None:
         """Replace the content, with ``modify``, ``wdata`` and ``modsync``. It becomes durable at ``unlock``.
@@ -40,4 +40,9 @@ class LockedFile(Lock):
         self._check_contract_after_unlock(modify, 0)
         self._require_lock("modify", exclusive=True)
         inode = InodeData(type=REGULAR_FILE, op_flags=OpFlag.DIRECTDATA, size=len(data), name=FILE_NAME)
-        self._transaction.perform(partial(edit_inode, self._transaction.on, self.cluster, inode, bytes(data)))
+
+        async def overwrite() -> None:
+            await edit_inode(self._transaction.on, self._cluster, inode, bytes(data))
+            self._transaction.edits.note_overwritten(at_its_node(rdata(self._cluster)).path())
+
+        self._transaction.perform(overwrite)

@@ -3,19 +3,23 @@
 import inspect
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, NoReturn, Self
 
 from icontract import ViolationError
 
+from hammer2_cluster.core.interruptions import is_interruption
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_cluster.reference.arguments import bind, check_key_is_free, locks_exclusively
+from hammer2_cluster.reference import calling
+from hammer2_cluster.reference.arguments import bind, locks_exclusively
 from hammer2_cluster.reference.contents import Version, data_in
-from hammer2_cluster.reference.edits import require_modsync_after_a_lost_focus
-from hammer2_cluster.reference.operations import WRITING, modsync, setmethod_check, snapshot
+from hammer2_cluster.reference.operations import WRITING, snapshot
 from hammer2_cluster.reference.status import Decision, decision_of
+from hammer2_cluster.reference.targets import check_target
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
+from hammer2_cluster.store.api.errors import ClusterError
 from hammer2_spec.original.semantics import REPAIRED_2
 
 
@@ -66,6 +70,11 @@ class Lock:
     @property
     def cluster(self) -> Cluster:
         """The original's ``hammer2_cluster_t``: the locked inode on each node. It is an argument for ``call``."""
+        self._transaction.edits.watch(self._cluster)
+        return self._cluster
+
+    @property
+    def _cluster(self) -> Cluster:
         if self._transaction.cluster is None:
             raise self._not_locked("access")
         return self._transaction.cluster
@@ -85,7 +94,7 @@ class Lock:
         """The whole result of that vote."""
         if self.state is not LockState.HELD:
             return Decision(quorum=(), focus=None, flags=())
-        return decision_of(self.cluster, self._transaction.on.semantics)
+        return decision_of(self._cluster, self._transaction.on.semantics)
 
     @property
     def copies(self) -> dict[int, Version]:
@@ -95,7 +104,7 @@ class Lock:
         is_file = self._transaction.target is Target.FILE
         return {
             node: Version(chain.bref.mirror_tid, data_in(chain.data) if is_file else None)
-            for node, chain in self.cluster.members()
+            for node, chain in self._cluster.members()
             if chain.data is not None and not chain.error
         }
 
@@ -109,7 +118,7 @@ class Lock:
         """Release the lock, or withdraw one that is waiting. Releasing an exclusive lock commits a new version.
 
         Raises:
-            ViolationError: the lock is not held, or an edit lacks its ``modify`` or ``modsync``. Nothing is committed.
+            ViolationError: the lock is not held, or an edit would not reach all nodes. Nothing is committed.
             UnknownOutcomeError: too few masters confirmed the commit. It takes effect as a whole or not at all.
         """
         if self.state is LockState.WAITING:
@@ -118,8 +127,6 @@ class Lock:
             self._check_contract_after_unlock(unlock)
             self._require_lock("unlock")
             self._awaits_unlock = False
-            self._transaction.engine.deliver_edits(self.client)  # the focus may be lost with its link
-            self._transaction.perform(self._check_lost_edits)
             self._transaction.release()
 
     def call(self, operation: Callable[..., Any], /, *arguments: object, **options: object) -> Any:  # noqa: ANN401 - the operation's result
@@ -137,6 +144,7 @@ class Lock:
             TypeError: the function is not an operation, or the arguments do not fit it.
             ValueError: the arguments belong to another lock, or would damage the layer below the cluster.
             ViolationError: a contract is broken, or the operation writes and the lock is shared.
+            NoSpaceError: too many disks are full.
             KernelAssert: the original would panic here. KernelPanic and NullDereference mean the same.
         """
         bound = bind(operation, self._transaction.on, arguments, options)
@@ -147,23 +155,43 @@ class Lock:
         is_upgrade = self.shared and locks_exclusively(operation.__name__, bound.arguments)
         if is_upgrade and self._transaction.engine.is_locked_out(self.client, shared=False):
             self._transaction.refuse_to_wait()
-        if operation is snapshot:  # it flushes, and so hides an edit from the check at the unlock
+        check_target(self._transaction.engine, operation.__name__, bound.arguments)
+        if operation is snapshot:
             self._transaction.check_edits()
-
-        async def command() -> object:
-            check_key_is_free(operation.__name__, bound.arguments, self._transaction.engine.soft_types)
-            if "on" in bound.arguments and operation not in (modsync, setmethod_check):
-                await self._check_lost_edits()
-            result = operation(*bound.args, **bound.kwargs)
-            return await result if inspect.iscoroutine(result) else result
-
-        result = self._transaction.perform(command)
-        parts = result if isinstance(result, tuple) else (result,)
-        self._returned.update(part for part in parts if isinstance(part, Cluster))
+        result = self._perform(operation, bound)
+        if operation in WRITING:
+            self._transaction.require_space()
+        for part in result if isinstance(result, tuple) else (result,):
+            if isinstance(part, Cluster):
+                self._returned.add(part)
+                self._transaction.edits.watch(part)
         return result
 
-    async def _check_lost_edits(self) -> None:
-        require_modsync_after_a_lost_focus(cluster for cluster in (self.cluster, *self._returned) if cluster.refs)
+    def _perform(self, operation: Callable[..., Any], bound: inspect.BoundArguments) -> object:
+        edits = self._transaction.edits
+        interruptions: list[BaseException] = []
+
+        def call_back(callback: Callable[..., object], *arguments: object) -> object:
+            """The caller's code runs within a step. It may edit, and its interruption ends only this lock."""
+            edits.after_a_step()
+            try:
+                return callback(*arguments)
+            except BaseException as error:
+                if not is_interruption(error):
+                    raise
+                interruptions.append(error)
+            finally:
+                edits.before_a_step()
+            raise ClusterError("a callback was interrupted, so the lock commits nothing")
+
+        for name in bound.arguments.keys() & {"callback", "is_intact"}:
+            bound.arguments[name] = partial(call_back, bound.arguments[name])
+        command = partial(calling.run, self._transaction, operation, bound)
+        try:
+            return self._transaction.perform(command, uses_tables=operation in calling.USING_TABLES)
+        finally:
+            for interruption in interruptions:
+                raise interruption
 
     def _is_foreign(self, argument: object) -> bool:
         clusters = {self.cluster, *self._returned}

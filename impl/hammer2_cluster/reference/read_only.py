@@ -5,17 +5,18 @@ from typing import Final
 from hammer2_cluster.core.errors import NoQuorumError, NotFoundError, QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.as_of import focus_a_cache, narrowed
+from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.locking import resolve, type_of, unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done, lookup_init
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.file import LockedFile
+from hammer2_cluster.reference.filesystem import name_of, ranges_of
 from hammer2_cluster.reference.status import Decision
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
-from hammer2_cluster.store.files.directory import inode_of, lock_again, must_have_answered, shown, trusted
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.store.files.directory import lock_again, must_have_answered, shown, trusted
 from hammer2_spec.original.cluster_rules import is_locked
-from hammer2_spec.vocabulary import DIRHASH_LOMASK, BrefType, Lookup, PfsType
+from hammer2_spec.vocabulary import BrefType, Lookup, PfsType
 
 
 def retained_in(cluster: Cluster) -> int | None:
@@ -48,8 +49,13 @@ class ReadOnlyTransaction(Transaction):
 
     async def _lock_entry(self, root: Cluster, view: Cluster) -> Cluster:
         directory = await lock_again(self.on, view, Lookup.SHARED)
-        key = dirhash(self._name)
-        last = key | DIRHASH_LOMASK
+        for first, last in ranges_of(self._name):
+            if (entry := await self._search(root, directory, first, last)) is not None:
+                await lookup_done(self.on, directory)
+                return entry
+        raise NotFoundError(f"there is no {shown(self._name)}")
+
+    async def _search(self, root: Cluster, directory: Cluster, key: int, last: int) -> Cluster | None:
         while key <= last:
             entry, _ = await lookup(self.on, directory, 0, key, last, Lookup.NODATA | Lookup.SHARED)
             if entry is None:
@@ -57,13 +63,12 @@ class ReadOnlyTransaction(Transaction):
             bref = deref(trusted(entry).focus).bref
             await focus_a_cache(self.on, root, entry)
             await self._attend_to(entry)
-            if bref.type == BrefType.INODE and inode_of(entry).name == self._name:
-                await lookup_done(self.on, directory)
+            if bref.type == BrefType.INODE and name_of(rdata(trusted(entry))) == self._name:
                 return entry
-            key = bref.key + 1
+            key = bref.key + (1 << bref.keybits)
             await unlock(self.on, entry)
         must_have_answered(directory)
-        raise NotFoundError(f"there is no {shown(self._name)}")
+        return None
 
     def _intact_nodes(self, failed: set[int]) -> set[int]:
         """Return the nodes whose tree is whole, without those at which the lock would wait if others are left.
@@ -108,14 +113,14 @@ class ReadOnlyLock(LockedFile):
     @property
     def retained(self) -> int | None:
         """The complete member. None without the lock, or once that member has failed."""
-        return retained_in(self.cluster) if self.state is LockState.HELD else None
+        return retained_in(self._cluster) if self.state is LockState.HELD else None
 
     @property
     def decision(self) -> Decision:
         """The vote of the retained member alone: no quorum, and soft read access. The focus may be a cache."""
         if self.retained is None:
             return super().decision._replace(focus=None)
-        return super().decision._replace(focus=self.cluster.slot_of(self.cluster.focus))
+        return super().decision._replace(focus=self._cluster.slot_of(self._cluster.focus))
 
     @property
     def data(self) -> bytes:

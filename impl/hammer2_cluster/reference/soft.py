@@ -108,6 +108,7 @@ class SoftLock:
         self._data = member.read(_data_in)
         self._seen: Final[dict[bytes, bytes]] = {}
         self._is_modified = False
+        self._awaits_unlock = True
         self._hold: Final = ExitStack()
         self.client: Final = client
         """The client that has asked for the lock."""
@@ -131,7 +132,7 @@ class SoftLock:
             self.rollback()
         elif self.state is LockState.HELD:
             self.unlock()
-        elif self.error is not None:
+        elif self.error is not None and self._awaits_unlock:
             raise self.error
 
     def __repr__(self) -> str:
@@ -194,7 +195,8 @@ class SoftLock:
         self._require_lock("unlock")
         try:
             if self._is_modified:
-                self._member.write(FILE_NAME, NewFile([self._data], len(self._data)), self._seen)
+                with self._engine.interruptible():
+                    self._member.write(FILE_NAME, NewFile([self._data], len(self._data)), self._seen)
         except ClusterError as error:
             self._end(UnknownOutcomeError(*error.args) if isinstance(error, Unwritten) else error)
         self.rollback()
@@ -203,14 +205,19 @@ class SoftLock:
 
     def rollback(self) -> None:
         """Release the lock, and discard its change. This does nothing to a lock that has ended."""
+        self._awaits_unlock = False
         self._end(None)
 
     def _end(self, error: Exception | None) -> None:
         if self.state is LockState.HELD:
-            self.state = LockState.RELEASED if error is None else LockState.FAILED
-            self.error = error
-            self._hold.close()
-            self._engine.step()
+            with self._engine.interruptible():
+                self._let_go(error)
+                self._engine.step()
+
+    def _let_go(self, error: Exception | None) -> None:
+        self.error = error
+        self.state = LockState.RELEASED if error is None else LockState.FAILED
+        self._hold.close()
 
     def _require_lock(self, operation: str) -> None:
         if self.state is not LockState.HELD:
@@ -221,5 +228,5 @@ class SoftLock:
 
 
 def end_lock(lock: SoftLock, error: Exception) -> None:
-    """Make a lock fail, because its node or its client has."""
-    lock._end(error)  # noqa: SLF001 - only the cluster may do this, so it is no public method
+    """Make a held lock fail, because its node or its client has. This takes no step."""
+    lock._let_go(error)  # noqa: SLF001 - only the cluster may do this, so it is no public method

@@ -5,20 +5,24 @@ expires, and the same steps always give the same state. A resync waits until it 
 soon as its node lags.
 """
 
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
+import sys
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from functools import partial
-from typing import Any, Final, cast
+from typing import Any, Final, Protocol, cast
 
 from hammer2_cluster.core.errors import UnavailableError
+from hammer2_cluster.core.interruptions import raise_hidden_interruption
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.disk import Disk
+from hammer2_cluster.reference.filesystem import ListedFilesystem
 from hammer2_cluster.reference.status import ShownCluster
+from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Copies
 from hammer2_cluster.store.replication.assembly import Served
 from hammer2_cluster.store.replication.engine import Engine
@@ -32,7 +36,8 @@ from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.simulated import Stuck
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import UUID_BYTES
-from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED
+from hammer2_cluster.store.tree.content import Content
+from hammer2_cluster.store.tree.write_digest import SPOILED
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.protocol.state import majority
 from hammer2_spec.vocabulary import PfsType
@@ -50,14 +55,25 @@ class Request(Enum):
     WHOLE = auto()
 
 
+class Observer(Protocol):
+    """It is told when control passes from the caller to the engine, and back."""
+
+    def before_a_step(self) -> None:
+        """The caller has run until now."""
+
+    def after_a_step(self) -> None:
+        """The engine has run until now."""
+
+
 class RequestedResync(Resync):
     """A resync that pauses before its start and before its last flush, unless its request lets it go on."""
 
-    has_catalog = False  # the operation ``snapshot`` writes no record, and no node drops a snapshot to free space
     request = Request.NONE
 
     async def run(self) -> Progress:
         """Wait for a request, and then resynchronize the node."""
+        if self.control.state.nodes[self.target].full:  # its remount has discarded the write that did not fit
+            await self.reclaimer.free_space()
         await self.on.wait(lambda: self.request is not Request.NONE or self._is_pointless(), "a request")
         if not self.failures.is_mounted(self.target):
             return self.progress  # the worker remounts the node, and calls again
@@ -77,6 +93,7 @@ class RequestedResync(Resync):
 class SteppedEngine(Engine[Inline]):
     """An engine on disks in memory, which runs only within ``step``."""
 
+    _content = Content.ANY_TREE
     _first_sequence = staticmethod(zero_sequence)
 
     def __init__(
@@ -90,6 +107,8 @@ class SteppedEngine(Engine[Inline]):
         self._lined_up: Final[dict[int, bool]] = {}
         """The clients that wait in ``line_up``, and whether each wants a shared lock."""
         self._is_stepping = False
+        self.observers: Final[list[Observer]] = []
+        self.on_interruption: Callable[[], None] = lambda: None
         self.disks: Final = disks
         self.caches: Final = caches
         """The nodes that the operations see as CACHE members. To the protocol and on their disks they are slaves."""
@@ -110,7 +129,8 @@ class SteppedEngine(Engine[Inline]):
 
     async def directory_of(self, client: int) -> tuple[Cluster, Served]:
         """Return the referenced root from which a client's lock starts, and the filesystem on it."""
-        return self.clients[client].root, self.clients[client].filesystem
+        on, _, _, root = self.clients[client]
+        return root, ListedFilesystem(on, self.chains, LABEL, root, [])
 
     def deliver_edits(self, client: int) -> None:
         """Let the nodes' own chains show a client's edits. Without links, they already do."""
@@ -122,6 +142,8 @@ class SteppedEngine(Engine[Inline]):
     def step(self) -> None:
         """Run until every node and client waits. Raises Stuck in a livelock, or the error of a resync worker."""
         self.require_no_step()
+        for observer in self.observers:
+            observer.before_a_step()
         self._is_stepping = True
         try:
             self._run_until_all_wait()
@@ -129,9 +151,26 @@ class SteppedEngine(Engine[Inline]):
                 self._run_until_all_wait()
         finally:
             self._is_stepping = False
+            for observer in self.observers:
+                observer.after_a_step()
         for node, resync in enumerate(self.resyncs):
             if self.is_in_sync(node) or not self.disks[node].has_power:
                 resync.request = Request.NONE
+
+    @contextmanager
+    def interruptible(self) -> Iterator[None]:
+        """Call ``on_interruption`` if Ctrl-C or another signal ends the block. It can leave the engine in any state."""
+        earlier = sys.exception()
+        try:
+            yield
+        except BaseException as error:
+            try:
+                raise_hidden_interruption(error, earlier)
+            except BaseException:
+                recover, self.on_interruption = self.on_interruption, lambda: None  # an outer block sees it too
+                recover()
+                raise
+            raise
 
     def require_no_step(self) -> None:
         """Raise ValueError within a step, in which the only code of the caller that runs is a callback."""
@@ -162,12 +201,18 @@ class SteppedEngine(Engine[Inline]):
         """Return the directory in the memory of each mounted node."""
         return {node: self.failures.root(node) for node in range(len(self.disks)) if self.failures.is_mounted(node)}
 
-    def write_digests(self, client: int) -> dict[int, bytes]:
-        """Return the digest of a client's write at each node that has performed all of its steps."""
-        on = self.clients[client].on
-        nodes = [node for node in self.roots() if self.control.state.nodes[node].eligible and not on.owed[node]]
-        digests = {node: self._assembly.journals[client].digest(node) for node in nodes}
-        return {node: digest for node, digest in digests.items() if digest not in (NOTHING, SPOILED)}
+    def writing_nodes(self, client: int) -> list[int]:
+        """Return the nodes that take part in a client's write, and have not failed in it. Some may be late."""
+        journal = self._assembly.journals[client]
+        slots = self.clients[client].root.array
+        return [
+            node
+            for node, root in self.roots().items()
+            if (slots[node].chain is root or slots[node].owes)
+            and self.control.state.nodes[node].eligible
+            and not root.volume.failed
+            and journal.digest(node) != SPOILED
+        ]
 
     async def line_up(self, client: int, *, shared: bool) -> None:
         """Wait for the client's turn, and until the nodes would grant its lock. The caller must leave the queue.

@@ -9,19 +9,21 @@ from collections.abc import Awaitable, Callable
 from enum import Enum, StrEnum, auto
 from typing import Any, Final, TypeVar, cast
 
-from hammer2_cluster.core.errors import UnavailableError
+from hammer2_cluster.core.errors import NoSpaceError, UnavailableError
+from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.contents import FILE_NAME
-from hammer2_cluster.reference.edits import require_modify_before_edits, require_modsync_after_edits
+from hammer2_cluster.reference.edits import Edits
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.store.files.directory import lock_again, must_have_answered, trusted
 from hammer2_cluster.store.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_spec.store.protocol.state import majority
 from hammer2_spec.vocabulary import Lookup
 
 Result = TypeVar("Result")
@@ -33,7 +35,7 @@ class WouldBlockError(ClusterError):
 
 
 class RestartedError(ClusterError):
-    """``ReferenceCluster.restart`` has ended the lock, and discarded its changes."""
+    """``ReferenceCluster.restart`` or an interrupt has ended the lock, and discarded its changes."""
 
 
 class Target(Enum):
@@ -54,6 +56,10 @@ class LockState(StrEnum):
     """An error has ended it."""
 
 
+async def _nothing() -> None:
+    """Do nothing."""
+
+
 class Transaction:
     """A lock on an inode, and for an exclusive one the write that its release commits."""
 
@@ -70,6 +76,7 @@ class Transaction:
         self.cluster: Cluster | None = None
         """The target's inode on all nodes, once it is locked."""
         self.error: Exception | None = None
+        self.edits: Final = Edits(engine, client, shared=shared)
         self._command: Command[Any] | None = None
         self._result: Any = None
         engine.runner.start(client, self._run())
@@ -81,15 +88,29 @@ class Transaction:
         """Whether the lock is waiting or held."""
         return self.state in (LockState.WAITING, LockState.HELD)
 
-    def perform(self, command: Command[Result]) -> Result:
+    def perform(self, command: Command[Result], *, uses_tables: bool = True) -> Result:
         """Run a command under the lock, and return its result. Its error ends the transaction, and is raised."""
+
+        async def checked() -> Result:
+            self.edits.require_sound_blocks(uses_tables=uses_tables)
+            return await command()
+
         self.engine.require_no_step()
-        self._command = command
-        self.engine.step()
-        if self._command is not None:
-            self.refuse_to_wait()
-        self.raise_error()
+        with self.engine.interruptible():
+            self._command = checked
+            self.engine.step()
+            if self._command is not None:
+                self.refuse_to_wait()
+            self.raise_error()
         return cast("Result", self._result)
+
+    def require_space(self) -> None:
+        """End the transaction, and raise NoSpaceError, if full disks have cost it its quorum."""
+        engine = self.engine
+        full = [node for node, root in engine.roots().items() if root.volume.refused]
+        if full and len(engine.writing_nodes(self.client)) < majority(engine.control.setup):
+            self.cancel(NoSpaceError(f"the disks of nodes {full} are full, so the lock commits nothing"))
+            self.raise_error()
 
     def refuse_to_wait(self) -> None:
         """End the transaction, and raise WouldBlockError or the error that has ended it before."""
@@ -100,27 +121,38 @@ class Transaction:
         """Raise ViolationError if a flush would lose an edit, or store it on only some of the nodes."""
 
         async def check() -> None:
-            require_modify_before_edits(self.engine, self.client)
-            if not self.shared:
-                require_modsync_after_edits(self.engine, self.client)
+            self.edits.require_all_on_all_nodes()
 
-        self.engine.deliver_edits(self.client)
-        self.perform(check)
+        with self.engine.interruptible():
+            self.perform(_nothing)  # no forbidden edit may reach a node
+            self.engine.deliver_edits(self.client)
+            self.perform(check)
 
     def release(self) -> None:
         """Unlock the target, and commit the write. Raises UnknownOutcomeError, or ViolationError for a stray edit."""
         self.check_edits()
-        self.state = LockState.RELEASED
-        self.engine.step()
-        self._stop(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
-        self.raise_error()
+        with self.engine.interruptible():
+            self.state = LockState.RELEASED
+            self.engine.step()
+            self._stop(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
+            self.raise_error()
 
     def cancel(self, reason: Exception | None = None) -> None:
         """End the transaction without a commit, and bring back the masters that have discarded its changes."""
         self.engine.require_no_step()
-        self._stop(reason)
-        if self.cluster is not None and not self.shared:
-            self.engine.readmit_masters(self.client)
+        with self.engine.interruptible():
+            self._stop(reason)
+            if self.cluster is not None and not self.shared:
+                self.engine.readmit_masters(self.client)
+
+    def note_restart(self, cause: str) -> None:
+        """Fail, unless the transaction has ended. The engine is about to be closed."""
+        if self.is_open:
+            self.error = RestartedError(f"client {self.client} was {cause}")
+        elif not self.engine.runner.has_ended(self.client) and self.error is None:
+            self.error = UnknownOutcomeError(f"client {self.client} was {cause} in its unlock; the outcome is unknown")
+        if self.error is not None:
+            self.state = LockState.FAILED
 
     def _stop(self, reason: Exception | None) -> None:
         if not self.engine.runner.has_ended(self.client):
@@ -142,7 +174,7 @@ class Transaction:
             await self.on.perform(self._read if self.shared else session.writing(self._hold), LOST, FAIL)
         except (Cancelled, GeneratorExit):  # the second one comes from closing the cluster
             self.state = LockState.RELEASED if self.error is None else LockState.FAILED
-        except Exception as error:  # noqa: BLE001 - the caller gets it from raise_error
+        except ordinary(Exception) as error:  # the caller gets it from raise_error
             self.error = self._public_error(error)
             self.state = LockState.FAILED
         finally:
@@ -163,11 +195,7 @@ class Transaction:
 
         No write can slip in between: the request for the directory's lock reaches the nodes before another client runs.
         """
-
-        async def nothing() -> None:
-            """The session itself makes sure that the present version can no longer be lost."""
-
-        await self.engine.clients[self.client].session.read(nothing)
+        await self.engine.clients[self.client].session.read(_nothing)  # the present version can no longer be lost then
         held_before = self.on.held()
         await self._hold()
         self.on.release_since(held_before)  # the clusters that commands have left locked
@@ -176,7 +204,17 @@ class Transaction:
         root, self.filesystem = await self.engine.directory_of(self.client)
         cluster = self.cluster = await self._lock_target(root)
         self.state = LockState.HELD
+        self.engine.observers.append(self.edits)
+        try:
+            await self._run_commands(cluster)
+        except Exception:
+            self.edits.undo()
+            raise
+        finally:
+            self.engine.observers.remove(self.edits)
+        await unlock(self.on, cluster)
 
+    async def _run_commands(self, cluster: Cluster) -> None:
         def has_work() -> bool:
             return self._command is not None or self.state is not LockState.HELD or self._needs_attention(cluster)
 
@@ -186,7 +224,6 @@ class Transaction:
             if self._command is not None:
                 self._result = await self._command()
                 self._command = None
-        await unlock(self.on, cluster)
 
     def _needs_attention(self, _cluster: Cluster, /) -> bool:
         """Return whether the lock has work of its own between two commands. Only a read-only one ever has."""

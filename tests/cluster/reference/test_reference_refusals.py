@@ -162,7 +162,7 @@ def test_a_taken_key_is_refused_and_leaves_the_cluster_usable(operation, entries
 def test_a_cluster_cannot_be_attached_below_itself():
     with ReferenceCluster(3) as cluster:
         directory = cluster.lock_directory()
-        root = directory.cluster
-        directory.call(op.delete, directory.call(op.parent, root), root, 0)
+        _, new = directory.call(op.create, None, directory.cluster, None, 5, 0, op.BrefType.INODE, op.INODE_BYTES, 0)
+        directory.call(op.delete, directory.cluster, new, 0)
         with pytest.raises(ValueError, match="below itself"):
-            directory.call(op.rename, root, root, 0, (5, 0))
+            directory.call(op.rename, new, new, 0, (5, 0))

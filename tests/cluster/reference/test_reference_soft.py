@@ -69,3 +69,11 @@ def test_a_failure_ends_a_soft_lock(cluster, strike, error):
     with pytest.raises(error):
         file.unlock()
     assert (file.state, cluster.soft_locks, cluster.pending(SOFT_MASTER)) == (LockState.FAILED, [], {})
+
+
+def test_a_rollback_accepts_the_loss_of_a_soft_lock():
+    with ReferenceCluster(1, soft_masters=1) as cluster:
+        with cluster.lock(soft=1) as file:
+            cluster.fail(1)
+            file.rollback()
+        assert file.state == "failed"

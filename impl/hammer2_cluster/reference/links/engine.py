@@ -9,6 +9,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.reference.disk import Disk
+from hammer2_cluster.reference.filesystem import ListedFilesystem
 from hammer2_cluster.reference.links.chains import LinkedChains
 from hammer2_cluster.reference.links.ends import ClientEnd, Mirror, NodeEnd
 from hammer2_cluster.reference.stepping import SteppedEngine
@@ -59,7 +60,7 @@ def at_its_node(chain: Chain) -> StoredChain:
     return own(chain)
 
 
-class _LinkedFilesystem(Served):
+class _LinkedFilesystem(ListedFilesystem):
     """It asks the nodes' volumes for their free space, without a message."""
 
     _stored = staticmethod(at_its_node)

@@ -1,8 +1,7 @@
 """The blocks of flushed trees, and the names by which their copies on several nodes are matched.
 
 A check code detects damage, and never proves that two blocks are equal: all pages that end with their own CRC have the
-same one. A tid belongs to one commit, so a key and a tid name an element within one directory or one file. Files are
-told apart by their ``FileId``.
+same one. ``resynchronization.sameness`` says where a key and a tid name an element.
 """
 
 from collections.abc import Awaitable, Callable

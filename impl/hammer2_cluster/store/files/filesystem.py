@@ -86,6 +86,7 @@ class Filesystem:
     """A mounted PFS, as returned by ``mount``."""
 
     _stored = staticmethod(own)
+    _find = staticmethod(find)
 
     def __init__(
         self,
@@ -122,7 +123,7 @@ class Filesystem:
         return await lock_again(self._on, self._root, 0)
 
     async def _open(self, cparent: Cluster, name: bytes) -> Cluster:
-        cluster, _ = await find(self._on, cparent, name)
+        cluster, _ = await self._find(self._on, cparent, name)
         if cluster is None:
             raise NotFoundError(f"there is no {shown(name)}")
         return cluster
@@ -204,7 +205,7 @@ class Filesystem:
         cparent = await self._lock_root()
         try:
             await self._must_have_room(cparent, 0)
-            taken, key = await find(self._on, cparent, new)
+            taken, key = await self._find(self._on, cparent, new)
             if taken is not None:
                 await unlock(self._on, taken)
                 raise ExistsError(f"there is a {shown(new)}")
@@ -241,7 +242,7 @@ class Filesystem:
         cparent = await self._lock_root()
         try:
             await self._must_have_room(cparent, size - hole_bytes)
-            cluster, key = await find(self._on, cparent, name)
+            cluster, key = await self._find(self._on, cparent, name)
             inode = InodeData(type=REGULAR_FILE, size=size, name=name)
             inode.op_flags = OpFlag.DIRECTDATA if size <= EMBEDDED_BYTES else 0
             # An inode is reused if it has no blocks before or after.

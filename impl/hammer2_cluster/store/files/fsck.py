@@ -123,8 +123,6 @@ def _problems_in(use: _Use, data: bytes) -> list[Problem]:
     if not matches(entry.methods, entry.check, data):
         return problem(Kind.CHECK, "the content is not what was written")
     if entry.type == BrefType.INODE:
-        if len(data) != INODE_BYTES:
-            return problem(Kind.BAD_ENTRY, f"an inode of {len(data)} bytes")
         if int.from_bytes(data[_NAME_LEN_AT : _NAME_LEN_AT + 2], "little") > NAME_MAX:
             return problem(Kind.BAD_TABLE, "an inode with a name that is too long")
         if not is_direct(data) and not is_sound(table_in(BrefType.INODE, data), 0, KEY_SPACE_BITS):
@@ -157,6 +155,10 @@ async def _walk(device: Device, walk: _Walk, visit: Visit) -> AsyncIterator[Prog
                     visit(use.entry, data)
                     path = use.path_below(data)
                     waiting.extend(_Use(entry, path) for entry in entries_in(use.entry.type, data))
+                    if use.entry.type == BrefType.INODE and len(data) != INODE_BYTES:  # its entries still count
+                        problems.append(
+                            Problem(Kind.BAD_ENTRY, use.entry.offset, f"{use}: an inode of {len(data)} bytes")
+                        )
         yield Progress(blocks, size, problems)
 
 

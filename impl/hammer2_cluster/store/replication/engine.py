@@ -38,6 +38,7 @@ from hammer2_cluster.store.replication.state.numbering import random_sequence
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.node import Node
 from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
+from hammer2_cluster.store.tree.content import Content
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.store.protocol.state import Phase, majority
@@ -56,6 +57,7 @@ class Engine(Generic[Scheduler]):
     it acts like a crash: the next engine recovers from the disks alone.
     """
 
+    _content = Content.FILES
     _first_sequence = staticmethod(random_sequence)
 
     def __init__(  # noqa: PLR0913 - all but two are optional
@@ -105,7 +107,9 @@ class Engine(Generic[Scheduler]):
             if device is not None:
                 device.faults.extend(device_faults)
         try:
-            mounter = Mounter(runner, self.devices, trouble, label=label, grace=grace, must_settle=must_settle)
+            mounter = Mounter(
+                runner, self.devices, trouble, label=label, grace=grace, must_settle=must_settle, content=self._content
+            )
             self._assemble(mounter, clients, semantics)
         except BaseException:
             self.close()

@@ -25,6 +25,7 @@ from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.threaded import Threads
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.lineage import Receipt, read_receipt
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.members import NOT_THERE, in_one_line
@@ -58,6 +59,7 @@ class Mounter:
         label: bytes,
         grace: int,
         must_settle: bool,
+        content: Content = Content.FILES,
     ) -> None:
         """Read nothing yet. The arguments are those of ``Engine``."""
         self._runner: Final = runner
@@ -66,6 +68,7 @@ class Mounter:
         self._grace: Final = grace
         self._must_settle: Final = must_settle
         self._chains: Final = StoredChains([None] * len(devices))
+        self._chains.content = content
         self._successors: Final = Successors()
         self.trouble: Final = [NOT_THERE if device is None else "" for device in devices]
         """Why each node could not be opened, or the empty string."""
@@ -119,7 +122,7 @@ class Mounter:
         async def take(node: int) -> tuple[Chain, dict[int, bytes]]:
             chain = await root_chain(self._chains, opened[node].volume, roots[node], pmp)
             await self._learn_types(chain, rootless)
-            return chain, await recorded(chain)
+            return chain, await recorded(chain, self._chains.content)
 
         for node, (chain, disk_ids) in (await self._at_nodes(on, roots, take)).items():
             root.array[node].chain = chain  # a node that answered too late is remounted instead

@@ -82,6 +82,8 @@ class StoredChain(Chain):
     """Whether write-behind has already written this MODIFIED chain."""
     stamp: int | None = None
     """The mirror_tid to keep at the next flush, because the chain was copied from another node."""
+    flushed_off: int = 0
+    """While it is MODIFIED: the data_off of its last flushed version, or 0 if it has none."""
     promised: int = 0
     """Bytes reserved for the copy that the next flush makes of this chain."""
 
@@ -133,6 +135,16 @@ class StoredChain(Chain):
         """The chain's location, for messages."""
         kind = BrefType(self.bref.type).name.lower().replace("_", " ")
         return f"{kind} {self.bref.key:#x} at block {self.bref.data_off & ~0x3F:#x}"
+
+    def path(self) -> tuple[int, ...]:
+        """Return the keys of the inodes above it and its own, without the super-root and the indirect blocks."""
+        keys = []
+        chain: StoredChain | None = self
+        while chain is not None and chain is not self.volume.super_root:
+            if chain.bref.type in (BrefType.INODE, BrefType.DATA):
+                keys.append(chain.bref.key)
+            chain = chain.parent
+        return tuple(reversed(keys))
 
     def is_boundary(self) -> bool:
         """Return whether this is the root of a mounted PFS, where a flush from above stops."""

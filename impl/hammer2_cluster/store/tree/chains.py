@@ -11,6 +11,7 @@ from hammer2_cluster.core.waiting import at_once as at_once  # noqa: PLC0414 - r
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_cluster.store.tree import deletion, flush, insertion, lookup, modification
 from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.vocabulary import (
@@ -58,6 +59,7 @@ class StoredChains:
         """Indexed by hmp; None for a missing node."""
         self.waiting: Final[Waiting] = waiting or NeverWaits()
         self.uuids = uuids
+        self.content = Content.FILES
         self.flush_tid = 0
         """The tid that the next flush stamps on blocks. The caller sets it beforehand."""
         self.messages: Final[list[str]] = []
@@ -160,12 +162,12 @@ class StoredChains:
         bref = Blockref(type, key=key, keybits=keybits)
         error, item.chain = await insertion.create(parent, child, pmp, bref, bytes, flags)
         if child is not None and not error:
-            await modification.renew(child)
+            await modification.renew(child, self.content)
         return error
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
         """Attach a chain under a new parent."""
-        await insertion.rename(parent, own(chain), bref, flags)
+        await insertion.rename(parent, own(chain), bref, flags, self.content)
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
         """Delete a chain. One without a parent is already deleted."""

@@ -100,7 +100,7 @@ async def _collapse(chain: StoredChain) -> bool:
 async def _write(chain: StoredChain, tid: int) -> None:
     """Write a block, and count the references in its table. Raises DeviceError."""
     volume = chain.volume
-    if chain.pmp is not None:
+    if chain.pmp is not None or len(chain.path()) > 1:  # the root of an unmounted PFS keeps its tid
         chain.bref.mirror_tid = tid if chain.stamp is None else chain.stamp
         chain.stamp = None
     if chain.bref.type == BrefType.VOLUME:

@@ -4,7 +4,7 @@ Fields whose offsets are known from the original's cluster layer have the same o
 """
 
 import struct
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, OpFlag
@@ -45,6 +45,15 @@ _FIELDS: Final = struct.Struct(
     "80x"
     "256s"  # 0x100 filename
 )
+_UNUSED: Final = (
+    (0x002, 0x003),
+    (0x004, 0x050),
+    (0x052, 0x060),
+    (0x078, 0x080),
+    (0x082, 0x086),
+    (0x088, 0x090),
+    (0x0B0, 0x100),
+)
 assert _FIELDS.size == TABLE_AT == INODE_BYTES - EMBEDDED_BYTES  # noqa: S101 - the format must match the constants
 
 
@@ -78,13 +87,17 @@ class InodeData:
     """The file name, or the label of a PFS root."""
     origin: FileId = NO_ORIGIN
     """The file's id, from its first rename or partial write on."""
+    block: bytes = field(default=b"", compare=False, repr=False)
+    """The bytes that were read. ``write`` keeps those that belong to no field here."""
 
     @classmethod
     def read(cls, data: bytes | bytearray) -> "InodeData":
         """Parse an inode's block."""
         fields = _FIELDS.unpack_from(data)
         _, subtype, kind, flags, size, key, tid, name_len, nmasters, pfs_type, clid, fsid, name = fields
-        return cls(subtype, kind, flags, size, nmasters, pfs_type, clid, fsid, name[:name_len], FileId(key, tid))
+        origin = FileId(key, tid)
+        block = bytes(data[:TABLE_AT])
+        return cls(subtype, kind, flags, size, nmasters, pfs_type, clid, fsid, name[:name_len], origin, block)
 
     def write(self, data: bytearray) -> None:
         """Store the fields in an inode's block, leaving the union unchanged."""
@@ -104,6 +117,8 @@ class InodeData:
             self.pfs_fsid,
             self.name,
         )
+        for first, end in _UNUSED if self.block else ():
+            data[first:end] = self.block[first:end]
 
 
 def is_direct(data: bytes | bytearray) -> bool:

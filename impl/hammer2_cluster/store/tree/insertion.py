@@ -6,14 +6,17 @@ from errno import ENOSPC
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import contracts
+from hammer2_cluster.original.locking import inode_of
 from hammer2_cluster.original.objects import Blockref, ClusterItem, Pfs
 from hammer2_cluster.store.device.device import FullError
 from hammer2_cluster.store.tree.blockref import last_key
 from hammer2_cluster.store.tree.chain import INODE_CAPACITY, StoredChain
-from hammer2_cluster.store.tree.lookup import stored
+from hammer2_cluster.store.tree.content import Content
+from hammer2_cluster.store.tree.deletion import delete
+from hammer2_cluster.store.tree.lookup import first_entry, move_to_table_of, stored
 from hammer2_cluster.store.tree.modification import modify, renew, set_modified, set_update, setflush
 from hammer2_cluster.store.tree.volume import Volume
-from hammer2_spec.vocabulary import BLOCKREF_BYTES, BrefFlag, BrefType, ChainFlag, Error, Insert
+from hammer2_spec.vocabulary import BLOCKREF_BYTES, BrefFlag, BrefType, ChainFlag, Delete, Error, Insert
 
 NO_SPACE: Final = ENOSPC
 """The error of create on a full volume. The 2015 error codes have none for this."""
@@ -76,7 +79,7 @@ def range_to_move(entries: Sequence[Range], new: Range, capacity: int, room_abov
     keybits = max(smallest_keybits + 1, min(keybits, limit))
     while True:
         buckets = Counter(aligned(entry.key, keybits) for entry in entries if entry.keybits < keybits)
-        best = max(sorted(buckets), key=lambda bucket: buckets[bucket])
+        best = max(sorted(buckets), key=lambda bucket: buckets[bucket], default=new)
         moved = buckets[best] + (new.key in best)
         if buckets[best] < 2:
             keybits += 1
@@ -156,13 +159,17 @@ async def create(
     if parent.error or (child is not None and child.flags & ChainFlag.DESTROY):
         return Error.IO, child
     new = Range(bref.key, bref.keybits)
+    last = last_key(*new)
+    await move_to_table_of(item, new.key, last)
+    if not await _remove_emptied_tables(stored(item), new.key, last):
+        return Error.IO, child
     try:
         while len(stored(item).table()) + stored(item).children.unmapped() >= _capacity(stored(item)):
             await insert_indirect(item, new)
         parent = stored(item)
         volume.must_have_room((size if child is None else 0) + volume.cost_of_path(parent))
         if child is None:
-            bref.methods = parent.bref.methods
+            bref.methods = inode_of(parent).bref.methods  # the indirect blocks differ between nodes
             child = await _new_chain(volume, bref, size, pmp)
         else:
             child.bref.key, child.bref.keybits = new
@@ -170,6 +177,21 @@ async def create(
         return NO_SPACE, child
     _attach(parent, child, pmp, flags)
     return Error.NONE, child
+
+
+async def _remove_emptied_tables(parent: StoredChain, first: int, last: int) -> bool:
+    """Delete the indirect blocks within a range of free keys, and return whether all tables could be read.
+
+    Such a block would stay until the next flush. Raises ValueError if a key is taken.
+    """
+    while not parent.error and (table := first_entry(parent, first, last)) is not None:
+        if table.bref.type != BrefType.INDIRECT:
+            raise ValueError(f"a chain at {first:#x} overlaps one at {table.bref.key:#x}")
+        async with parent.volume.locked(table):
+            if not await _remove_emptied_tables(table, first, last):
+                return False
+            await delete(parent, table, Delete.PERMANENT)
+    return not parent.error
 
 
 def _attach(parent: StoredChain, child: StoredChain, pmp: Pfs | None, flags: int) -> None:
@@ -186,7 +208,9 @@ def _attach(parent: StoredChain, child: StoredChain, pmp: Pfs | None, flags: int
     setflush(child)
 
 
-async def rename(item: ClusterItem, chain: StoredChain, bref: Blockref | None, flags: int) -> None:
+async def rename(
+    item: ClusterItem, chain: StoredChain, bref: Blockref | None, flags: int, content: Content = Content.FILES
+) -> None:
     """Attach a detached chain, with the key of ``bref`` if given. The next flush gives it a new tid."""
     where = bref or chain.bref
     target = Blockref(chain.bref.type, key=where.key, keybits=where.keybits)
@@ -194,4 +218,4 @@ async def rename(item: ClusterItem, chain: StoredChain, bref: Blockref | None, f
     if error:
         chain.volume.fail(FullError(f"{chain.name} cannot be attached"))
     else:
-        await renew(chain)
+        await renew(chain, content)

@@ -63,6 +63,16 @@ async def _descend(item: ClusterItem, child: StoredChain, how: int) -> None:
     item.chain = child
 
 
+async def move_to_table_of(item: ClusterItem, first: int, last: int) -> None:
+    """Move the slot to the deepest table that covers a range of keys, or to a damaged one on the way."""
+    while not (_covers(stored(item), first) and _covers(stored(item), last)):
+        await _climb(item, Resolve.ALWAYS)
+    while not stored(item).error and (child := first_entry(stored(item), first, last)) is not None:
+        if child.bref.type != BrefType.INDIRECT or not (_covers(child, first) and _covers(child, last)):
+            return
+        await _descend(item, child, Resolve.ALWAYS)
+
+
 async def _as_asked(chain: StoredChain, flags: int) -> StoredChain:
     """Reference and lock a result."""
     if flags & Lookup.NOLOCK:

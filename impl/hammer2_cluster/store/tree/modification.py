@@ -3,6 +3,7 @@
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.device.device import DeviceError, ReadError
 from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.inode_data import DIRECTORY, InodeData
 from hammer2_spec.vocabulary import OFF_MASK, BrefType, ChainFlag, Error, Modify
 
@@ -52,6 +53,8 @@ async def modify(chain: StoredChain, flags: int = 0, nradix: int | None = None) 
     setflush(chain.parent)
     try:
         await _bring_content(chain, overwritten=bool(flags & Modify.OPTDATA) and chain.bref.type == BrefType.DATA)
+        if not was_modified:
+            chain.flushed_off = chain.bref.data_off
         if chain.bref.type != BrefType.VOLUME and (not was_modified or size != chain.bytes):
             _move(chain, size)
     except DeviceError as error:
@@ -65,27 +68,32 @@ async def modify(chain: StoredChain, flags: int = 0, nradix: int | None = None) 
     chain.flags &= ~ChainFlag.INITIAL
 
 
-async def renew(chain: StoredChain) -> None:
-    """Let the next flush give its tid to a locked chain that has moved, and to each element that moves with it.
+async def renew(chain: StoredChain, content: Content = Content.FILES) -> None:
+    """Let the next flush give its tid to a locked chain that has moved, and to each inode that moves with it.
 
-    A key and a tid name an element within its directory or file. With its old tid, a moved element would pass for the
-    one that the same commit had put at its new key. The blocks of a file keep their tids, because they go by its id.
+    With its old tid, a moved element would pass for the one that the same commit had put at its new place. The data
+    blocks below it keep their tids, and are not copied.
     """
     await modify(chain)
     if chain.error or not chain.has_table():
         return
-    if chain.bref.type == BrefType.INODE and InodeData.read(deref(chain.data)).type != DIRECTORY:
+    if content is Content.FILES and _is_a_file(chain):  # it holds only data
         return
     for child in chain.children.all():
-        if not child.flags & ChainFlag.BMAPPED:
-            await _renew_child(child)
+        if not child.flags & ChainFlag.BMAPPED and child.bref.type != BrefType.DATA:
+            await _renew_child(child, content)
     for entry in list(chain.table()):
-        await _renew_child(chain.volume.child_of(chain, entry))
+        if entry.type != BrefType.DATA:
+            await _renew_child(chain.volume.child_of(chain, entry), content)
 
 
-async def _renew_child(child: StoredChain) -> None:
+def _is_a_file(chain: StoredChain) -> bool:
+    return chain.bref.type == BrefType.INODE and InodeData.read(deref(chain.data)).type != DIRECTORY
+
+
+async def _renew_child(child: StoredChain, content: Content) -> None:
     async with child.volume.locked(child):
-        await renew(child)
+        await renew(child, content)
 
 
 async def _bring_content(chain: StoredChain, overwritten: bool) -> None:

@@ -157,7 +157,7 @@ class Volume:
 
     def _join_pfs(self, chain: StoredChain) -> None:
         """Associate a PFS root with its PFS, if that is mounted."""
-        if chain.bref.flags & BrefFlag.PFSROOT and (pmp := self.pfs.get(chain.bref.key)):
+        if chain.bref.flags & BrefFlag.PFSROOT and (pmp := self.pfs.get(chain.bref.key)) and len(chain.path()) == 1:
             chain.pmp = pmp
             chain.flags |= ChainFlag.PFSBOUNDARY
 

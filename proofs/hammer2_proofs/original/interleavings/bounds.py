@@ -15,7 +15,7 @@ CACHE: Final = "cache"
 LINKS: Final = "links"
 NARROWING: Final = (str(Feature.READ_ONLY), CACHE)
 WITH_CUTS: Final = (LINKS, str(Feature.CUTS))
-KNOWN_EXTRAS: Final = (*ALL_EXTRAS, *NARROWING, *WITH_CUTS)
+KNOWN_EXTRAS: Final = (*ALL_EXTRAS, *NARROWING, *WITH_CUTS, str(Feature.TREES))
 
 
 class Bounds(NamedTuple):
@@ -33,8 +33,9 @@ class Bounds(NamedTuple):
     phases: tuple[str, ...] = DEFAULT_PHASES
     """The phases at which a node may fail: by default all but "write". It may always fail between steps."""
     extras: tuple[str, ...] = ()
-    """The steps beyond the six basic rules: "sizes", "entries", "rollback", "restart", "operations", "read_only" and
-    "cuts". Also "cache" for one more node of that type, and "links", which the cuts need."""
+    """The steps beyond the six basic rules: "sizes", "entries", "rollback", "restart", "operations", "read_only",
+    "cuts" and "trees", which replaces "entries". Also "cache" for one more node of that type, and "links", which the
+    cuts need."""
     crash_seed: int | None = None
     """As for ``ReferenceCluster``: it selects the unsynced writes that survive each crash."""
 

@@ -4,10 +4,10 @@ With equal chances, most runs would lose their quorum early and commit nothing. 
 Every enabled step keeps some chance.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from random import Random
-from typing import Final
+from typing import Any, Final
 
 from hypothesis import strategies as st
 
@@ -33,7 +33,11 @@ BLANK: Final = bytes(2)
 PREFERRED_SHARE: Final = 0.6
 """The share of the steps whose arguments follow ``_preferences``."""
 COMMIT_PHASES: Final = (Phase.BLOCKS, Phase.HEADER, Phase.CONFIRMATION, Phase.REPLY)
-PHASES_WITHIN: Final = {"touch": (Phase.READ,), "snapshot": (Phase.READ, Phase.WRITE)}
+PHASES_WITHIN: Final = {
+    "touch": (Phase.READ,),
+    "snapshot": (Phase.READ, Phase.WRITE),
+    "change": (Phase.READ, Phase.WRITE),
+}
 STRUCK_SHARE: Final = 0.4
 """The share of these steps that get a crash of their own. One that was planned earlier strikes in the lock instead."""
 
@@ -49,7 +53,7 @@ def drawn_bounds() -> st.SearchStrategy[Bounds]:
     all_phases = tuple(map(str, Phase))
     only_the_file = tuple(extra for extra in ALL_EXTRAS if extra not in (Feature.ENTRIES, Feature.OPERATIONS))
     extras = st.tuples(
-        st.sampled_from([only_the_file, ALL_EXTRAS, ALL_EXTRAS]),
+        st.sampled_from([only_the_file, ALL_EXTRAS, ALL_EXTRAS, (*only_the_file, str(Feature.TREES))]),
         st.sampled_from([(), (), (), (), NARROWING, NARROWING, NARROWING[:1]]),
         st.sampled_from([(), (), (), (), (), (), (LINKS,), WITH_CUTS]),
     )
@@ -83,9 +87,11 @@ def steps_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> It
     delays = {rule: dice.expovariate(weight) for rule, weight in _weights(now).items()}
     # These rules have their own dice, so that the runs without them do not depend on them.
     more_dice = Random(b"more" + ticket)  # noqa: S311 - a test must repeat its draws
-    delays |= {rule: more_dice.expovariate(weight) for rule, weight in _weights_of_links_and_caches(now).items()}
+    delays |= {rule: more_dice.expovariate(weight) for rule, weight in _further_weights(now).items()}
     rule = min(rules, key=delays.__getitem__)
     preferred = _preferences(now).get(rule, {}) if dice.random() < PREFERRED_SHARE else {}
+    if rule == "change":
+        preferred = {"change": _of_one_verb(dice, rules[rule]["change"])}
     arguments = {}
     for name, values in rules[rule].items():
         narrowed = [value for value in values if value in preferred.get(name, ())]
@@ -94,6 +100,12 @@ def steps_for(ticket: bytes, now: Situation, rules: Mapping[str, Choices]) -> It
         if phases := [phase for phase in rules["fail"]["during"] if phase in PHASES_WITHIN.get(rule, ())]:
             yield Step.of("fail", node=dice.choice(rules["fail"]["node"]), during=dice.choice(phases))
     yield Step.of(rule, **arguments)
+
+
+def _of_one_verb(dice: Random, changes: Sequence[Any]) -> list[object]:
+    """Most changes are moves. So each verb gets the same chance, except that small trees are planted more often."""
+    verb = dice.choice([*sorted({change[0] for change in changes}), "plant", "plant"])
+    return [change for change in changes if change[0] == verb]
 
 
 def _preferences(now: Situation) -> dict[str, Choices]:
@@ -161,11 +173,16 @@ def _weights(now: Situation) -> dict[str, float]:
     }
 
 
-def _weights_of_links_and_caches(now: Situation) -> dict[str, float]:
+def _further_weights(now: Situation) -> dict[str, float]:
     has_quorum = len(now.seen.running_masters) >= now.majority
     has_spare_master = len(now.seen.running_masters) > now.majority
     reading = OFTEN if has_quorum and not now.seen.locks else RARE
-    return {"lock_read_only": reading, "read_entries": reading / 2, "cut": OFTEN if has_spare_master else RARE}
+    return {
+        "lock_read_only": reading,
+        "read_entries": reading / 2,
+        "cut": OFTEN if has_spare_master else RARE,
+        "change": 2 * OFTEN if _is_commit_next(now) else 2 * URGENT,
+    }
 
 
 def _is_commit_next(now: Situation) -> bool:

@@ -21,7 +21,8 @@ from hammer2_proofs.original.interleavings.expectations import Expectations, Reg
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
 from hammer2_proofs.original.interleavings.own_shrinking import ending_the_test, would_hypothesis_shrink
-from hammer2_proofs.original.interleavings.subject import Reply, Step, Subject, Target
+from hammer2_proofs.original.interleavings.subject import Feature, Reply, Step, Subject, Target
+from hammer2_proofs.original.interleavings.trees.model import first_version
 from hammer2_proofs.support.machines import MachineThatMustRun
 
 EMPTY_CONTENTS: Final = (b"", ())
@@ -51,7 +52,8 @@ class Machine(MachineThatMustRun):
         self._subject = subject
         self._opening_lines = opening_lines
         self._features = subject.offers.difference(set(KNOWN_EXTRAS) - set(bounds.extras))
-        self._now = Situation(subject.observe(), Expectations.at_start(EMPTY_CONTENTS, bounds.clients, kind))
+        contents = (b"", first_version(bounds.masters)) if Feature.TREES in self._features else EMPTY_CONTENTS
+        self._now = Situation(subject.observe(), Expectations.at_start(contents, bounds.clients, kind))
         self._unchecked.append(self._now)
 
     # ---- the six basic rules
@@ -122,8 +124,12 @@ class Machine(MachineThatMustRun):
         self.take(Step.of("touch", client=client))
 
     def snapshot(self, client: int) -> None:
-        """The holder of the directory takes a snapshot, before any other change."""
+        """The holder of the directory takes a snapshot of the last commit."""
         self.take(Step.of("snapshot", client=client))
+
+    def change(self, client: int, change: tuple[object, ...]) -> None:
+        """The holder of the directory changes any element of a tree or a snapshot: a verb, a path and an argument."""
+        self.take(Step.of("change", client=client, change=change))
 
     def lock_read_only(self, client: int) -> None:
         """A client asks for a read-only lock of the file, which it holds like a shared one."""

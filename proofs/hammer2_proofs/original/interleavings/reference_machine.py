@@ -12,7 +12,8 @@ from hammer2_proofs.original.interleavings.bounds import CACHE, LINKS, Bounds, c
 from hammer2_proofs.original.interleavings.drawing import drawn_bounds
 from hammer2_proofs.original.interleavings.linked_subject import LinkedSubject
 from hammer2_proofs.original.interleavings.reference_subject import ReferenceSubject
-from hammer2_proofs.original.interleavings.subject import Step
+from hammer2_proofs.original.interleavings.subject import Feature, Step
+from hammer2_proofs.original.interleavings.trees.subject import TreeSubject
 
 
 class InterleavingMachine(ReleasedMachine):
@@ -47,7 +48,8 @@ class InterleavingMachine(ReleasedMachine):
         )
         has_links = LINKS in bounds.extras
         self.cluster = new_cluster(links=has_links)
-        subject = LinkedSubject(self.cluster, new_cluster()) if has_links else ReferenceSubject(self.cluster)
+        kind = TreeSubject if Feature.TREES in bounds.extras else ReferenceSubject
+        subject = LinkedSubject(self.cluster, new_cluster(), kind) if has_links else kind(self.cluster)
         opening_lines = [
             "from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine",
             f"machine = InterleavingMachine({self.semantics!r})",

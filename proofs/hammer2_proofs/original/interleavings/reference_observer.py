@@ -1,6 +1,6 @@
 """The reference cluster, as the rules and the invariants see it."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from hammer2_cluster import reference
 from hammer2_cluster.reference import FILE_NAME, LockState, NodeState
@@ -22,16 +22,11 @@ def copies_in(entries: Mapping[bytes, bytes]) -> tuple[bytes, ...]:
     return tuple(sorted(data for name, data in entries.items() if name.startswith(FILE_NAME + b".")))
 
 
-def observation_of(
-    cluster: reference.ReferenceCluster, listings: Mapping[int, Entries | None], changed: Collection[int] = ()
-) -> Observation:
+def observation_of(cluster: reference.ReferenceCluster, listings: Mapping[int, Entries | None]) -> Observation:
     """Observe a cluster. A scan is a step, so the caller supplies each client's last listing of the directory."""
     nodes = tuple(_node(cluster, number, node) for number, node in enumerate(cluster.nodes))
     masters = sum(node.type == PfsType.MASTER for node in nodes)
-    locks = tuple(
-        _lock(lock, nodes, masters, listings.get(lock.client))._replace(is_changed=lock.client in changed)
-        for lock in cluster.locks
-    )
+    locks = tuple(_lock(lock, nodes, masters, listings.get(lock.client)) for lock in cluster.locks)
     leaks = () if locks else tuple(cluster.leaks())
     return Observation(nodes, locks, _root_votes(cluster, nodes, masters), leaks)
 

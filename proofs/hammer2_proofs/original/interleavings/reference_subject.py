@@ -33,7 +33,6 @@ class _Request:
     """The answer if it ends without an error."""
     listing: Entries | None = None
     """The entries that a locked directory has shown since its last change."""
-    is_changed: bool = False
     retained: int | None = None
     """For a read-only lock: its complete member after the last step."""
 
@@ -41,7 +40,7 @@ class _Request:
 class ReferenceSubject:
     """Drives a ReferenceCluster through its public calls."""
 
-    offers = frozenset(Feature)
+    offers = frozenset(Feature) - {Feature.TREES}
 
     def __init__(self, cluster: reference.ReferenceCluster) -> None:
         self._cluster: Final = cluster
@@ -73,8 +72,7 @@ class ReferenceSubject:
     def look_again(self) -> Observation:
         """Read the cluster, and keep the result for ``observe``."""
         listings = {client: request.listing for client, request in self._requests.items()}
-        changed = [client for client, request in self._requests.items() if request.is_changed]
-        self._seen = observation_of(self._cluster, listings, changed)
+        self._seen = observation_of(self._cluster, listings)
         return self._seen
 
     def cancel_planned_faults(self) -> None:
@@ -179,7 +177,6 @@ class ReferenceSubject:
 
     def _snapshot(self, client: int) -> Answer | None:
         label = b"snapshot %d" % next(self._snapshot_numbers)
-        self._requests[client].is_changed = True
         with self._giving_up_on_refusal(client) as lock:
             reference_calls.snapshot(lock, label)
         return Answer(Reply.SNAPSHOT_TAKEN, client, label) if lock.state is LockState.HELD else None
@@ -243,7 +240,6 @@ class ReferenceSubject:
     ) -> Answer | None:
         request = self._requests[client]
         expected, request.listing = deref(request.listing), None
-        request.is_changed = True
         with self._giving_up_on_refusal(client) as lock:
             change(cast("reference.LockedDirectory", lock), expected)
         is_made = lock.state is LockState.HELD

@@ -14,7 +14,7 @@ from hammer2_spec.vocabulary import EMBEDDED_BYTES
 Choices = dict[str, Sequence[object]]
 """The values that each argument of a rule may take. The simplest value comes first."""
 
-WRITES: Final = ("modify", "create", "delete", "rename", "soft_write", "touch", "snapshot", "move")
+WRITES: Final = ("modify", "create", "delete", "rename", "soft_write", "touch", "snapshot", "move", "change")
 FAULTS: Final = ("fail", "restart", "cut")
 MESSAGES_BEFORE_A_CUT: Final = (None, *range(40))
 """A write of the file takes about 20 messages at each master."""
@@ -39,6 +39,7 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
     busy_clients = [lock.client for lock in seen.locks]
     idle_clients = [client for client in range(limits.clients) if client not in busy_clients]
     exclusive = [lock for lock in seen.held_locks if not lock.shared]
+    directories = [lock for lock in exclusive if lock.target is Target.DIRECTORY]
     halfway = [False, True] if Feature.HALF_COPIES in features else [False]
     running_nodes = seen.nodes_in(NodeState.IN_SYNC, NodeState.OUT_OF_SYNC, NodeState.RESYNCING)
 
@@ -53,7 +54,6 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
     if Feature.SIZES in features:
         rules["modify"]["size"] = SIZES
     if Feature.ENTRIES in features:
-        directories = [lock for lock in exclusive if lock.target is Target.DIRECTORY]
         with_entries = [lock.client for lock in directories if lock.content != ()]
         rules["lock_directory"] = rules["lock"]
         rules["create"] = {"client": [lock.client for lock in directories], "entries": ENTRIES_AT_ONCE}
@@ -62,11 +62,15 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
         if Feature.OPERATIONS in features:
             rules["move"] = {**rules["rename"], "by": ("rename", "create")}
     if Feature.OPERATIONS in features:
-        flushed = [lock for lock in exclusive if lock.target is Target.DIRECTORY and not lock.is_changed]
         rules["lock_directory"] = rules["lock"]
         rules["inspect"] = {"client": [lock.client for lock in seen.held_locks if lock.target is Target.FILE]}
         rules["touch"] = {"client": rules["modify"]["client"]}
-        rules["snapshot"] = {"client": [lock.client for lock in flushed]}
+        rules["snapshot"] = {"client": [lock.client for lock in directories]}
+    if Feature.TREES in features:
+        rules["lock_directory"] = rules["lock"]
+        rules.pop("snapshot", None)
+        for lock in directories:
+            rules["change"] = {"client": [lock.client], "change": lock.changes}
     if Feature.READ_ONLY in features:
         rules["lock_read_only"] = {"client": idle_clients}
         rules["read_entries"] = {"client": idle_clients[:1] if Feature.ENTRIES in features else []}

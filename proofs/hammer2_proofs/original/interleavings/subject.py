@@ -34,6 +34,7 @@ class Feature(StrEnum):
     OPERATIONS = "operations"
     READ_ONLY = "read_only"
     CUTS = "cuts"
+    TREES = "trees"
     FAULTS = "use_faults"
 
     DISKS = "disk"
@@ -171,8 +172,8 @@ class Lock(NamedTuple):
     content: Content = None
     target: Target = Target.FILE
     is_waiting: bool = False
-    is_changed: bool = False
-    """Whether its holder has changed the directory, or has taken a snapshot."""
+    changes: tuple[tuple[Any, ...], ...] = ()
+    """With the feature TREES: the changes that its holder can make. Each begins with its verb."""
 
 
 class Node(NamedTuple):

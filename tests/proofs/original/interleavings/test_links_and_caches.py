@@ -6,14 +6,14 @@ import pytest
 
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
-from hammer2_proofs.original.interleavings.bounds import KNOWN_EXTRAS
+from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, NARROWING, WITH_CUTS
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.subject import Step
 
 ENDS = "hammer2_cluster.reference.links.ends"
 READ_ONLY = "hammer2_cluster.reference.read_only"
 SLAVE, CACHE = 1, 2
-BOUNDS = Bounds(masters=1, slaves=1, writes=9, faults=9, extras=KNOWN_EXTRAS)
+BOUNDS = Bounds(masters=1, slaves=1, writes=9, faults=9, extras=(*ALL_EXTRAS, *NARROWING, *WITH_CUTS))
 
 LOCK, UNLOCK = Step.of("lock", client=0, shared=False), Step.of("unlock", client=0)
 WRITE = [LOCK, Step.of("modify", client=0, size=None), UNLOCK]

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.matching import Element, element
-from hammer2_cluster.original.modifying import Edited, copy_edited
+from hammer2_cluster.original.modifying import PFS_IDENTITY, TABLE
 from hammer2_cluster.original.objects import Blockref, ClusterItem, Pfs
 from hammer2_cluster.store.device.device import FullError, ReadError, WriteError
 from hammer2_cluster.store.files.blocks import UNDER_WAY, Gap, file_id
@@ -21,8 +21,18 @@ from hammer2_cluster.store.tree.insertion import create
 from hammer2_cluster.store.tree.layout import MIN_RADIX, UNIT_BYTES
 from hammer2_cluster.store.tree.modification import modify
 from hammer2_cluster.store.tree.volume import Volume, entries_in, parent_of
-from hammer2_spec.original.semantics import REPAIRED_2
-from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Delete, Error, Lookup, Resolve
+from hammer2_spec.vocabulary import (
+    EMBEDDED_BYTES,
+    KEY_MAX,
+    BrefFlag,
+    BrefType,
+    ChainFlag,
+    Delete,
+    Error,
+    Insert,
+    Lookup,
+    Resolve,
+)
 
 Path = tuple[int, ...]
 """The keys of the inodes on the path from the PFS root, which is ()."""
@@ -45,7 +55,7 @@ class Found(NamedTuple):
     def is_as(self, entry: Entry) -> bool:
         """Return whether the source's element and everything below it equal this one.
 
-        For data, both must be below versions of one file. ``replace`` sees to that.
+        Both must be at one place, as ``sameness`` defines it.
         """
         is_same_data = entry.type != BrefType.DATA or self.check == entry.check != NO_CHECK
         return (self.what, self.tid) == (element_of(entry), entry.mirror_tid) and is_same_data
@@ -225,7 +235,7 @@ async def _remove_first(item: ClusterItem, key: int, last: int, flags: int) -> b
 async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, before: Found | None) -> None:
     """Copy an element from the source, except for its block table. Raises ReadError, WriteError.
 
-    before: the target's element at this key. The root is never replaced, so each node keeps its PFS identity.
+    before: the target's element at this key.
     """
     async with inode_at(root, path) as item:
         if before is not None and before.what != element_of(entry):
@@ -243,12 +253,32 @@ async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, b
         try:
             if chain.error:
                 raise root.volume.failed or WriteError(f"{root.volume.name}: a copied block cannot be written")
-            copy_edited(REPAIRED_2, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
-            chain.bref.methods = entry.methods
+            _take_over(chain, entry, content)
             chain.check = entry.check
             chain.stamp = entry.mirror_tid | UNDER_WAY
         finally:
             root.volume.unlock(chain)
+
+
+async def replace_root(root: StoredChain, entry: Entry, content: bytes) -> None:
+    """Copy the source's root to a locked one, which keeps its block table and its PFS identity."""
+    await modify(root, nradix=entry.length.bit_length() - 1)
+    if not root.error:
+        with_own_identity = bytearray(content)
+        for field in PFS_IDENTITY:
+            with_own_identity[field] = deref(root.data)[field]
+        _take_over(root, entry, with_own_identity)
+
+
+def _take_over(chain: StoredChain, entry: Entry, content: bytes | bytearray) -> None:
+    """Give a modified chain the attributes and the content of an element, except for a block table."""
+    data = deref(chain.data)
+    own_table = data[TABLE] if chain.has_table() else bytes(EMBEDDED_BYTES)
+    data[:] = content
+    if chain.has_table():
+        data[TABLE] = own_table
+    chain.bref.methods = entry.methods
+    chain.bref.flags = entry.flags
 
 
 async def link(root: StoredChain, path: Path, entry: Entry) -> None:
@@ -263,7 +293,8 @@ async def link(root: StoredChain, path: Path, entry: Entry) -> None:
         chain = StoredChain(
             volume.new_id(), bref, entry.length, ChainFlag.ALLOCATED, hmp=volume.hmp, volume=volume, check=entry.check
         )
-        error, _ = await create(item, chain, root.pmp, bref, entry.length)
+        flags = Insert.PFSROOT if entry.flags & BrefFlag.PFSROOT else 0
+        error, _ = await create(item, chain, root.pmp, bref, entry.length, flags)
         if error:
             raise volume.failed or FullError(f"{volume.name}: no room for the copy beside the old version")
         volume.unpromise(chain)  # the flush writes only the table above it

@@ -381,7 +381,7 @@ class Failures:
         if root is None:
             root = await self._new_root(sequential, n, volume)
         chain = await root_chain(self._chains, volume, root, self._pmp)
-        self.successors.learn(root.mirror_tid, await replacements.recorded(chain))
+        self.successors.learn(root.mirror_tid, await replacements.recorded(chain, self._chains.content))
         if not is_new and self.successors.has_replaced(volume):
             raise UnavailableError(f"node {n}: {OLD_MEDIUM}")
         if (n in self.away and not was_away) or self.devices[n] is not device:

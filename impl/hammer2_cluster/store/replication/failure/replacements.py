@@ -19,6 +19,7 @@ from hammer2_cluster.store.files.directory import create_inode, lock_again, remo
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.protocol.state import Client, replacement
@@ -27,7 +28,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Lookup, OpFlag
 
 OLD_MEDIUM: Final = "its medium was replaced by a newer one; put that one back, or replace the node"
 _DISK_ID: Final = re.compile(rb"[0-9a-f]{32}")
-"""The name of a record. The operations can also put other elements at its key."""
+"""The name of a record."""
 
 
 class _Record(NamedTuple):
@@ -57,8 +58,10 @@ class Successors:
         return known is not None and known.medium != volume.header.volume_id
 
 
-async def recorded(root: StoredChain) -> dict[int, bytes]:
+async def recorded(root: StoredChain, content: Content = Content.FILES) -> dict[int, bytes]:
     """Return the readable records below one node's PFS root."""
+    if content is Content.ANY_TREE:
+        return {}
     found: dict[int, bytes] = {}
     async with tree_diff.inode_at(root, ()) as item:
         for node in range(MAXCLUSTER):

@@ -72,6 +72,8 @@ async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | None:
         return None
     try:
         inode = InodeData.read(await replicas.inode(file))
+        if inode.name != _name_of(node):
+            return None
         names = b"".join([piece async for piece in replicas.pieces(file)]).split(b"\0")[:-1]
     except DamagedError:
         return None

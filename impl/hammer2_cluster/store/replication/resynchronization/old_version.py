@@ -55,27 +55,35 @@ class OldVersion:
         """Return the target's intact copy of a data block, so that it is neither copied nor stored twice.
 
         A block of the same file is the wanted one. Any other must have the same bytes as ``content`` gives, which
-        finds the files that a release up to 0.5.0 has renamed. Raises Interrupted.
+        finds the files without an id, and those that a release up to 0.5.0 has renamed. Raises Interrupted.
         """
         if wanted.type != BrefType.DATA or wanted.mirror_tid > self._steps.root.bref.mirror_tid:
             return None
         if self._unclaimed is None:
             self._unclaimed = await self._blocks_of_changed_files()
         candidates = self._unclaimed.get(identity(wanted), [])
-        own = [candidate for candidate in candidates if candidate.file == file]
+        own = [candidate for candidate in candidates if file is not None and candidate.file == file]
         for candidate in own or candidates:
             block = await self._read(self._steps.target, candidate.entry)
             if block.is_good and (own or block.data == await content()):
                 candidates.remove(candidate)  # the freemap counts one reference from each tree
-                return candidate.entry
+                return wanted._replace(data_off=candidate.entry.data_off)
         return None
 
     async def _blocks_of_changed_files(self) -> dict[Hashable, list[_OwnedBlock]]:
         blocks: dict[Hashable, list[_OwnedBlock]] = {}
-        for inode in await self._changed_files():
-            file = await self._replicas.id_of(inode)
-            for copies in (await self._replicas.children(inode)).found.values():
-                blocks.setdefault(identity(leading(copies)), []).append(_OwnedBlock(file, leading(copies)))
+
+        async def collect(copies: Copies, file: FileId | None) -> None:
+            entry = leading(copies)
+            if entry.type == BrefType.DATA:
+                blocks.setdefault(identity(entry), []).append(_OwnedBlock(file, entry))
+                return
+            file = await self._replicas.id_of(copies)
+            for child in (await self._replicas.children(copies)).found.values():
+                await collect(child, file)
+
+        for element in await self._changed_files():
+            await collect(element, None)
         return blocks
 
     async def _changed_files(self) -> list[Copies]:

@@ -19,6 +19,7 @@ from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import StoredChains
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.volume import Volume, entries_in
 from hammer2_spec.original.semantics import REPAIRED_2
@@ -97,6 +98,8 @@ class Reclaimer:
         self._steps: Final = steps
         self.has_space = True
         """False from the time the target is full until it is in sync."""
+        self.may_drop_snapshots: Final = steps.chains.content is Content.FILES
+        """Without the store's catalog, the snapshots on a node are a part of its version."""
         self.removed_snapshots: Final[list[bytes]] = []
         """The labels of the snapshots that the target has dropped."""
 
@@ -106,7 +109,8 @@ class Reclaimer:
         volume = steps.root.volume
         self.has_space = False
         try:
-            if not await steps.at(steps.target, partial(checkpoint.give_up, steps.root)):
+            had_a_checkpoint = await steps.at(steps.target, partial(checkpoint.give_up, steps.root))
+            if self.may_drop_snapshots and not had_a_checkpoint:
                 await self.drop_oldest_snapshot(volume)
         except BaseException:
             if volume.failed:

@@ -1,12 +1,13 @@
 """Resync (L1421-1447): one task for each node copies a virtual snapshot of the good nodes to it.
 
 A pass pins a source's version (``sources``), copies its tree into the target's memory (``tree_copy``), and stages the
-snapshots (``snapshot_staging``). A full target frees space before the next pass (``reclaim``).
+snapshots (``snapshot_staging``). Both skip the elements that the target has (``sameness``). A full target frees space
+before the next pass (``reclaim``).
 """
 
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
-from typing import ClassVar, Final
+from typing import Final
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import deref
@@ -36,7 +37,6 @@ from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, dirhash
 from hammer2_cluster.store.tree.lineage import Version, committed_tid, last_write, shared_tid, write_receipt
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
-from hammer2_cluster.store.tree.modification import modify
 from hammer2_cluster.store.tree.promises import SOFT_WRITE
 from hammer2_spec.store.protocol.resynchronization import needs_sync
 from hammer2_spec.store.protocol.state import Client, Phase, State
@@ -76,9 +76,6 @@ class Resync:
     target takes no writes until then. So a pass can be abandoned at any point, and the answer to every conflict with a
     write or a session is to start another pass.
     """
-
-    has_catalog: ClassVar[bool] = True
-    """Whether each snapshot is committed together with a record in the live tree."""
 
     def __init__(
         self,
@@ -291,12 +288,13 @@ class Resync:
         if self._has_met_damage or self.target in self.failures.unreadable:
             await sources.add_unwritable()
             live = with_lenders(live, (await sources.pin_all()).get(leading(live).key, {}))
-        if not has_space and sources.has_snapshots and sources.committed_tid:
+        if not has_space and self.reclaimer.may_drop_snapshots and sources.has_snapshots and sources.committed_tid:
             await self.reclaimer.drop_deleted(await read_catalog(sources.replicas(), live, await sources.pin_all()))
-        await TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space).copy(live)
+        tree = TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space)
+        sources.root = leading(live), await tree.copy(live)
         if not (sources.has_snapshots or sources.are_all):
             return None
-        snapshots = await stage_snapshots(self._steps, sources, self.reclaimer, live, has_catalog=self.has_catalog)
+        snapshots = await stage_snapshots(self._steps, sources, self.reclaimer, live)
         self.progress.copied += snapshots.copied
         return snapshots
 
@@ -319,7 +317,7 @@ class Resync:
         await checkpoint.remove(root)
         async with to_be_flushed(root):
             self._steps.require_active_pass()
-            await modify(root)
+            await tree_diff.replace_root(root, *deref(sources.root))
             await tree_diff.renew_tables(root, trusted_tid)
             volume.pins.pop(self._steps, None)
             volume.header.lineage = sources.lineage

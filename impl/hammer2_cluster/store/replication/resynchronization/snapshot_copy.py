@@ -10,17 +10,19 @@ from itertools import groupby
 from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.modifying import INODE_PFS_TYPE
 from hammer2_cluster.original.objects import Blockref
-from hammer2_cluster.store.files.blocks import file_id
 from hammer2_cluster.store.files.directory import DamagedError
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.resynchronization.sameness import Names, place_of_data
 from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, pack
 from hammer2_cluster.store.tree.check_codes import check_code
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, FileId, InodeData, is_direct
+from hammer2_cluster.store.tree.content import Content
+from hammer2_cluster.store.tree.inode_data import TABLE_AT, FileId, is_direct
 from hammer2_cluster.store.tree.layout import INDIRECT_RADIX, UNIT_BYTES
 from hammer2_cluster.store.tree.volume import Volume, entries_in
-from hammer2_spec.vocabulary import BLOCKREF_BYTES, INODE_BYTES, SET_COUNT, BrefFlag, BrefType
+from hammer2_spec.vocabulary import BLOCKREF_BYTES, INODE_BYTES, SET_COUNT, BrefType
 
 _INDIRECT_ENTRIES: Final = (1 << INDIRECT_RADIX) // BLOCKREF_BYTES
 AtTarget = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]
@@ -29,13 +31,17 @@ AtTarget = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]
 class SnapshotCopy:
     """The snapshot changes that one pass makes on its target."""
 
-    def __init__(self, replicas: Replicas, volume: Volume, at_target: AtTarget) -> None:
+    def __init__(
+        self, replicas: Replicas, volume: Volume, at_target: AtTarget, content: Content = Content.FILES
+    ) -> None:
         """Prepare to copy from ``replicas`` to ``volume``, on which ``at_target`` runs a step."""
         self._replicas: Final = replicas
         self._volume: Final = volume
         self._at_target: Final = at_target
+        self._content: Final = content
+        self._names: Final = Names(replicas, content)
         self._shared: Final[dict[Hashable, Entry]] = {}
-        """Intact elements on the target, by their identity and, for data, the id of their file."""
+        """Intact elements on the target, by name."""
         self._data: Final[dict[Hashable, Entry]] = {}
         """The data blocks among them by their identity alone. Renames by releases up to 0.5.0 changed a file's id."""
         self._in_snapshot: Final[set[int]] = set()
@@ -55,9 +61,9 @@ class SnapshotCopy:
         """Offer the intact parts of a subtree on the target for sharing, and return whether all of it is intact."""
         if entry.data_off not in self._intact:
             data, is_intact = await self._replicas.read(self._volume.hmp, entry)
-            name = _name_of(entry, file)
+            name = await self._names.of({self._volume.hmp: entry}, file)
             if is_intact and entry.type == BrefType.INODE:
-                file = file_id(entry.key, entry.mirror_tid, data)
+                file = place_of_data(self._content, entry, data)
             children = entries_in(entry.type, data) if is_intact else []
             for child in children:
                 is_intact &= await self.share(child, file)
@@ -68,41 +74,41 @@ class SnapshotCopy:
                     self._data.setdefault(identity(entry), entry)
         return self._intact[entry.data_off]
 
-    async def stage(self, root: Copies, pfs_type: int) -> None:
-        """Write the blocks of a snapshot that the target lacks. Raises DamagedError if its directory is lost."""
+    async def stage(self, root: Copies, pfs_type: int | None = None) -> None:
+        """Write the blocks of a snapshot that the target lacks. Raises DamagedError if its directory is lost.
+
+        pfs_type: the type of the target's copy, if it is not that of the source's.
+        """
         self._in_snapshot.clear()
-        if (content := await self._inode(root)) is None:
+        if (content := await self._block(root, None)) is None:
             self.is_incomplete = True
             raise DamagedError("a snapshot's directory is damaged on every node present")
-        inode = InodeData.read(content)
         data = bytearray(content)
-        inode.pfs_type = pfs_type
-        inode.write(data)
+        if pfs_type is not None:
+            data[INODE_PFS_TYPE] = pfs_type
         self._roots.append((leading(root), bytes(data)))
 
-    async def _inode(self, copies: Copies) -> bytes | None:
-        """Stage everything below an inode, and return its block with the target's table."""
-        content = await self._replicas.content(copies)
-        if content is None or is_direct(content):
+    async def _block(self, copies: Copies, file: FileId | None) -> bytes | None:
+        """Stage everything below an element, and return its block with the target's table."""
+        content = await self._replicas.content(copies, file)
+        if content is None or leading(copies).type != BrefType.INODE or is_direct(content):
             return content
         children, gaps = await self._replicas.children(copies)
         if gaps:
             return None
-        file = file_id(leading(copies).key, leading(copies).mirror_tid, content)
+        file = place_of_data(self._content, leading(copies), content)
         entries = [await self._element(child, file) for child in children.values()]
-        return (content[:TABLE_AT] + await self._table(entries, SET_COUNT)).ljust(INODE_BYTES, b"\0")
+        table = await self._table(entries, SET_COUNT)
+        return (content[:TABLE_AT] + table).ljust(INODE_BYTES, b"\0") + content[INODE_BYTES:]
 
     async def _element(self, copies: Copies, file: FileId | None) -> Entry:
         """Return the target's entry for an element: a block that it can share, a new copy, or a placeholder."""
         entry = leading(copies)
         is_inode = entry.type == BrefType.INODE
-        name = _name_of(entry, file)
+        name = await self._names.of(copies, file)
         known = self._shared.get(name)
         if known is None or known.data_off in self._in_snapshot:  # an equal file may have taken this one's block
-            if is_inode:
-                content = await self._inode(copies)
-            else:
-                content = await self._replicas.content(copies, file)
+            content = await self._block(copies, file)
             if content is None:
                 self.is_incomplete = True
                 entry, content = await tree_diff.placeholder(self._replicas, copies)
@@ -127,7 +133,7 @@ class SnapshotCopy:
         if candidate is None or candidate.data_off in self._in_snapshot:
             return None
         block = await self._replicas.read(self._volume.hmp, candidate)
-        return candidate if block.is_good and block.data == content else None
+        return entry._replace(data_off=candidate.data_off) if block.is_good and block.data == content else None
 
     async def _table(self, entries: list[Entry], capacity: int) -> bytes:
         """Pack sorted entries into a table, with indirect blocks if they are too many."""
@@ -171,10 +177,12 @@ class SnapshotCopy:
                 await tree_diff.remove_at(item, key)
             for root, content in self._roots:
                 await tree_diff.below(item, root.key)  # moves the slot to the table for this key
-                chain = await tree_diff.new_element(item, None, Blockref(BrefType.INODE, key=root.key), INODE_BYTES)
+                bref = Blockref(root.type, key=root.key, keybits=root.keybits)
+                chain = await tree_diff.new_element(item, None, bref, root.length)
                 deref(chain.data)[:] = content
                 chain.bref.mirror_tid = root.mirror_tid
-                chain.bref.flags |= BrefFlag.PFSROOT
+                chain.bref.methods = root.methods
+                chain.bref.flags = root.flags
                 volume.unlock(chain)
 
     def _count_references(self) -> None:
@@ -191,11 +199,6 @@ class SnapshotCopy:
         for offset in unused:
             volume.freemap.give_back_unwritten(offset)
         volume.staged.clear()
-
-
-def _name_of(entry: Entry, file: FileId | None) -> Hashable:
-    """Return a name that only the copies of an element have."""
-    return None if entry.type == BrefType.INODE else file, identity(entry)
 
 
 def _span(entries: list[Entry]) -> int:

@@ -5,42 +5,36 @@ from functools import partial
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.device.device import ReadError
-from hammer2_cluster.store.files.catalog import Snapshot, read_catalog
+from hammer2_cluster.store.files.catalog import Catalog, Snapshot, read_catalog
 from hammer2_cluster.store.files.directory import DamagedError, shown
 from hammer2_cluster.store.files.kept import snapshots_for
 from hammer2_cluster.store.files.replicas import Copies, leading, with_lenders
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.store.replication.resynchronization.reclaim import Reclaimer
+from hammer2_cluster.store.replication.resynchronization.sameness import Names
 from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.volume import entries_in
 
 
-async def stage_snapshots(
-    steps: NodeSteps, sources: Sources, reclaimer: Reclaimer, live: Copies, *, has_catalog: bool = True
-) -> SnapshotCopy:
-    """Stage the snapshots that the target lacks or holds damaged, after the live tree's copy. Raises Interrupted.
-
-    has_catalog: whether the live tree says which snapshots exist. If not, those of the primary source do.
-    """
+async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaimer, live: Copies) -> SnapshotCopy:
+    """Stage the snapshots that the target lacks or holds damaged, after the live tree's copy. Raises Interrupted."""
+    is_a_store = steps.chains.content is Content.FILES
     target = steps.target
     sources.outage = ""  # the copy of the live tree has got past any earlier one
     roots = await sources.pin_all()
     live = with_lenders(live, roots.get(leading(live).key, {}))
-    copy = SnapshotCopy(sources.replicas(), steps.root.volume, steps.at_target)
-    if not has_catalog:
-        held = [key for key, copies in roots.items() if target in copies and key != leading(live).key]
-        roots = _versions_of(sources.primary, roots)
-        copy.obsolete.extend(key for key in held if target not in roots.get(key, {}))
-    catalog = await read_catalog(sources.replicas(), live, roots)
-    if sources.committed_tid:
+    copy = SnapshotCopy(sources.replicas(), steps.root.volume, steps.at_target, steps.chains.content)
+    catalog = await _catalog_of(steps, sources, live, roots)
+    if sources.committed_tid or not is_a_store:
         copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if target in copies)
 
     due = await snapshots_for(target, sources.replicas(), live, catalog)
     wanted = [snapshot for snapshot in due if await _is_needed(steps, snapshot, copy)]
-    if wanted and not reclaimer.has_space:
+    if wanted and reclaimer.may_drop_snapshots and not reclaimer.has_space:
         wanted = await reclaimer.indispensable(wanted)
     if wanted:
         flushed = await steps.at_target(partial(_flush_below, steps, leading(live).mirror_tid))
@@ -48,7 +42,10 @@ async def stage_snapshots(
             await copy.share(entry)
     for snapshot in wanted:
         with suppress(DamagedError):  # the loss stays local: the catalog goes on naming the snapshot
-            await copy.stage(with_lenders(snapshot.copies, live), steps.pmp.pfs_types[target])
+            if is_a_store:
+                await copy.stage(with_lenders(snapshot.copies, live), steps.pmp.pfs_types[target])
+            else:
+                await copy.stage(snapshot.copies)
 
     missing = [snapshot for snapshot in catalog.snapshots.values() if not snapshot.copies]
     if copy.is_incomplete or missing:
@@ -58,13 +55,22 @@ async def stage_snapshots(
     return copy
 
 
-def _versions_of(source: int, roots: dict[int, Copies]) -> dict[int, Copies]:
-    """Return only the roots that are copies of those of one source."""
-    return {
-        key: {node: root for node, root in copies.items() if root.mirror_tid == copies[source].mirror_tid}
-        for key, copies in roots.items()
-        if source in copies
-    }
+async def _catalog_of(steps: NodeSteps, sources: Sources, live: Copies, roots: dict[int, Copies]) -> Catalog:
+    """Return the snapshots of the copied version. Without the store's records, the primary source has exactly those."""
+    if steps.chains.content is Content.FILES:
+        return await read_catalog(sources.replicas(), live, roots)
+    names = Names(sources.replicas(), steps.chains.content)
+    catalog = Catalog({}, {}, set(), set())
+    for key in sorted(roots.keys() - {leading(live).key}):
+        wanted = {node: root for node, root in roots[key].items() if node == sources.primary}
+        present = {node: root for node, root in roots[key].items() if node == steps.target}
+        if wanted and present and await names.of(wanted) == await names.of(present):
+            wanted |= present
+        else:
+            catalog.obsolete[key] = present
+        if wanted:
+            catalog.snapshots[key] = Snapshot(b"%#x" % key, wanted)
+    return catalog
 
 
 async def _is_needed(steps: NodeSteps, snapshot: Snapshot, copy: SnapshotCopy) -> bool:

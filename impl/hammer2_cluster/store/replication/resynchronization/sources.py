@@ -49,6 +49,8 @@ class Sources:
         self._lenders: Final = Lenders(self._read_quietly, self._disks.copy, self.receipt_of)
         """Its first use comes after ``pin_all``, because until then an unreadable block ends the pass."""
         self.is_released = False
+        self.root: tuple[Entry, bytes] | None = None
+        """The root of the copied version, once all below it has been copied."""
         self.lineage = b""
         """The lineage of the copied version."""
         self.committed_tid = 0

@@ -14,7 +14,9 @@ from hammer2_cluster.store.replication.failure.failures import overlap
 from hammer2_cluster.store.replication.resynchronization import checkpoint
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.store.replication.resynchronization.old_version import OldVersion
+from hammer2_cluster.store.replication.resynchronization.sameness import place_of_data
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.inode_data import FileId
 from hammer2_spec.vocabulary import KEY_MAX, BrefType
 
@@ -69,22 +71,23 @@ class TreeCopy:
         self._has_space: Final = has_space
         self._old = OldVersion(steps, {})
 
-    async def copy(self, directory: Copies) -> None:
-        """Make the target's live tree equal to the sources'. Its root stays its own. Raises Interrupted."""
+    async def copy(self, directory: Copies) -> bytes:
+        """Make all below the target's root equal to the sources', and return their root. Raises Interrupted."""
         steps = self._steps
         replicas = self._sources.replicas()
         wanted, gaps = await replicas.assemble(directory, 0, KEY_MAX)
         if any(RECORDS[0] <= key <= RECORDS[1] for key in wanted):
             self._sources.has_snapshots = True
         self._old = OldVersion(steps, wanted)
-        if gaps and await replicas.content(directory) is None:
+        if (root := await replicas.content(directory)) is None:
             raise Interrupted("the root directory is damaged on every node that has its last change")
         if steps.target in steps.failures.soft_types:
             await self._require_space(directory)
             await self._old.keep_if_restored(replicas, directory)
         for gap in gaps:
             await self._give_up_gap(gap)
-        await self._old.keep_given_up_files()
+        if steps.chains.content is Content.FILES:
+            await self._old.keep_given_up_files()
         present = None if gaps else await self._elements_at(())
         if present is None:
             await steps.at_target(partial(tree_diff.prune, steps.root, gaps))
@@ -94,6 +97,7 @@ class TreeCopy:
         await self._copy_elements((), None, wanted, present)
         for gap in gaps:
             await steps.at_target(partial(tree_diff.put_lost_table, steps.root, gap))
+        return root
 
     async def _require_space(self, directory: Copies) -> None:
         """End a new copy that cannot fit before it has fetched any data, because a soft member's link may be slow."""
@@ -123,7 +127,9 @@ class TreeCopy:
         if present is None:
             await self._steps.at_target(partial(tree_diff.remove, self._steps.root, path[:-1], path[-1]))
             await self._copy_one(path[:-1], None, inode, None)
-        await self._copy_elements(path, await replicas.id_of(inode) if wanted else None, wanted, present or {})
+        block = await replicas.content(inode) if wanted else None
+        file = place_of_data(self._steps.chains.content, leading(inode), block)
+        await self._copy_elements(path, file, wanted, present or {})
         return True
 
     async def _copy_elements(
@@ -153,7 +159,8 @@ class TreeCopy:
         root = self._steps.root
         entry = leading(copies)
         own_path = (*path, entry.key)
-        is_current = found is not None and found.is_as(entry)
+        has_a_place = entry.type != BrefType.DATA or file is not None or not path
+        is_current = has_a_place and found is not None and found.is_as(entry)
         if is_current and not self._is_doubtful(own_path):
             self._progress.skipped += 1
             return

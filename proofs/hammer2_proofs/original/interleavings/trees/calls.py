@@ -70,7 +70,10 @@ class Caller:
         if path == (ROOT,):
             return self.sound(self.lock.cluster)
         if not path:
-            return self.hold(self.lock.call(operations.parent, self.sound(self.lock.cluster)))
+            root = self.sound(self.lock.cluster)
+            if self.lock.shared:  # ``parent`` would leave it locked exclusively
+                root = self.start_at(root)
+            return self.hold(self.lock.call(operations.parent, root))
         return self.find(path)[1]
 
 

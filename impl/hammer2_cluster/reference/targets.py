@@ -1,0 +1,108 @@
+"""Refuse the writes that break an assumption which the C code states only in a comment, or not at all."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from hammer2_cluster.original.locking import inode_of
+from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.reference.links.engine import at_its_node
+from hammer2_cluster.reference.peeking import content_of, flushed_table_of, has_elements
+from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.store.files.catalog import MARKS
+from hammer2_cluster.store.tree.blockref import last_key
+from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import own
+from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData, is_direct
+from hammer2_cluster.store.tree.insertion import Range
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ChainFlag
+
+
+def check_target(engine: SteppedEngine, operation: str, arguments: Mapping[str, Any]) -> None:
+    """Raise ValueError unless an operation can be applied to its cluster."""
+    if operation == "snapshot":
+        for chain in _sound_members(arguments["ocluster"]):
+            _check_source(engine, chain)
+    if operation in ("delete", "resize", "modify", "modify_ip", "setmethod_check"):
+        for chain in map(at_its_node, _sound_members(arguments["cluster"])):
+            _check_written(engine, operation, chain)
+    if operation in ("delete", "resize") and arguments["on"].semantics.believed_writes:  # the original only warns
+        _check_parent(operation, _sound_members(arguments["cparent"]), _sound_members(arguments["cluster"]))
+
+
+def _sound_members(cluster: Cluster | None) -> list[Chain]:
+    return [] if cluster is None else [chain for _, chain in cluster.members() if not chain.error]
+
+
+def _check_source(engine: SteppedEngine, chain: Chain) -> None:
+    stored = at_its_node(chain)
+    if chain.bref.type == BrefType.INDIRECT:
+        raise ValueError("snapshot needs a directory, but a lookup or create has moved this cluster to a block table")
+    data = chain.data or content_of(engine.disks, stored)
+    if len(data) != chain.bytes:
+        return  # the rule for edits reports it
+    if chain.bref.type != BrefType.INODE or is_direct(data) or InodeData.read(data).type == REGULAR_FILE:
+        raise ValueError("snapshot needs a directory, not a file or its data")
+    if stored is stored.volume.super_root:
+        raise ValueError("snapshot needs a directory, not the super-root, which belongs to one node")
+    if chain.parent is None:
+        raise ValueError("snapshot needs a directory that is not deleted")
+    if flushed_table_of(engine.disks, stored) is None and len(stored.children):
+        raise ValueError("a snapshot holds the last commit, which lacks this directory; unlock, and lock again")
+
+
+def _check_written(engine: SteppedEngine, operation: str, chain: StoredChain) -> None:
+    if chain.flags & ChainFlag.DESTROY:
+        raise ValueError(f"{operation} cannot take an element that is already deleted permanently")
+    if operation == "delete" and any(inner.is_boundary() for inner in chain.subtree()):
+        raise ValueError("the root directory cannot be deleted")
+    if operation in ("resize", "setmethod_check") and not chain.path():
+        raise ValueError(f"{operation} cannot take the super-root, which belongs to one node")
+    if operation == "resize" and chain.bref.type == BrefType.INDIRECT and has_elements(engine.disks, chain, 0, KEY_MAX):
+        raise ValueError("resize cannot take a block table with entries, which belongs to one node")
+    if chain.parent is not None and (operation == "delete" or chain.bref.type != BrefType.INDIRECT):
+        _check_not_reserved(engine, own(inode_of(chain.parent)), Range(chain.bref.key, chain.bref.keybits))
+
+
+def _check_parent(operation: str, parents: list[Chain], chains: list[Chain]) -> None:
+    """Every node would count as failed."""
+    nodes = {parent.hmp for parent in parents}
+    chains = [chain for chain in chains if chain.hmp in nodes]
+    if chains and all(chain.parent is None for chain in chains):
+        raise ValueError(f"{operation} cannot take an element that is already deleted")
+    if chains and not any(chain.parent in parents for chain in chains):
+        raise ValueError(f"cparent is not directly above the cluster; call lookup or parent before {operation}")
+
+
+def check_key_is_free(engine: SteppedEngine, operation: str, arguments: Mapping[str, Any]) -> None:
+    """Raise ValueError if a call would attach an element at a key that is taken or reserved."""
+    if operation not in ("create", "rename"):
+        return
+    attached = _sound_members(arguments["supplied" if operation == "create" else "cluster"])
+    if operation == "create":
+        new = Range(arguments["key"], arguments["keybits"])
+    elif arguments["key"] is not None:
+        new = Range(*arguments["key"])
+    elif attached:
+        new = Range(attached[0].bref.key, attached[0].bref.keybits)
+    else:
+        return
+    for chain in attached:
+        if chain.flags & ChainFlag.DESTROY:
+            raise ValueError(f"{operation} cannot attach an element that is deleted permanently")
+        if chain.bref.type == BrefType.INDIRECT and new != (chain.bref.key, chain.bref.keybits):
+            raise ValueError(f"{operation} cannot give a block table other keys, because its entries keep theirs")
+    for parent in _sound_members(arguments["cparent"])[:1]:  # all have the same elements
+        if parent.flags & ChainFlag.DESTROY:
+            raise ValueError("cparent is deleted permanently")
+        directory = own(inode_of(at_its_node(parent)))
+        _check_not_reserved(engine, directory, new)
+        if has_elements(engine.disks, directory, new.key, last_key(*new)):
+            raise ValueError(f"key {new.key:#x} is taken; call lookup before {operation}")
+
+
+def _check_not_reserved(engine: SteppedEngine, directory: StoredChain, keys: Range) -> None:
+    if directory is directory.volume.super_root and keys.key < DIRHASH_VISIBLE:
+        raise ValueError(f"the keys of the super-root below {DIRHASH_VISIBLE:#x} are reserved for each node's own use")
+    for node in engine.soft_types if directory.is_boundary() else ():
+        if MARKS[node] in keys:
+            raise ValueError(f"key {MARKS[node]} of the directory is reserved for the soft member {node}")

@@ -1,0 +1,13 @@
+"""The assumptions that the replication may make about the trees of a cluster."""
+
+from enum import Enum, auto
+
+
+class Content(Enum):
+    """The writer of the trees. The copy's rule for the same element, in ``sameness``, depends on it."""
+
+    FILES = auto()
+    """The store's filesystem. It keeps its records at reserved keys and a file's id in its inode. Each snapshot starts
+    as a version of the live root, and its root has the tid of its last change."""
+    ANY_TREE = auto()
+    """Any calls of the 33 operations. The keys and the bytes of the inodes are the caller's, and prove nothing."""

@@ -1,0 +1,266 @@
+"""An edit is committed on a quorum, or the caller gets an error, and the cluster then serves as before."""
+
+from contextlib import suppress
+from random import Random
+
+import pytest
+from icontract import ViolationError
+
+from hammer2_cluster.reference import ReferenceCluster
+from hammer2_cluster.reference import operations as op
+from hammer2_cluster.store.tree.inode_data import OP_FLAGS_AT, REGULAR_FILE
+from tests.support.reference_kit import FILE, assert_healthy, bring_back, edit, find, make_block, make_inode
+
+pytestmark = pytest.mark.slow
+TEXT = slice(512, 515)
+
+
+@pytest.fixture(params=[False, True], ids=["plain", "links"])
+def cluster(request):
+    with ReferenceCluster(links=request.param) as made:
+        with made.lock() as file:
+            file.modify(b"old")
+        yield made
+
+
+def writable(lock, cluster):
+    lock.call(op.modify, cluster, 0)
+    return lock.call(op.wdata, cluster).data
+
+
+def assert_refused(cluster, lock, mistake, *calls):
+    def finish():
+        for call in calls:
+            lock.call(*call)
+        lock.unlock()
+
+    with pytest.raises(ViolationError, match=mistake):
+        finish()
+    assert {node.data for node in cluster.nodes} == {b"old"}
+    assert_healthy(cluster)
+
+
+@pytest.mark.parametrize(
+    ("offset", "mistake"),
+    [(512, "block table"), (1023, "block table"), *((offset, "root") for offset in (0x51, 0x86, 0x87, 0xA0, 0x100))],
+)
+def test_the_fields_of_one_node_cannot_be_edited(cluster, offset, mistake):
+    directory = cluster.lock_directory()
+    writable(directory, directory.cluster)[offset] ^= 1
+    assert_refused(cluster, directory, mistake, (op.modsync, directory.cluster))
+
+
+def test_the_super_root_cannot_be_edited(cluster):
+    directory = cluster.lock_directory()
+    edit(directory, directory.call(op.parent, directory.cluster), 16, b"new")
+    assert_refused(cluster, directory, "super-root")
+
+
+def test_a_byte_that_modsync_leaves_out_is_reported(cluster):
+    directory = cluster.lock_directory()
+    make_inode(directory, directory.cluster, 5, op_flags=2, pfs_type=6)
+    assert_refused(cluster, directory, "does not copy")
+
+
+@pytest.mark.parametrize("length", [0, 515, 100_000])
+def test_a_block_keeps_its_length(cluster, length):
+    file = cluster.lock()
+    writable(file, file.cluster)[:] = bytes(length)
+    assert_refused(cluster, file, "length", (op.modsync, file.cluster))
+
+
+def test_an_edit_that_a_new_focus_overwrites_is_reported(cluster):
+    reader = cluster.lock_read_only(1)
+    file = cluster.lock()
+    reader.unlock()
+    writable(file, file.cluster)[TEXT] = b"new"
+    assert_refused(cluster, file, "modsync", (op.resolve, file.cluster), (op.modsync, file.cluster))
+
+
+def test_an_edit_of_the_data_from_before_a_resize_is_reported(cluster):
+    file = cluster.lock()
+    data = writable(file, file.cluster)
+    file.call(op.resize, None, file.call(op.parent, file.cluster), file.cluster, 11, 0)
+    data[TEXT] = b"new"
+    assert_refused(cluster, file, "modsync", (op.modsync, file.cluster))
+
+
+def test_an_edit_without_modify_is_reported_after_the_unlock_of_its_element(cluster):
+    directory = cluster.lock_directory()
+    _, file = find(directory, directory.cluster, FILE)
+    directory.call(op.rdata, file).data[TEXT] = b"new"
+    assert_refused(cluster, directory, "call modify", (op.unlock, file))
+
+
+def test_an_edit_in_a_callback_needs_modsync(cluster):
+    def callback(iocb):
+        iocb.chain.data[TEXT] = b"new"
+
+    file = cluster.lock()
+    assert_refused(cluster, file, "modsync", (op.modify, file.cluster, 0), (op.load_async, file.cluster, callback, 0))
+
+
+def test_embedded_data_cannot_replace_a_table_with_changes(cluster):
+    directory = cluster.lock_directory()
+    file = make_inode(directory, directory.cluster, 5, type=REGULAR_FILE)
+    make_block(directory, file, 0)
+    edit(directory, file, OP_FLAGS_AT, b"\1")
+    assert_refused(cluster, directory, "block table that has changes")
+
+
+def test_the_edit_of_a_reader_is_taken_back_for_the_other_readers(cluster):
+    with cluster.lock(1, shared=True) as other:
+        file = cluster.lock(shared=True)
+        file.call(op.rdata, file.cluster).data[TEXT] = b"new"
+        with pytest.raises(ViolationError, match="call modify"):
+            file.unlock()
+        assert other.data == b"old"
+
+
+def test_a_write_through_a_shared_lookup_waits_for_a_reader(cluster):
+    with cluster.lock_read_only(1) as reader:
+        with cluster.lock_directory() as directory:
+            edit(directory, find(directory, directory.cluster, FILE, op.Lookup.SHARED)[1], 512, b"new")
+            assert reader.data == b"old"
+        assert reader.data == b"old"
+    assert {node.data for node in cluster.nodes} == {b"new"}
+
+
+def test_a_lost_focus_shows_a_write_through_another_cluster(cluster):
+    with cluster.lock_directory() as directory:
+        _, file = find(directory, directory.cluster, FILE)
+        directory.modify(b"file", b"one")
+        cluster.fail(0)
+        directory.modify(b"file", b"two")
+        assert directory.call(op.rdata, file).data[TEXT] == b"two"
+        directory.call(op.modsync, file)
+    bring_back(cluster, 0)
+    assert cluster.nodes[0].data == b"two"
+
+
+def calls_before_modsync(lock, file):
+    writable(lock, file)[TEXT] = b"new"
+    lock.create(b"other")
+    lock.call(op.unlock, file)
+    lock.call(op.modsync, find(lock, lock.cluster, FILE)[1])
+
+
+def edit_before_modify(lock, file):
+    lock.call(op.rdata, file).data[TEXT] = b"new"
+    edit(lock, file, 0, b"")
+
+
+def edit_of_every_member(lock, file):
+    lock.call(op.modify, file, 0)
+    for _, chain in file.members():
+        chain.data[TEXT] = b"new"
+
+
+def overwritten_edit(lock, file):
+    writable(lock, file)[TEXT] = b"one"
+    lock.modify(b"file", b"new")
+
+
+def reverted_edit(lock, file):
+    lock.modify(b"file", b"new")
+    writable(lock, file)[TEXT] = b"one"
+    writable(lock, file)[TEXT] = b"new"
+
+
+def deleted_edit(lock, file):
+    writable(lock, file)[TEXT] = b"one"
+    lock.delete(b"file")
+    lock.create(b"file", b"new")
+
+
+def assigned_data(lock, file):
+    data = writable(lock, file)
+    lock.call(op.wdata, file).data = bytes(data).replace(b"old", b"new")
+    lock.call(op.modsync, file)
+
+
+def conversion_in_two_steps(lock, file):
+    writable(lock, file)[OP_FLAGS_AT] = 0
+    edit(lock, file, 512, bytes(3))
+    writable(lock, file)[TEXT] = b"new"
+    edit(lock, file, OP_FLAGS_AT, b"\1")
+
+
+@pytest.mark.parametrize(
+    "calls",
+    [
+        calls_before_modsync,
+        edit_before_modify,
+        edit_of_every_member,
+        overwritten_edit,
+        reverted_edit,
+        deleted_edit,
+        assigned_data,
+        conversion_in_two_steps,
+    ],
+)
+def test_an_unusual_order_with_a_right_result_is_committed(cluster, calls):
+    with cluster.lock_directory() as directory:
+        calls(directory, find(directory, directory.cluster, FILE)[1])
+    assert cluster.nodes[2].data == b"new"
+    assert_healthy(cluster)
+
+
+def test_a_single_master_needs_no_modsync():
+    with ReferenceCluster(1, slaves=1) as cluster:
+        with cluster.lock() as file:
+            file.modify(b"old")
+            file.call(op.wdata, file.cluster).data[TEXT] = b"new"
+        assert cluster.nodes[0].data == b"new"
+
+
+def random_calls(seed):
+    """Return whether random calls are committed, the content that their caller has written, and that of the nodes."""
+    dice = Random(seed)
+    with ReferenceCluster(links=dice.random() < 0.3) as cluster:
+        written = bytearray(b"old")
+        with cluster.lock() as file:
+            file.modify(written)
+        reader = cluster.lock_read_only(1) if dice.random() < 0.4 else None
+        lock = cluster.lock_directory()
+        files = [find(lock, lock.cluster, FILE)[1] for _ in range(2)]
+        buffers = [writable(lock, files[0])]
+        with suppress(ViolationError):
+            for byte in range(dice.randrange(2, 9)):
+                file, offset = dice.choice(files), dice.randrange(3)
+                match dice.choice(["edit", "edit", "old edit", "modsync", "modsync", "call", "overwrite", "event"]):
+                    case "edit":
+                        buffers.append(lock.call(op.wdata, file).data)
+                        buffers[-1][512 + offset] = written[offset] = byte
+                    case "old edit":
+                        dice.choice(buffers)[512 + offset] = written[offset] = byte
+                    case "modsync":
+                        lock.call(op.modsync, file)
+                    case "call":
+                        lock.call(*dice.choice([(op.resolve, file), (op.modify, file, 0), (op.parent, file)]))
+                    case "overwrite":
+                        written[:] = bytes([byte]) * 3
+                        lock.modify(b"file", written)
+                    case "event" if len(cluster.locks) == 2:
+                        reader.unlock()
+                    case "event" if len(cluster.mounted_nodes) == 3:
+                        cluster.fail(offset)
+            lock.unlock()
+        if reader:
+            reader.rollback()
+        cluster.lock().unlock()
+        return (
+            lock.state == "released",
+            bytes(written),
+            {node.data for node in cluster.nodes if node.state == "in sync"},
+        )
+
+
+@pytest.mark.parametrize("runs", [40, pytest.param(400, marks=pytest.mark.long)])
+def test_random_calls_commit_every_edit_or_none(runs):
+    outcomes = set()
+    for seed in range(runs):
+        is_committed, written, stored = random_calls(seed)
+        assert stored == {written if is_committed else b"old"}, seed
+        outcomes.add(is_committed)
+    assert outcomes == {False, True}
