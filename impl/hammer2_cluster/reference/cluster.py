@@ -1,10 +1,10 @@
 """The reference cluster: nodes that fail, return and resynchronize, and clients that lock its file or directory."""
 
-import sys
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
+from itertools import count
 from random import Random
 from typing import Any, Final, NoReturn, Self, TypeVar, cast, overload
 
@@ -14,7 +14,7 @@ from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.reference.arguments import check_entry_name, check_number, check_switches, phase_named
 from hammer2_cluster.reference.contents import FILE_NAME, contents_of, damage_in, new_disks, pending_in, snapshots_in
 from hammer2_cluster.reference.directory import LockedDirectory
-from hammer2_cluster.reference.disk import Phase
+from hammer2_cluster.reference.disk import Disk, Phase
 from hammer2_cluster.reference.file import LockedFile
 from hammer2_cluster.reference.links.engine import LinkedEngine
 from hammer2_cluster.reference.lock import Lock
@@ -81,6 +81,8 @@ class ReferenceCluster:
         ValueError: an argument is out of range, or the cluster is closed. This holds for all methods too.
     """
 
+    _first_snapshot_id = 1
+
     def __init__(
         self,
         masters: int = 3,
@@ -111,12 +113,12 @@ class ReferenceCluster:
             + [PfsType.CACHE] * caches
         )
         self._engine_type: Final = LinkedEngine if links else SteppedEngine
-        self._disks: Final = new_disks(self._types)
+        self._disks: Final = self._new_disks()
         if crash_seed is not None:
             check_number("crash_seed", crash_seed, 0, MAX_SEED)
             for node, disk in enumerate(self._disks):
                 disk.crash_dice = Random(crash_seed * MAXCLUSTER + node)  # noqa: S311 - no secret
-        self._snapshot_ids = iter(range(1, sys.maxsize))  # unlike itertools.count, it can be copied
+        self._snapshot_ids: Final = count(self._first_snapshot_id)
         self._transactions: Final[dict[int, Transaction]] = {}
         self._locks: Final[dict[int, Lock]] = {}
         self._soft_locks: Final[dict[int, SoftLock]] = {}
@@ -463,6 +465,9 @@ class ReferenceCluster:
         return decision_of(root, self._semantics)
 
     # ---- internals
+
+    def _new_disks(self) -> list[Disk]:
+        return new_disks(self._types)
 
     def _start_engine(self, clients: int) -> None:
         caches = [node for node, pfs_type in enumerate(self._types) if pfs_type == PfsType.CACHE]

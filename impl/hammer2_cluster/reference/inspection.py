@@ -1,12 +1,24 @@
 """The parts of a reference cluster that its checkers see, but its users do not."""
 
 from collections.abc import Hashable, Sequence
-from copy import copy
 
 from hammer2_cluster.reference.cluster import ReferenceCluster
 from hammer2_cluster.reference.contents import elements_in, miscounts_in
-from hammer2_cluster.reference.disk import Disk
+from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.reference.stepping import SteppedEngine
+
+
+class ClusterOnImages(ReferenceCluster):
+    """One client, and masters that start from the images of an earlier cluster."""
+
+    _first_snapshot_id = 1 << 64  # beyond those in the images
+
+    def __init__(self, images: Sequence[Image]) -> None:
+        self._images = images
+        super().__init__(len(images), clients=1)
+
+    def _new_disks(self) -> list[Disk]:
+        return [Disk(image) for image in self._images]
 
 
 def disks_of(cluster: ReferenceCluster) -> Sequence[Disk]:
@@ -17,14 +29,6 @@ def disks_of(cluster: ReferenceCluster) -> Sequence[Disk]:
 def engine_of(cluster: ReferenceCluster) -> SteppedEngine:
     """Return the present engine. A restart replaces it."""
     return cluster._engine  # noqa: SLF001 - private to this package
-
-
-def restart_from(cluster: ReferenceCluster, other: ReferenceCluster) -> None:
-    """Restart a cluster from copies of the disks of another, which may be closed."""
-    for disk, original in zip(disks_of(cluster), disks_of(other), strict=True):
-        disk.durable = original.durable
-    cluster._snapshot_ids = copy(other._snapshot_ids)  # noqa: SLF001 - private to this package
-    cluster.restart()
 
 
 def trees_of(cluster: ReferenceCluster, node: int) -> Hashable:

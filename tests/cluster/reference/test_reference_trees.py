@@ -175,6 +175,16 @@ def test_a_full_disk_is_named_and_the_cluster_goes_on(cluster, fill):
     assert list(cluster.snapshots(0)) == [b"s"]
 
 
+def test_one_snapshot_too_many_is_refused():
+    with ReferenceCluster(1) as cluster:
+        with cluster.lock_directory() as directory:
+            for number in range(253):
+                directory.call(op.snapshot, directory.cluster, str(number))
+            with pytest.raises(NoSpaceError, match="delete a snapshot"):
+                directory.call(op.snapshot, directory.cluster, "last")
+        assert len(cluster.snapshots(0)) == 253
+
+
 def test_an_entry_is_found_by_the_key_that_lists_it(cluster):
     with cluster.lock_directory() as directory:
         for key in (5, 6, 7):

@@ -179,8 +179,11 @@ class Failures:
             self._cannot_read(chain)
 
     def _cannot_read(self, chain: Chain) -> None:
+        volume = own(chain).volume
+        if volume.refused and not volume.unreadable:  # a lack of space is no damage
+            return
         if chain.error != Error.INCOMPLETE:  # the error of an edit that the fence has refused
-            self.cannot_be_read(own(chain).volume.hmp, point_above(chain))
+            self.cannot_be_read(volume.hmp, point_above(chain))
 
     def cannot_be_read(self, n: int, point: Point) -> None:
         """Queue a point of a node for repair from the others. The node stays active."""

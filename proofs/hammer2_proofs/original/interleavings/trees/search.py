@@ -11,7 +11,8 @@ from random import Random
 from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import FILE_NAME, NodeState, Phase, ReferenceCluster, UnknownOutcomeError
-from hammer2_cluster.reference.inspection import disks_of, miscounts_of, restart_from, trees_of
+from hammer2_cluster.reference.disk import Image
+from hammer2_cluster.reference.inspection import ClusterOnImages, disks_of, miscounts_of, trees_of
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.invariants import HEALING, violation
 from hammer2_proofs.original.interleavings.trees.calls import EQUALS_THE_MODEL, make
@@ -41,7 +42,7 @@ def _plant(name: str) -> Change:
 
 _SNAPSHOTS: Final = [Change("snapshot", (ROOT,), label) for label in LABELS]
 STARTS: Final = {
-    **{name: Start([_plant(name)]) for name in SMALL_TREES if name != "one file"},
+    **{name: Start([_plant(name)]) for name in SMALL_TREES if name not in ("one file", "three levels")},
     "special keys": Start([_plant("one file")], SPECIAL_KEYS),
     "a deep snapshot": Start([_plant("three levels"), _SNAPSHOTS[0]]),
     "two snapshots": Start([_plant("one file"), *_SNAPSHOTS]),
@@ -66,9 +67,8 @@ class Case(NamedTuple):
 
     def run(self) -> None:
         """Raise AssertionError if the cluster differs from the model."""
-        built, trees = _built(self.start)
-        with ReferenceCluster(len(MASTERS), clients=1) as cluster:
-            restart_from(cluster, built)
+        images, trees = _built(self.start)
+        with ClusterOnImages(images) as cluster:
             run = _Run(cluster, trees, count(_SERIALS_OF_A_START))
             for changes in self.before:
                 run.commit(changes, MASTERS)
@@ -148,15 +148,15 @@ class _Run:
 
 
 @cache
-def _built(start: str) -> tuple[ReferenceCluster, Element]:
-    """Return a closed cluster with a first tree, and its model."""
+def _built(start: str) -> tuple[list[Image], Element]:
+    """Return the disks with a first tree, and its model."""
     with ReferenceCluster(len(MASTERS), clients=1) as cluster:
         with cluster.lock_directory() as directory:
             directory.delete(FILE_NAME)
         run = _Run(cluster, first_version(len(MASTERS)), count())
         for change in STARTS[start].changes:
             run.commit([change], MASTERS)
-        return cluster, run.trees
+        return [disk.durable for disk in disks_of(cluster)], run.trees
 
 
 def _draft_of(start: str) -> Draft:
