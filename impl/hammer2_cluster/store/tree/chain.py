@@ -82,10 +82,10 @@ class StoredChain(Chain):
     """Whether write-behind has already written this MODIFIED chain."""
     stamp: int | None = None
     """The mirror_tid to keep at the next flush, because the chain was copied from another node."""
-    flushed_off: int = 0
-    """While it is MODIFIED: the data_off of its last flushed version, or 0 if it has none."""
     promised: int = 0
     """Bytes reserved for the copy that the next flush makes of this chain."""
+    flushed_off: int = 0
+    """While it is MODIFIED: the data_off of its last flushed version, or 0 if it has none."""
 
     def __repr__(self) -> str:
         return f"<Chain {self.id} on node {self.hmp}: key={self.bref.key:#x}, bytes={self.bytes}, error={self.error}>"

@@ -54,6 +54,7 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
         "lock_read_only",
         "read_entries",
         "cut",
+        "change",
     }
 
 
