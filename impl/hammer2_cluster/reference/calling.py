@@ -12,7 +12,7 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.reference import operations
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import flushed_table_of
-from hammer2_cluster.reference.targets import check_key_is_free
+from hammer2_cluster.reference.targets import check_key_is_free, is_in_a_wrong_slot
 from hammer2_cluster.reference.transaction import Transaction
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Resolve
@@ -53,6 +53,9 @@ async def run(transaction: Transaction, operation: Callable[..., Any], bound: in
         result = await result if inspect.iscoroutine(result) else result
     if operation is operations.modsync and not result:
         transaction.edits.note_modsync(deref(cluster), deref(focus))
+    if operation is operations.from_chain and not is_in_a_wrong_slot(result):
+        # It takes over a lock, and the cluster that has supplied the chain keeps its own.
+        await on.tell(result, lambda _: on.chains.lock(arguments["chain"], Resolve.NEVER | Resolve.SHARED))
     if operation is operations.parent:
         await _leave_out_stale_nodes(on, result, deref(cluster))
     return result

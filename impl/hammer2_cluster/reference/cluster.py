@@ -492,12 +492,16 @@ class ReferenceCluster:
     def _recover(self) -> None:
         """Treat an interrupted step as a crash of all clients, which the protocol survives at any moment."""
         with self._without_planned_failures():
+            took_writes = [node for node, state in enumerate(self._engine.control.state.nodes) if state.eligible]
             is_down = not any(disk.has_power for disk in self._disks)
             self._disks[0].has_power |= is_down  # an engine needs one disk to start
             self._restart("interrupted")
             if is_down:
                 self.fail(0)
             self._engine.readmit_masters(client=0)
+            for node in took_writes if self._engine.has_quorum() else ():
+                if self._state_of(node) is NodeState.OUT_OF_SYNC:  # the interrupted commit has not reached it
+                    self.resync(node)
 
     @contextmanager
     def _without_planned_failures(self) -> Iterator[None]:

@@ -129,11 +129,11 @@ def contents_of(image: Image) -> Contents:
 def snapshots_in(image: Image) -> Mapping[bytes, Mapping[bytes, bytes]]:
     """Return the entries of each snapshot in the same version, by label. Raises DamagedError if one is unreadable."""
     tree, roots = _mounted(image)
-    return {
-        listed_name(key, at_once(tree.inode(root))): _entries_in(image, key)
-        for key, root in roots.items()
-        if key != dirhash(LABEL)
-    }
+    snapshots: dict[bytes, Mapping[bytes, bytes]] = {}
+    for key in sorted(roots.keys() - {dirhash(LABEL)}):
+        label = listed_name(key, at_once(tree.inode(roots[key])))
+        snapshots[b"%#x" % key if label in snapshots else label] = _entries_in(image, key)
+    return snapshots
 
 
 @lru_cache(maxsize=2 * MAXCLUSTER)

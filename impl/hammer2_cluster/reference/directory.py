@@ -72,7 +72,7 @@ class LockedDirectory(Lock):
 
         async def overwrite() -> None:
             await self._transaction.filesystem.put(name, [bytes(data)], len(data))
-            self._transaction.edits.note_overwritten((dirhash(LABEL), key))
+            self._transaction.edits.note_overwritten(lambda chain: chain.path() == (dirhash(LABEL), key))
 
         self._transaction.perform(overwrite)
 

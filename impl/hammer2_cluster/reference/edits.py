@@ -4,29 +4,27 @@ The caller edits a chain's data in place, as in C, so no operation sees the edit
 steps of the engine, so each byte that has changed since the last step is an edit. It stays *open* until a ``modsync``
 has copied it. The order of the calls is free: only the commit asks whether the nodes have the open bytes anyway.
 
-A block's length, its block table and the fields by which a node mounts can never be committed in this way. An edit of
-those is refused before a node would use it.
+A block's length, blockref and table, and the fields by which a node mounts, can never be committed in this way. An edit
+of those is refused before a node would use it.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from icontract import ViolationError
 
-from hammer2_cluster.original.modifying import PFS_IDENTITY, TABLE, Edited, copy_edited
-from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.modifying import PFS_IDENTITY, TABLE
+from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.reference.links.engine import at_its_node
-from hammer2_cluster.reference.peeking import content_of, modified_at
+from hammer2_cluster.reference.peeking import content_of
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
-from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.store.protocol.state import majority
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, EMBEDDED_BYTES, INODE_BYTES, BrefType, ChainFlag, OpFlag
 
-_COMPLEMENTS: Final = bytes(reversed(range(256)))
 _FLAGS_OF_A_WRITE: Final = ChainFlag.MODIFIED | ChainFlag.DELETED | ChainFlag.UNLINKED
 
 
@@ -50,10 +48,13 @@ class _Buffer:
     """The data after the last step."""
     sound: bytes
     """The last data without a forbidden edit."""
+    bref: Blockref
+    """The blockref after the last step."""
     forbidden: str = ""
-    """The description of such an edit."""
+    """The description of a forbidden edit."""
     open: dict[int, _Byte] = field(default_factory=dict)
     """By offset."""
+    remedy: str = "call modsync first, while the edited data is still that of the focus"
 
     def violation(self, mistake: str) -> ViolationError:
         return ViolationError(f"the data at key {self.chain.bref.key:#x} {mistake}")
@@ -89,6 +90,9 @@ class Edits:
         self._buffers: Final[list[_Buffer]] = []
         self._loaded: Final[dict[Chain, _Buffer]] = {}
         """The last buffer of each chain."""
+        self._copies: Final[dict[StoredChain, set[StoredChain]]] = {}
+        """The chains of one element on all nodes. Unlike a path, this outlasts a move and the loss of a node."""
+        self._with_edited_bref: _Buffer | None = None
         self._step = 0
 
     # ---- finding edits
@@ -109,8 +113,19 @@ class Edits:
                 continue
             seen = bytes(chain.data)
             with suppress(KeyError):  # a lost link has kept the client from learning that it no longer holds the chain
-                self._loaded[chain] = _Buffer(chain, at_its_node(chain), chain.data, seen, seen)
+                self._loaded[chain] = _Buffer(chain, at_its_node(chain), chain.data, seen, seen, replace(chain.bref))
                 self._buffers.append(self._loaded[chain])
+        self._note_copies(cluster)
+
+    def _note_copies(self, cluster: Cluster) -> None:
+        chains = {at_its_node(chain) for _, chain in cluster.members()}
+        if cluster.lost_focus in self._loaded and not cluster.error:
+            chains.add(self._loaded[cluster.lost_focus].stored)
+        copies = set().union(*(self._copies_of(chain) for chain in chains if chain.bref.type != BrefType.INDIRECT))
+        self._copies.update(dict.fromkeys(copies, copies))
+
+    def _copies_of(self, chain: StoredChain) -> set[StoredChain]:
+        return self._copies.get(chain) or {chain}
 
     def before_a_step(self) -> None:
         """Take each change for an edit."""
@@ -118,6 +133,9 @@ class Edits:
         for chain, buffer in self._loaded.items():
             if chain.data is not None and chain.data is not buffer.data:  # the caller has assigned new data
                 buffer.data = chain.data = _as_buffer(chain.data)
+            if chain.bref != buffer.bref:
+                chain.bref = replace(buffer.bref)
+                self._with_edited_bref = buffer
         for buffer in self._buffers:
             if buffer.data != buffer.seen:
                 buffer.notice(self._step)
@@ -135,6 +153,10 @@ class Edits:
         for buffer in self._buffers:
             if buffer.data != buffer.seen:
                 buffer.remember()
+            if buffer.chain.bref != buffer.bref:
+                buffer.bref = replace(buffer.chain.bref)
+            if buffer.open and max(buffer.open) >= buffer.chain.bytes:  # a resize has cut them off
+                buffer.open = {offset: byte for offset, byte in buffer.open.items() if offset < buffer.chain.bytes}
 
     def _update_lost_focus(self, cluster: Cluster, lost: Chain) -> None:
         """The caller reads and edits its copy until the next vote. It must get the writes through other clusters."""
@@ -159,22 +181,30 @@ class Edits:
         if source not in self._loaded or not reached.issuperset(self._engine.writing_nodes(self._client)):
             return
         synced = self._loaded[source]
-        copied = _after_modsync(self._on.semantics, source.bref.type, synced.seen)
         replacing = synced.open
-        for buffer in self._open_at(synced.stored.path()):
-            buffer.open = {
-                offset: byte
-                for offset, byte in buffer.missing_in(copied).items()
-                if offset not in replacing or replacing[offset].step <= byte.step
-            }
+        blocks = [chain.data for _, chain in cluster.members() if chain.data is not None]
+        for buffer in self._buffers:
+            if buffer.open and buffer.stored in self._copies_of(synced.stored):
+                buffer.open = {
+                    offset: byte
+                    for block in blocks
+                    for offset, byte in buffer.missing_in(block).items()
+                    if offset not in replacing or replacing[offset].step <= byte.step
+                }
+        if synced.open and not synced.missing_in(synced.data):
+            synced.remedy = "modsync does not copy that byte of this inode"
 
-    def note_overwritten(self, path: tuple[int, ...]) -> None:
+    def note_overwritten(self, is_the_inode: Callable[[StoredChain], bool]) -> None:
         """Close the edits of an inode that the caller has replaced as a whole."""
-        for buffer in self._open_at(path):
-            buffer.open = {offset: byte for offset, byte in buffer.open.items() if offset >= INODE_BYTES}
+        for buffer in self._buffers:
+            if buffer.open and any(map(is_the_inode, self._written_copies(buffer).values())):
+                buffer.open = {offset: byte for offset, byte in buffer.open.items() if offset >= INODE_BYTES}
 
-    def _open_at(self, path: tuple[int, ...]) -> Iterator[_Buffer]:
-        return (buffer for buffer in self._buffers if buffer.open and buffer.stored.path() == path)
+    def _written_copies(self, buffer: _Buffer) -> dict[int, StoredChain]:
+        """Return the copies on the nodes that take part in the write."""
+        nodes = self._engine.writing_nodes(self._client)
+        oldest_first = sorted(self._copies_of(buffer.stored), key=lambda chain: chain.id)  # a node may load it anew
+        return {chain.volume.hmp: chain for chain in oldest_first if chain.volume.hmp in nodes}
 
     def undo(self) -> None:
         """Take back the edits of a lock that commits nothing. Other locks may share the data."""
@@ -189,6 +219,8 @@ class Edits:
 
     def require_sound_blocks(self, *, uses_tables: bool = True) -> None:
         """Refuse a forbidden edit. While no table is used, a modified inode may be halfway to or from embedded data."""
+        if self._with_edited_bref is not None:
+            raise self._with_edited_bref.violation("has an edited blockref, which only the operations can change")
         for buffer in self._buffers:
             if buffer.forbidden:
                 may_be_halfway = buffer.chain.flags & ChainFlag.MODIFIED and len(buffer.data) == len(buffer.sound)
@@ -201,43 +233,30 @@ class Edits:
         """Refuse a commit that would lose an edit, or store it on only some of the nodes."""
         self.require_sound_blocks()
         for buffer in self._buffers:
-            if not buffer.open or _is_deleted(buffer.chain) or _is_deleted(buffer.stored):
-                continue
-            if not buffer.chain.flags & ChainFlag.MODIFIED:
-                raise buffer.violation("was edited, but is not writable; call modify first")
-            nodes = self._engine.writing_nodes(self._client)
-            if len(nodes) < majority(self._engine.control.setup):
-                continue  # the commit fails
-            for node in nodes:
-                if missing := self._missing_on(node, buffer):
-                    offset = min(missing)
-                    raise buffer.violation(f"lacks an edit of byte {offset} on node {node}; {_remedy(buffer, offset)}")
+            if buffer.open:
+                self._require_on_all_nodes(buffer)
 
-    def _missing_on(self, node: int, buffer: _Buffer) -> dict[int, _Byte]:
-        copy = modified_at(self._engine.failures.root(node).volume, buffer.stored.path())
-        if copy is None or self._on.owed[node]:
-            return buffer.open
-        return buffer.missing_in(content_of(self._engine.disks, copy))
+    def _require_on_all_nodes(self, buffer: _Buffer) -> None:
+        copies = {node: chain for node, chain in self._written_copies(buffer).items() if not self._on.owed[node]}
+        if any(map(_is_deleted, copies.values())):
+            return
+        if not buffer.chain.flags & ChainFlag.MODIFIED:
+            raise buffer.violation("was edited, but is not writable; call modify first")
+        nodes = self._engine.writing_nodes(self._client)
+        if len(nodes) < majority(self._engine.control.setup):
+            return  # the commit fails
+        for node in nodes:
+            missing = buffer.open
+            if node in copies and copies[node].flags & ChainFlag.MODIFIED:
+                missing = buffer.missing_in(content_of(self._engine.disks, copies[node]))
+            if missing:
+                raise buffer.violation(f"lacks an edit of byte {min(missing)} on node {node}; {buffer.remedy}")
 
 
 def _as_buffer(assigned: object) -> bytearray:
     if isinstance(assigned, bytearray):
         return assigned
     return bytearray(assigned if isinstance(assigned, bytes | memoryview) else b"")
-
-
-def _after_modsync(semantics: Semantics, block_type: int, source: bytes) -> bytearray:
-    """Return what ``modsync`` makes of a copy that differs in every byte."""
-    copy = bytearray(source.translate(_COMPLEMENTS))
-    copy_edited(semantics, Edited(block_type, len(source), bytearray(source)), copy)
-    return copy
-
-
-def _remedy(buffer: _Buffer, offset: int) -> str:
-    copied = _after_modsync(REPAIRED_2, buffer.chain.bref.type, buffer.seen)
-    if offset < len(copied) and copied[offset] != buffer.seen[offset]:
-        return "modsync does not copy that byte of this inode"
-    return "call modsync first, while the edited data is still that of the focus"
 
 
 def _forbidden_edit(chain: StoredChain, before: bytes, after: bytearray) -> str:
@@ -249,6 +268,8 @@ def _forbidden_edit(chain: StoredChain, before: bytes, after: bytearray) -> str:
         return "is the super-root, which belongs to one node and cannot be edited"
     if chain.bref.type == BrefType.INDIRECT or not (is_direct(after) or _table_in(after) == _table_in(before)):
         return "has an edit in its block table, which belongs to one node, and which modsync does not copy"
+    if is_direct(before) and not is_direct(after) and len(chain.children):
+        return "gets a new block table while an element of its former one is held; unlock that first"
     if chain.is_boundary() and _fields_for_mounting(after) != _fields_for_mounting(before):
         return "is the root directory, whose name, flags and PFS fields cannot be edited"
     return ""

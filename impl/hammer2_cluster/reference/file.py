@@ -43,6 +43,6 @@ class LockedFile(Lock):
 
         async def overwrite() -> None:
             await edit_inode(self._transaction.on, self._cluster, inode, bytes(data))
-            self._transaction.edits.note_overwritten(at_its_node(rdata(self._cluster)).path())
+            self._transaction.edits.note_overwritten(lambda chain: chain is at_its_node(rdata(self._cluster)))
 
         self._transaction.perform(overwrite)

@@ -119,6 +119,7 @@ class Lock:
 
         Raises:
             ViolationError: the lock is not held, or an edit would not reach all nodes. Nothing is committed.
+            NoSpaceError: no node can store the commit.
             UnknownOutcomeError: too few masters confirmed the commit. It takes effect as a whole or not at all.
         """
         if self.state is LockState.WAITING:

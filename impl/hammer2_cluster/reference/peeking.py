@@ -2,13 +2,12 @@
 
 from collections.abc import Sequence
 
-from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.store.tree.blockref import Entry, offset_of, size_of
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.inode_data import is_direct
-from hammer2_cluster.store.tree.volume import Volume, entries_in
+from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
 
@@ -43,11 +42,3 @@ def has_elements(disks: Sequence[Disk], table: StoredChain, first: int, last: in
 
     entries = [*entries_in(table.bref.type, content_of(disks, table)), *map(StoredChain.entry, table.children.all())]
     return any(has_one_at(entry, table.children.get(entry.key)) for entry in entries)
-
-
-def modified_at(volume: Volume, path: tuple[int, ...]) -> StoredChain | None:
-    """Return the element at a path if the next commit writes it."""
-    for chain in deref(volume.super_root).subtree():
-        if chain.flags & ChainFlag.MODIFIED and chain.bref.type != BrefType.INDIRECT and chain.path() == path:
-            return chain
-    return None

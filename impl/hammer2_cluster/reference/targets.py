@@ -3,25 +3,25 @@
 from collections.abc import Mapping
 from typing import Any
 
-from hammer2_cluster.core.errors import NoSpaceError
 from hammer2_cluster.original.locking import inode_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import content_of, flushed_table_of, has_elements
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.files.catalog import MARKS
-from hammer2_cluster.store.tree.block_table import BlockTable
 from hammer2_cluster.store.tree.blockref import last_key
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import own
-from hammer2_cluster.store.tree.freemap import MAX_REFERENCES
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData, is_direct
 from hammer2_cluster.store.tree.insertion import Range
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, SET_COUNT, BrefType, ChainFlag
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ChainFlag
 
 
 def check_target(engine: SteppedEngine, operation: str, arguments: Mapping[str, Any]) -> None:
-    """Raise ValueError or NoSpaceError unless an operation can be applied to its cluster."""
+    """Raise ValueError unless an operation can be applied to its cluster."""
+    for argument in arguments.values() if "on" in arguments and operation != "resolve" else ():
+        if isinstance(argument, Cluster) and is_in_a_wrong_slot(argument):
+            raise ValueError(f"{operation} cannot reach a chain that from_chain has put into the slot of another node")
     if operation == "snapshot":
         for chain in _sound_members(arguments["ocluster"]):
             _check_source(engine, chain)
@@ -30,6 +30,11 @@ def check_target(engine: SteppedEngine, operation: str, arguments: Mapping[str, 
             _check_written(engine, operation, chain)
     if operation in ("delete", "resize") and arguments["on"].semantics.believed_writes:  # the original only warns
         _check_parent(operation, _sound_members(arguments["cparent"]), _sound_members(arguments["cluster"]))
+
+
+def is_in_a_wrong_slot(cluster: Cluster) -> bool:
+    """``from_chain`` always uses slot 0, which in a PFS belongs to node 0."""
+    return cluster.pmp is not None and any(chain.hmp != slot for slot, chain in cluster.members())
 
 
 def _sound_members(cluster: Cluster | None) -> list[Chain]:
@@ -47,14 +52,10 @@ def _check_source(engine: SteppedEngine, chain: Chain) -> None:
         raise ValueError("snapshot needs a directory, not a file or its data")
     if stored is stored.volume.super_root:
         raise ValueError("snapshot needs a directory, not the super-root, which belongs to one node")
-    if chain.parent is None:
+    if chain.parent is None or chain.flags & ChainFlag.DESTROY:
         raise ValueError("snapshot needs a directory that is not deleted")
-    table = flushed_table_of(engine.disks, stored)
-    if table is None and len(stored.children):
+    if flushed_table_of(engine.disks, stored) is None and len(stored.children):
         raise ValueError("a snapshot holds the last commit, which lacks this directory; unlock, and lock again")
-    for entry in BlockTable(table, 0, SET_COUNT) if table else ():
-        if stored.volume.freemap.count(entry.data_off) >= MAX_REFERENCES:
-            raise NoSpaceError(f"at most {MAX_REFERENCES} trees can share a block; delete a snapshot, and commit that")
 
 
 def _check_written(engine: SteppedEngine, operation: str, chain: StoredChain) -> None:

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar, cast
 
 from hammer2_cluster.core.errors import NoSpaceError, UnavailableError
 from hammer2_cluster.core.interruptions import ordinary
-from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.core.outcomes import Fatal, deref
 from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done
@@ -20,11 +20,12 @@ from hammer2_cluster.reference.contents import FILE_NAME
 from hammer2_cluster.reference.edits import Edits
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.store.device.device import FullError
 from hammer2_cluster.store.files.directory import lock_again, must_have_answered, trusted
 from hammer2_cluster.store.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_spec.store.protocol.state import majority
-from hammer2_spec.vocabulary import Lookup
+from hammer2_spec.vocabulary import BrefType, Lookup
 
 Result = TypeVar("Result")
 Command = Callable[[], Awaitable[Result]]
@@ -129,11 +130,15 @@ class Transaction:
             self.perform(check)
 
     def release(self) -> None:
-        """Unlock the target, and commit the write. Raises UnknownOutcomeError, or ViolationError for a stray edit."""
+        """Unlock the target, and commit the write. Raises UnknownOutcomeError, NoSpaceError or ViolationError."""
         self.check_edits()
         with self.engine.interruptible():
+            volumes = [self.engine.failures.root(node).volume for node in self.engine.writing_nodes(self.client)]
             self.state = LockState.RELEASED
             self.engine.step()
+            if self.error and volumes and all(isinstance(volume.failed, FullError) for volume in volumes):
+                self.error = NoSpaceError(f"no node can store the commit: {volumes[0].failed}")
+                self.engine.readmit_masters(self.client)
             self._stop(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
             self.raise_error()
 
@@ -238,7 +243,7 @@ class Transaction:
             return directory
         key = dirhash(FILE_NAME)
         file, _ = await lookup(self.on, directory, 0, key, key, self.lookup_flags)
-        if file is None:
+        if file is None or deref(trusted(file).focus).bref.type != BrefType.INODE:
             must_have_answered(directory)
             raise NotFoundError("the file was deleted or renamed; use lock_directory")
         await lookup_done(self.on, directory)

@@ -108,6 +108,53 @@ def test_embedded_data_cannot_replace_a_table_with_changes(cluster):
     assert_refused(cluster, directory, "block table that has changes")
 
 
+def test_a_table_cannot_be_cleared_by_way_of_embedded_data(cluster):
+    with cluster.lock_directory() as directory:
+        make_block(directory, make_inode(directory, directory.cluster, 5), 0)
+    directory = cluster.lock_directory()
+    _, inode = find(directory, directory.cluster, 5)
+    writable(directory, inode)[OP_FLAGS_AT] = 1
+    writable(directory, inode)[512:] = bytes(512)
+    edit(directory, inode, OP_FLAGS_AT, b"\0")
+    assert_refused(cluster, directory, "does not copy")
+    directory = cluster.lock_directory()
+    _, inode = find(directory, directory.cluster, 5)
+    find(directory, inode, 0)
+    edit(directory, inode, OP_FLAGS_AT, b"\1")
+    edit(directory, inode, OP_FLAGS_AT, bytes(1024 - OP_FLAGS_AT))
+    assert_refused(cluster, directory, "is held")
+
+
+def test_a_blockref_cannot_be_edited(cluster):
+    file = cluster.lock()
+    file.modify(b"new")
+    file.call(op.wdata, file.cluster).bref.methods = 0
+    assert_refused(cluster, file, "blockref")
+
+
+def test_an_edit_is_not_lost_with_its_focus_in_the_middle_of_a_move(cluster):
+    directory = cluster.lock_directory()
+    parent, file = find(directory, directory.cluster, FILE)
+    directory.call(op.delete, parent, file, 0)
+    writable(directory, file)[TEXT] = b"new"
+    cluster.fail(0)
+    directory.call(op.rename, parent, file, 0, None)
+    directory.call(op.modsync, file)
+    with pytest.raises(ViolationError, match="modsync"):
+        directory.unlock()
+
+
+def test_two_detached_elements_with_one_key_have_their_own_edits(cluster):
+    directory = cluster.lock_directory()
+    parent, file = find(directory, directory.cluster, FILE)
+    directory.call(op.delete, parent, file, 0)
+    other = make_inode(directory, directory.cluster, FILE)
+    directory.call(op.delete, parent, other, 0)
+    writable(directory, file)[16] = 1
+    edit(directory, other, 16, b"\1")
+    assert_refused(cluster, directory, "modsync", (op.rename, parent, file, 0, None))
+
+
 def test_the_edit_of_a_reader_is_taken_back_for_the_other_readers(cluster):
     with cluster.lock(1, shared=True) as other:
         file = cluster.lock(shared=True)
@@ -173,6 +220,15 @@ def deleted_edit(lock, file):
     lock.create(b"file", b"new")
 
 
+def truncated_edit(lock, file):
+    parent = lock.call(op.parent, file)
+    lock.call(op.resize, None, parent, file, 11, 0)
+    writable(lock, file)[1500] = 1
+    for radix in (10, 11):
+        lock.call(op.resize, None, parent, file, radix, 0)
+    edit(lock, file, 512, b"new")
+
+
 def assigned_data(lock, file):
     data = writable(lock, file)
     lock.call(op.wdata, file).data = bytes(data).replace(b"old", b"new")
@@ -195,6 +251,7 @@ def conversion_in_two_steps(lock, file):
         overwritten_edit,
         reverted_edit,
         deleted_edit,
+        truncated_edit,
         assigned_data,
         conversion_in_two_steps,
     ],

@@ -180,9 +180,41 @@ def test_one_snapshot_too_many_is_refused():
         with cluster.lock_directory() as directory:
             for number in range(253):
                 directory.call(op.snapshot, directory.cluster, str(number))
-            with pytest.raises(NoSpaceError, match="delete a snapshot"):
-                directory.call(op.snapshot, directory.cluster, "last")
+        with pytest.raises(NoSpaceError, match="references"), cluster.lock_directory() as directory:
+            directory.call(op.snapshot, directory.cluster, "last")
         assert len(cluster.snapshots(0)) == 253
+        assert_healthy(cluster)
+
+
+def test_equal_blocks_of_a_snapshot_each_share_their_own_copy(cluster):
+    with cluster.lock_directory() as directory:
+        for key in range(5):
+            make_block(directory, make_inode(directory, directory.cluster, key), 0, size=LARGE)
+    cluster.fail(0)
+    for text in (b"one", b"two"):
+        with cluster.lock_directory() as directory:
+            directory.call(op.snapshot, directory.cluster, "same label")
+            for key in range(5):
+                edit(directory, find(directory, directory.cluster, key)[1], 16, text)
+    bring_back(cluster, 0)
+    assert len(cluster.snapshots(0)) == 2
+
+
+def test_the_result_of_from_chain_leaves_the_locks_balanced(cluster):
+    with cluster.lock() as file:
+        first, second = (file.call(op.from_chain, item.chain) for item in file.cluster.array[:2])
+        file.call(op.unlock, first)
+        with pytest.raises(ValueError, match="another node"):
+            file.call(op.unlock, second)
+    assert_healthy(cluster)
+
+
+def test_a_data_block_is_not_the_file(cluster):
+    with cluster.lock_directory() as directory:
+        directory.delete(b"file")
+        make_block(directory, directory.cluster, FILE, 0)
+    with pytest.raises(NotFoundError):
+        cluster.lock()
 
 
 def test_an_entry_is_found_by_the_key_that_lists_it(cluster):

@@ -24,6 +24,7 @@ from hammer2_proofs.original.interleavings.linked_subject import EQUALS
 from hammer2_proofs.original.interleavings.model.runner import OF_A_CLUSTER
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.original.interleavings.reference_read_only import NO_ABSENCE, PREFERS, RETAINS
+from hammer2_proofs.original.interleavings.trees.calls import EQUALS_THE_MODEL
 from tests.support.bug_kit import with_each_of_its_bugs
 from tests.support.paths import ROOT
 
@@ -205,6 +206,6 @@ def test_the_manual_lists_exactly_the_invariants_that_are_checked():
     checked = {invariants.HEALING, *(invariant.__name__ for group in groups for invariant in group)}
     for source in Path(invariants.__file__).parent.rglob("*.py"):
         checked.update(re.findall(r'violation\(\s*"(\w+)"', source.read_text()))
-    checked |= {EQUALS, NO_ABSENCE, PREFERS, RETAINS}
+    checked |= {EQUALS, EQUALS_THE_MODEL, NO_ABSENCE, PREFERS, RETAINS}
     manual = ROOT / "docs/explanation/interleavings.md"
     assert set(re.findall(r"^\| `(\w+)` \|", manual.read_text(), re.MULTILINE)) == checked

@@ -27,7 +27,7 @@ CASES = {
     "a new element inherits from its block table": (
         "an indirect block",
         ("method", (ROOT, A), 0),
-        ("create", (ROOT, A, 0), "block"),
+        ("create", (ROOT, A, 12 << 16), "block"),
     ),
 }
 
@@ -39,7 +39,7 @@ def test_every_verb_is_applied_in_the_live_tree_and_in_snapshots_on_both_sides()
         changes = [commit[0] for case in cases for commit in getattr(case, stage)]
         verbs = {root: {change.verb for change in changes if change.path[0] == root} for root in (LOW, ROOT, HIGH)}
         assert verbs == {LOW: VERBS, ROOT: VERBS, HIGH: VERBS - {"retype"}}
-    assert len(cases) == 1176
+    assert len(cases) == 1214
 
 
 @pytest.mark.slow
@@ -60,6 +60,31 @@ def test_the_command_prints_a_program_that_fails():
         assert result.exit_code == 1
         with pytest.raises(AssertionError, match="differs in its flags"):
             exec("\n".join(result.stdout.splitlines()[1:-1]), {})  # noqa: S102 - our own output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "changes",
+    [
+        [("delete", (ROOT, A, A), 0), ("snapshot", (ROOT, A), "low")],
+        [("edit", (ROOT, A, A), None), *(("create", (ROOT, A + key), "small") for key in range(1, 9))],
+    ],
+    ids=["a snapshot of an emptied directory", "a table splits above an edit"],
+)
+def test_several_changes_under_one_lock(changes):
+    assert Case("twin directories", missed=[changes]).failure() is None
+
+
+@pytest.mark.slow
+def test_a_writer_beside_a_reader_gets_changes_that_a_quorum_can_make():
+    machine = InterleavingMachine()
+    machine.start(Bounds(writes=2, extras=("trees", "read_only")))
+    machine.lock_read_only(1)
+    machine.lock_directory(0)
+    machine.change(0, ("snapshot", (ROOT,), "low"))
+    changes = [dict(step.arguments)["change"] for step in machine.enabled_steps() if step.rule == "change"]
+    assert ({change.path[0] for change in changes}, machine.cluster.late_nodes) == ({ROOT}, [0])
+    machine.teardown()
 
 
 @pytest.mark.long

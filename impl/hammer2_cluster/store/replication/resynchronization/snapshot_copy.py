@@ -40,12 +40,12 @@ class SnapshotCopy:
         self._at_target: Final = at_target
         self._content: Final = content
         self._names: Final = Names(replicas, content)
-        self._shared: Final[dict[Hashable, Entry]] = {}
+        self._shared: Final[dict[Hashable, list[Entry]]] = {}
         """Intact elements on the target, by name."""
         self._data: Final[dict[Hashable, Entry]] = {}
         """The data blocks among them by their identity alone. Renames by releases up to 0.5.0 changed a file's id."""
         self._in_snapshot: Final[set[int]] = set()
-        """The offsets of the data blocks that the snapshot being staged has been given."""
+        """The offsets of the blocks that the snapshot being staged has been given. Equal elements get one each."""
         self._intact: Final[dict[int, bool]] = {}
         self._below: Final[dict[int, list[Entry]]] = {}
         """The entries in each staged block, by its offset."""
@@ -69,7 +69,7 @@ class SnapshotCopy:
                 is_intact &= await self.share(child, file)
             self._intact[entry.data_off] = is_intact
             if is_intact:
-                self._shared.setdefault(name, entry)
+                self._shared.setdefault(name, []).append(entry)
                 if entry.type == BrefType.DATA:
                     self._data.setdefault(identity(entry), entry)
         return self._intact[entry.data_off]
@@ -104,24 +104,27 @@ class SnapshotCopy:
     async def _element(self, copies: Copies, file: FileId | None) -> Entry:
         """Return the target's entry for an element: a block that it can share, a new copy, or a placeholder."""
         entry = leading(copies)
-        is_inode = entry.type == BrefType.INODE
         name = await self._names.of(copies, file)
-        known = self._shared.get(name)
-        if known is None or known.data_off in self._in_snapshot:  # an equal file may have taken this one's block
-            content = await self._block(copies, file)
-            if content is None:
-                self.is_incomplete = True
-                entry, content = await tree_diff.placeholder(self._replicas, copies)
-                self._shared[name] = await self._write((name, known, None), entry, content)
-            elif moved := await self._under_another_name(entry, content):
-                self._shared[name] = moved
-            else:
-                entry = entry._replace(check=check_code(entry.methods, content))
-                self._shared[name] = await self._write((name, known, is_inode and content), entry, content)
-        if not is_inode:
-            self._data.setdefault(identity(entry), self._shared[name])
-            self._in_snapshot.add(self._shared[name].data_off)
-        return self._shared[name]
+        equals = self._shared.setdefault(name, [])
+        own = next((equal for equal in equals if equal.data_off not in self._in_snapshot), None)
+        if own is None:
+            own = await self._new_element((name, *equals), copies, file)
+            equals.append(own)
+        if entry.type == BrefType.DATA:
+            self._data.setdefault(identity(entry), own)
+        self._in_snapshot.add(own.data_off)
+        return own
+
+    async def _new_element(self, name: Hashable, copies: Copies, file: FileId | None) -> Entry:
+        entry = leading(copies)
+        content = await self._block(copies, file)
+        if content is None:
+            self.is_incomplete = True
+            return await self._write((name, None), *await tree_diff.placeholder(self._replicas, copies))
+        if moved := await self._under_another_name(entry, content):
+            return moved
+        entry = entry._replace(check=check_code(entry.methods, content))
+        return await self._write((name, entry.type == BrefType.INODE and content), entry, content)
 
     async def _under_another_name(self, entry: Entry, content: bytes) -> Entry | None:
         """Return the target's copy of a data block in another file, if it has one.

@@ -41,16 +41,16 @@ _A: Final = 1 << 32
 _B: Final = 2 << 32
 
 
-def _blocks(count: int) -> Sketch:
-    return {number << BLOCK_BITS: Kind.BLOCK for number in range(count)}
+def _blocks(count: int, first: int = 0) -> Sketch:
+    return {number << BLOCK_BITS: Kind.BLOCK for number in range(first, first + count)}
 
 
 SMALL_TREES: Final[Mapping[str, Sketch]] = {
     "one file": {dirhash(b"name"): Kind.SMALL},
-    "twin directories": {_A: {_A: Kind.SMALL}, _B: {_A: Kind.SMALL}},
+    "twin directories": {_A: {_A: Kind.SMALL}, _B: dict.fromkeys(range(_A, _A + SET_COUNT + 1), Kind.SMALL)},
     "twin files": {_A: _blocks(2), _B: _blocks(2)},
     "a full table": {number * _A: Kind.SMALL for number in range(1, SET_COUNT + 1)},
-    "an indirect block": {_A: _blocks(SET_COUNT + 1)},
+    "an indirect block": {_A: _blocks(SET_COUNT + 1, first=12)},  # its keys cross a power of two
     "three levels": {_A: {_B: _blocks(1)}, _B: _blocks(1)},
 }
 _HOLDS: Final = {

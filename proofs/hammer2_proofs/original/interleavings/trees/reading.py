@@ -38,6 +38,20 @@ def trees_under(lock: Lock) -> Element:
         return Element(below=_modelled(_scan(caller, caller.element_at(()), ())))
 
 
+def live_tree_under(lock: Lock) -> Element:
+    """Return the live root alone, which needs only a quorum. Raises NoQuorumError."""
+    return _modelled([_read(Caller(lock), lock.cluster, ())])[ROOT]
+
+
+def _read(caller: Caller, cluster: operations.Cluster, above: Path) -> contents.Element:
+    focus = deref(caller.sound(cluster).focus)
+    path = (*above, focus.bref.key)
+    element = contents.Element.of(focus.bref, bytes(deref(focus.data)), is_live_root=path == (ROOT,))
+    if element.type != BrefType.INODE or is_direct(deref(element.content)):
+        return element
+    return element._replace(below=_scan(caller, caller.lock.cluster if path == (ROOT,) else cluster, path))
+
+
 def _scan(caller: Caller, table: operations.Cluster, path: Path) -> tuple[contents.Element, ...]:
     call = caller.lock.call
     elements = []
@@ -45,13 +59,7 @@ def _scan(caller: Caller, table: operations.Cluster, path: Path) -> tuple[conten
         parent = caller.start_at(table)
         found, key = call(operations.lookup, parent, 0, 0, KEY_MAX, caller.flags)
         while found is not None:
-            focus = deref(caller.sound(found).focus)
-            own_path = (*path, focus.bref.key)
-            element = contents.Element.of(focus.bref, bytes(deref(focus.data)), is_live_root=own_path == (ROOT,))
-            if element.type == BrefType.INODE and not is_direct(deref(element.content)):
-                inode = caller.lock.cluster if own_path == (ROOT,) else found
-                element = element._replace(below=_scan(caller, inode, own_path))
-            elements.append(element)
+            elements.append(_read(caller, found, path))
             found, key = call(operations.next, parent, caller.sound(found), key, 0, KEY_MAX, caller.flags)
         caller.sound(parent)
     return tuple(elements)

@@ -9,6 +9,7 @@ from itertools import count
 from typing import Final
 
 from hammer2_cluster import reference
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.reference import LockState, NodeState
 from hammer2_cluster.reference.inspection import disks_of
@@ -17,12 +18,16 @@ from hammer2_proofs.original.interleavings.reference_subject import ReferenceSub
 from hammer2_proofs.original.interleavings.subject import Answer, Feature, Lock, Node, Observation, Reply, Target
 from hammer2_proofs.original.interleavings.trees.calls import make
 from hammer2_proofs.original.interleavings.trees.choices import SMALL_TREES, SPECIAL_KEYS, changes_of
-from hammer2_proofs.original.interleavings.trees.model import BLANK, Change, Draft, Element, Kind, walk
-from hammer2_proofs.original.interleavings.trees.reading import trees_in, trees_under
+from hammer2_proofs.original.interleavings.trees.model import BLANK, ROOT, Change, Draft, Element, Kind, walk
+from hammer2_proofs.original.interleavings.trees.reading import live_tree_under, trees_in, trees_under
 
 MAX_ELEMENTS: Final = 40
 """Larger trees do not grow, so that no disk becomes full."""
 _GROWING: Final = ("create", "snapshot")
+
+
+def _is_in_the_live_tree(change: Change) -> bool:
+    return change.path[0] == ROOT and (change.verb not in ("rename", "attach") or change.argument[0] == ROOT)
 
 
 class TreeSubject(ReferenceSubject):
@@ -73,13 +78,20 @@ class TreeSubject(ReferenceSubject):
                     self._scan(lock)
 
     def _scan(self, lock: reference.Lock) -> None:
-        if lock.shared and not self._is_alone(lock):  # the way to the snapshots takes an exclusive lock
-            self._shown[lock] = None
+        """The way to the snapshots takes an exclusive lock on every node, so another lock can block it."""
+        if lock.shared:
+            self._shown[lock] = trees_under(lock) if self._is_alone(lock) else None
             return
-        trees = self._shown[lock] = trees_under(lock)
-        if not lock.shared:
-            draft = self._drafts.setdefault(lock, Draft.of(trees))
-            self._choices[lock] = tuple(self._changes_of(draft))
+        is_blocked = any(other.state is LockState.HELD for other in self._cluster.locks if other is not lock)
+        trees = self._shown[lock] = self._with_unread_snapshots(lock) if is_blocked else trees_under(lock)
+        changes = self._changes_of(self._drafts.setdefault(lock, Draft.of(trees)))
+        self._choices[lock] = tuple(filter(_is_in_the_live_tree, changes) if is_blocked else changes)
+
+    def _with_unread_snapshots(self, lock: reference.Lock) -> Element:
+        live = live_tree_under(lock)
+        if lock in self._drafts:
+            return self._drafts[lock].trees.with_element((ROOT,), live)
+        return trees_in(disks_of(self._cluster)[deref(lock.focus)].durable).with_element((ROOT,), live)
 
     def _is_alone(self, lock: reference.Lock) -> bool:
         is_copying = any(node.state is NodeState.RESYNCING for node in self._cluster.nodes)
