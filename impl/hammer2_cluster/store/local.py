@@ -4,6 +4,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple, TypeVar, cast
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.original.objects import Pfs
@@ -17,9 +18,11 @@ from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication._released_writer import BufferedWriter
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.store.replication.failure.restores import Evidence, History, examine
+from hammer2_cluster.store.replication.failure.restores import Evidence, examine, newest_of, overtaken
 from hammer2_cluster.store.replication.outbox.member import record_types
+from hammer2_cluster.store.replication.outbox.restores import has_stray_tree, mark_on
 from hammer2_cluster.store.runners.inline import Inline
+from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.chains import StoredChains, at_once
 from hammer2_cluster.store.tree.layout import INDIRECT_RADIX
 from hammer2_cluster.store.tree.lineage import read_receipt
@@ -153,7 +156,11 @@ class Store:
 
     def evidence(self) -> Evidence:
         """Return lower bounds on the version to serve. Raises DivergedError if the nodes hold two histories."""
-        return examine(self._histories)
+        return examine(self._histories, [*filter(self._is_stray, overtaken(self._histories))])
+
+    def _is_stray(self, node: int) -> bool:
+        mark = at_once(mark_on(deref(self.volumes[newest_of(self._histories)]), node))
+        return at_once(has_stray_tree(deref(self.volumes[node]), mark))
 
     @classmethod
     def _of(cls, members: Members, ids: Ids, semantics: Semantics, must_settle: bool) -> "Store":
@@ -196,7 +203,7 @@ class Store:
             if (root := self._roots.get(volume.hmp)) is not None:
                 is_master = root.inode.pfs_type == PfsType.MASTER
                 receipt = at_once(read_receipt(volume))
-                self._histories[volume.hmp] = History(root.mirror_tid, is_master, volume.header.lineage, receipt)
+                self._histories[volume.hmp] = History.of(volume.header, root.mirror_tid, receipt, is_master=is_master)
 
     def run(self, operation: Coroutine[Any, Any, Result]) -> Result:
         """Run an operation, and return its result.

@@ -148,7 +148,7 @@ class Cluster(Reader):
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
         memory = self._shared.memory
-        digest = Digest() if label is None and memory.is_saved(name) else None
+        digest = Digest() if label is None and memory.soft_nodes else None
 
         def deliver(piece: bytes) -> None:
             write(piece)
@@ -163,7 +163,7 @@ class Cluster(Reader):
 
         self._deadline(timeout).run(copy)
         if digest is not None:
-            memory.reread(name, digest.finish())
+            memory.read(name, digest.finish())
 
     def status(self) -> Status:
         """Return the health of the store, without waiting for other operations.
@@ -266,16 +266,12 @@ class Cluster(Reader):
 
         return self._deadline(timeout).run(lambda: self._with_quorum(attempt))
 
-    def _change(self, timeout: float | None, commit: Callable[[Connection], None], blocks: int = 0) -> int:
-        """Commit a change, and return its tid."""
-
-        def work(_: Operation) -> int:
+    def _change(self, timeout: float | None, commit: Callable[[Connection], None], blocks: int = 0) -> None:
+        def work(_: Operation) -> None:
             commit(self._connection)
-            tid = self._connection.written_tid
             self._catch_up(blocks)
-            return tid
 
-        return self._run(timeout, work)
+        self._run(timeout, work)
 
     def write(
         self, name: Name, offset: int, data: bytes | bytearray | memoryview, *, timeout: float | None = None
@@ -305,9 +301,9 @@ class Cluster(Reader):
             raise TypeError(f"the data is bytes, or an object like them, not {type(data).__name__}") from None
         content = within_memory(partial(bytes, buffer), "a copy of the data", "write it in parts")
         commit = partial(commit_write, sought(name), offset, content)
-        tid = self._change(timeout, commit, blocks=1 + len(content) // BLOCK_BYTES)
+        self._change(timeout, commit, blocks=1 + len(content) // BLOCK_BYTES)
         if content:
-            self._shared.memory.changed(encoded(name), None, tid)
+            self._shared.memory.changed(encoded(name), None)
 
     def rename(self, old: Name, new: Name, *, timeout: float | None = None) -> None:
         """Give the file ``old`` the name ``new``, atomically replacing any file there, even a damaged one.
@@ -324,10 +320,10 @@ class Cluster(Reader):
         """
         check_name(encoded(new))
         source, target = sought(old), encoded(new)
-        tid = self._change(timeout, partial(commit_rename, source, target))
+        self._change(timeout, partial(commit_rename, source, target))
         if source != target:
             memory = self._shared.memory
-            memory.changed(target, memory.last_seen(source), tid)
+            memory.changed(target, memory.last_seen(source))
             memory.changed(source, NO_FILE)
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
@@ -423,7 +419,7 @@ class Cluster(Reader):
         Raises:
             StoreError: there is no such node, the size is invalid or too small, the new image cannot be made, or the
                 other nodes need this one for a quorum or for the only good copy of a file, or its soft writes
-                cannot be merged.
+                cannot be merged. Or the file to replace belongs to another store, or is no image.
             TypeError: the node or the size is not an int.
         """
         check_integer(node, "a node's number")

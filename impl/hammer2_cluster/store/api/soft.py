@@ -85,8 +85,8 @@ class SoftMember(Reader):
     def _write(self, name: bytes, file: NewFile | None) -> None:
         def write(turn: Operation) -> None:
             member = ConnectedMember(turn, self.node)
-            if name in self._shared.memory.unhashed:
-                member.read(partial(self._shared.memory.recognize, name))
+            if self._shared.memory.is_seen_only_online(name):
+                member.read(partial(self._shared.memory.forget_if_damaged, name))
             member.write(name, file, self._seen)
 
         SoftOperation(self._shared, self.node, is_urgent=True).write(write)
@@ -97,8 +97,9 @@ class SoftMember(Reader):
         """Store a file atomically and durably, on this node alone.
 
         A merge lets it replace only its base: the content that this object, or else another of the same cluster, last
-        read or wrote under the name. A later change through the cluster itself takes the place of both. Without any of
-        these, the base is the file that the node shows now.
+        read or wrote under the name. A later change through the cluster itself takes the place of both; after a partial
+        ``write``, no content counts until the file is read again. Without any of these, the base is the content that
+        the cluster has last read, or else the file that the node shows now.
 
         Args:
             name: as for ``Cluster.put``.

@@ -126,9 +126,9 @@ class FileDevice:
         if not stat.S_ISREG(mode) and not stat.S_ISBLK(mode):
             raise DeviceError(f"{self.path}: neither a file nor a block device")
         size = os.lseek(self._file, 0, os.SEEK_END)
-        if size <= 0 or size % MAX_BLOCK_BYTES:
+        if size < MAX_BLOCK_BYTES:
             raise DeviceError(f"{self.path}: {size} bytes, expected a multiple of {MAX_BLOCK_BYTES}: truncated?")
-        return size
+        return size - size % MAX_BLOCK_BYTES  # only the volume header tells an enlarged file from a truncated one
 
     @classmethod
     def make(cls, path: Path, size: int, *, like: Path | None = None) -> "FileDevice":

@@ -64,6 +64,7 @@ def as_snapshot(root: bytes, label: bytes) -> bytes:
     """Return the root of a snapshot of a flushed version. All nodes with that version give it the same id."""
     inode = InodeData.read(root)
     inode.name = label
+    inode.size = 0  # it needs no record, even if it is a copy of a snapshot that does
     inode.pfs_type = PfsType.MASTER
     inode.pfs_subtype = PfsSubtype.SNAPSHOT
     inode.pfs_clid = blake2b(inode.pfs_clid + inode.name, digest_size=UUID_BYTES).digest()

@@ -20,7 +20,7 @@ from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.failure.replacements import Successors
-from hammer2_cluster.store.replication.failure.restores import Evidence
+from hammer2_cluster.store.replication.failure.restores import Evidence, Observed
 from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.store.replication.session.session_context import RECOVERIES, SessionContext
 from hammer2_cluster.store.replication.session.sessions import Session
@@ -47,6 +47,7 @@ class Mounted(NamedTuple):
     successors: Successors | None = None
     soft_types: Mapping[int, int] | None = None
     """The type of each soft member."""
+    observed: Mapping[int, Observed] | None = None
 
     @property
     def tids(self) -> list[int | None]:
@@ -129,6 +130,7 @@ class Assembly:
             evidence=mounted.evidence,
             resumes_queues=resumes_queues,
             soft_types=mounted.soft_types,
+            observed=mounted.observed,
         )
         for node, tid in enumerate(mounted.tids):
             if tid is None and self.failures.is_mounted(node):  # its resync worker will mount it

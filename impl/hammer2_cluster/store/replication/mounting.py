@@ -18,11 +18,13 @@ from hammer2_cluster.store.files.replicas import Replicas
 from hammer2_cluster.store.replication.assembly import Mounted
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.store.replication.failure.restores import History, examine
+from hammer2_cluster.store.replication.failure.restores import Observed, examine, newest_of, overtaken
 from hammer2_cluster.store.replication.outbox.marks import read_mark
+from hammer2_cluster.store.replication.outbox.restores import has_stray_tree, mark_on
 from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.runners.threaded import Threads
+from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.lineage import Receipt, read_receipt
@@ -32,6 +34,7 @@ from hammer2_cluster.store.tree.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.store.descent import Sighting
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
@@ -125,19 +128,34 @@ class Mounter:
             root.array[node].chain = chain  # a node that answered too late is remounted instead
             self._successors.learn(roots[node].mirror_tid, disk_ids)
         self._exclude_replaced(root, roots, opened)
-        evidence = examine(
-            {
-                node: History(
-                    chain.bref.mirror_tid,
-                    node < pmp.pfs_nmasters,
-                    opened[node].volume.header.lineage,
-                    opened[node].receipt,
-                )
-                for node, chain in root.members()
-            }
-        )
+        histories = {
+            node: History.of(
+                opened[node].volume.header,
+                chain.bref.mirror_tid,
+                opened[node].receipt,
+                is_master=node < pmp.pfs_nmasters,
+            )
+            for node, chain in root.members()
+        }
+        strays = [node for node in overtaken(histories) if await self._is_stray(on, node, newest_of(histories))]
+        evidence = examine(histories, strays)
+        observed = {}
+        for node, history in histories.items():
+            is_certain = found[node].is_confirmed and opened[node].volume.is_settled  # no crash can change its tid
+            observed[node] = Observed(
+                history.receipt, Sighting(history.tid, evidence.committed) if is_certain else None
+            )
         promised = [opened[node].promised if node in opened else 0 for node in range(len(self._devices))]
-        return Mounted(self._chains, root, inode, promised, evidence, self._successors, self.soft_types)
+        return Mounted(self._chains, root, inode, promised, evidence, self._successors, self.soft_types, observed)
+
+    async def _is_stray(self, on: FrontEnd, member: int, newest: int) -> bool:
+        """Return whether a node is a soft master with a merge that the newest node lacks."""
+        volumes = self._chains.volumes
+        marks = await self._at_nodes(on, [newest], lambda node: mark_on(deref(volumes[node]), member))
+        results = await self._at_nodes(
+            on, [member], lambda node: has_stray_tree(deref(volumes[node]), marks.get(newest))
+        )
+        return results.get(member, False)
 
     async def _learn_types(self, root: StoredChain, rootless: list[int]) -> None:
         """Find the soft members among the nodes whose own disks do not tell their types. Runs at the node."""

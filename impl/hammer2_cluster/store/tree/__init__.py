@@ -15,7 +15,7 @@
     chains         ChainLayer over all nodes
     making         formatting and opening a volume
     members        matching devices to the slots of a store
-    promises, lineage, write_digest, lock_order     per-node state and checks for the replication protocol
+    promises, lineage, ancestry, write_digest, lock_order     per-node state and checks for the replication protocol
 
 The media format is this project's own, not HAMMER2's: see docs/reference/media-layout.md.
 """

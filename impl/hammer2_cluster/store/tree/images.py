@@ -1,5 +1,6 @@
 """Replace a node's image file without a moment in which its data could be lost."""
 
+import logging
 import os
 import uuid
 from collections.abc import Callable, Iterator
@@ -8,18 +9,25 @@ from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.core import host
+from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.interruptions import ordinary, tolerate
-from hammer2_cluster.store.device.device import Device, DeviceError, WriteError
+from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, Device, DeviceError, WriteError
 from hammer2_cluster.store.device.file import FileDevice, real_path, sync_directory
+from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.chains import at_once
+from hammer2_cluster.store.tree.lineage import read_receipt
 from hammer2_cluster.store.tree.making import format_volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader, generations
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader, read_headers
 
 REPLACEMENT: Final = ".replacement"
 """The suffix of a new image while it is formatted."""
 OLD: Final = ".old"
 """The suffix of a replaced image until its successor is complete."""
+_UNRECOGNIZED: Final = ".unrecognized"
+"""The suffix of a link's former target that may have been a destroyed image, or any other file. It is never deleted."""
+IMAGE_LOG: Final = logging.getLogger("hammer2_cluster.images")
 
 
 def unique_id() -> bytes:
@@ -75,7 +83,11 @@ def swap_in(path: Path, node: int, size: int, peer: VolumeHeader, fill: Callable
     """Like ``swap_image``, with an image that ``fill`` has written."""
     try:
         _require_replaceable(path, node, peer)
-        with new_image(path, size, lambda: _keep_old_image(path)) as device:
+        keep = _keep_old_image
+        if path.is_symlink() and _is_unrecognized(path):
+            _require_size_of_image(real_path(path), (size, peer.size))
+            keep = _keep_unrecognized
+        with new_image(path, size, lambda: keep(path)) as device:
             fill(device)
     except TimedOutError:
         raise
@@ -88,6 +100,8 @@ def _require_replaceable(path: Path, node: int, peer: VolumeHeader) -> None:
     target = real_path(path)
     if os.path.lexists(target) and not target.is_file():
         raise ValueError("is not a regular file; put a link to a file in its place, or remove it")
+    if target.exists() and not os.access(target, os.R_OK):
+        raise ValueError("cannot be compared without the permission to read it; give that, or move it away")
     if not path.is_symlink():
         return
     if not target.parent.is_dir():
@@ -95,10 +109,60 @@ def _require_replaceable(path: Path, node: int, peer: VolumeHeader) -> None:
     kept = _with_suffix(target, OLD)
     if kept.exists() and real_path(_with_suffix(path, OLD)) != kept:
         raise ValueError(f"its old image cannot be kept, because {kept} exists; move that away")
-    with suppress(BadVolumeError, DeviceError), closing(FileDevice(path, writable=False, locked=False)) as image:
-        header = at_once(generations(image)).newest
-        if (header.clid, header.slot) != (peer.clid, node):
-            raise ValueError(f"links to {target}, the image of another node or store; change the link")
+    if (header := _header_at(path)) and (header.clid, header.slot) != (peer.clid, node):
+        raise ValueError(f"links to {target}, the image of another node or store; change the link")
+
+
+def newest_header(device: Device) -> VolumeHeader | None:
+    """Return the newest valid header, even of a truncated image. Raises BadVolumeError for another format version."""
+    headers = filter(None, at_once(read_headers(device)).headers)
+    return max(headers, key=lambda header: header.generation, default=None)
+
+
+def has_other_history(device: Device, header: VolumeHeader, current: VolumeHeader) -> bool:
+    """Return whether an image has a committed write that the current version of its store lacks."""
+    if (receipt := at_once(read_receipt(Volume(device, header)))) is None:
+        return False
+    held = History.of(header, header.mirror_tid, receipt)
+    version = History.of(current, current.mirror_tid, None)
+    return version.tid < receipt.tid or version.lacks_by_lineage(held) or version.lacks_by_ancestry(header.slot, held)
+
+
+def _observed(path: Path) -> Device:
+    return FileDevice(path, writable=False, locked=False)
+
+
+def _header_at(path: Path, open_image: Callable[[Path], Device] = _observed) -> VolumeHeader | None:
+    with suppress(BadVolumeError, DeviceError), closing(open_image(path)) as image:
+        return newest_header(image)
+    return None
+
+
+def _is_unrecognized(path: Path) -> bool:
+    """Return whether there is a file that is neither an image nor blank."""
+    if not path.exists() or _header_at(path):
+        return False
+    with tolerate(OSError), path.open("rb") as file:
+        while (block := file.read(MAX_BLOCK_BYTES)) and block == bytes(len(block)):
+            check_deadline()
+        return bool(block)
+    check_deadline()
+    return True
+
+
+def _require_size_of_image(target: Path, sizes: tuple[int, int]) -> None:
+    if target.stat().st_size not in sizes:
+        raise ValueError(f"links to {target}, which is neither an image nor blank; change the link, or move that away")
+
+
+def _keep_unrecognized(path: Path) -> None:
+    target = real_path(path)
+    kept = _with_suffix(target, _UNRECOGNIZED)
+    while os.path.lexists(kept):
+        kept = _with_suffix(kept, "+")
+    target.replace(kept)
+    sync_directory(target.parent)
+    IMAGE_LOG.warning("%s was a destroyed image or another file; it is kept as %s", target, kept)
 
 
 def _keep_old_image(path: Path) -> None:
@@ -119,9 +183,23 @@ def _keep_old_image(path: Path) -> None:
     sync_directory(target.parent)
 
 
-def retire_image(path: Path) -> None:
-    """Delete the predecessor of an image, if there is one."""
+def _is_unrelated(old: Path, path: Path, open_image: Callable[[Path], Device]) -> bool:
+    """Return whether an old image is readable, and the one at ``path`` is not known to descend from it."""
+    with suppress(BadVolumeError, DeviceError), closing(open_image(old)) as image:
+        if header := newest_header(image):
+            current = _header_at(path, open_image)
+            return current is None or header.clid != current.clid or has_other_history(image, header, current)
+    return False
+
+
+def retire_image(path: Path, open_image: Callable[[Path], Device] = _observed) -> None:
+    """Delete the predecessor of an image, if there is one. A user may have given that name to another image."""
     old = _with_suffix(path, OLD)
+    if os.path.lexists(old) and _is_unrelated(old, path, open_image):
+        IMAGE_LOG.warning(
+            "%s may hold changes that the store lacks; save them with 'store rescue', and move it away", old
+        )
+        return
     with tolerate(OSError):
         if (kept := real_path(old)).name.endswith(OLD):  # otherwise the user has made the link
             kept.unlink(missing_ok=True)

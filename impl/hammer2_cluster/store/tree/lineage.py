@@ -101,18 +101,19 @@ def contradicts(lineage: bytes, receipt: Receipt) -> bool:
     return False
 
 
-async def write_receipt(volume: Volume, tid: int, committed: int | None = None) -> None:
-    """Note that version ``tid`` is committed, if the volume holds it. No commit waits for a sync of it.
+async def write_receipt(volume: Volume, tid: int, committed: int | None = None) -> Receipt | None:
+    """Note that version ``tid`` is committed, if the volume holds it, and return the note. Nothing waits for its sync.
 
     committed: the tid to note instead, if only an earlier version with the same last write is known to be committed.
     """
     if volume.failed or volume.header.mirror_tid != tid:
-        return
+        return None
     lasts = [last for _, last in _RUN.iter_unpack(volume.header.lineage)]
     writers = sum(1 << node for node, last in enumerate(lasts) if last == max(lasts))
-    fields = _RECEIPT.pack(committed or tid, max(lasts), writers)
+    receipt = Receipt(committed or tid, max(lasts), writers)
     with suppress(DeviceError):
-        await volume.device.write(RECEIPT_OFFSET, _sealed(fields))
+        await volume.device.write(RECEIPT_OFFSET, _sealed(_RECEIPT.pack(*receipt)))
+    return receipt
 
 
 async def read_receipt(volume: Volume) -> Receipt | None:

@@ -1,5 +1,6 @@
 """Formatting, opening and closing a volume."""
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from hammer2_cluster.core.waiting import Waiting
@@ -120,6 +121,7 @@ async def open_volume(
     *,
     latest_tid: int = ANY_TID,
     must_settle: bool = True,
+    before_undoing: Callable[[Volume], Awaitable[None]] | None = None,
 ) -> Volume:
     """Open a volume at its current generation. Raises BadVolumeError or DeviceError.
 
@@ -134,10 +136,13 @@ async def open_volume(
         latest_tid: the highest tid that this node is known to have. Later generations are rejected.
         must_settle: False for read-only use. That accepts an unwritable volume, at a generation that no later mount
             gives up. Such a volume must not be written.
+        before_undoing: gets the volume at a generation after ``latest_tid``, and may raise to keep that.
     """
     if has_unsynced_writes(device, before=HEADER_COUNT * HEADER_BYTES):  # a failed or interrupted flush has left them
         await device.sync()
     found = await generations(device)
+    if before_undoing is not None and found.newest.mirror_tid > latest_tid:
+        await before_undoing(Volume(device, found.newest, hmp))
     header = found.current(confirmed_tid, latest_tid)
     if found.doubt and must_settle:
         raise BadVolumeError(found.doubt)

@@ -13,11 +13,11 @@ from hammer2_cluster.core import contracts
 from hammer2_cluster.store.device.device import MIN_BLOCK_BYTES, Device, ReadError, WriteError
 from hammer2_cluster.store.tree.layout import PROMISE_OFFSET
 from hammer2_cluster.store.tree.volume import Volume
+from hammer2_spec.store import descent
 
 _MAGIC: Final = b"H2PROMIS"
 _EPOCH_BYTES: Final = 8
-EPOCH_BITS: Final = 32
-"""A stored tid is its session's epoch followed by this many bits of sequence number."""
+EPOCH_BITS: Final = descent.EPOCH_BITS
 SOFT_WRITE: Final = 1 << 31
 """Set in the tid of each write that a soft master has made alone, and in that of no version."""
 

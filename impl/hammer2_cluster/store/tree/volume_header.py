@@ -39,6 +39,8 @@ FREEMAP_AT: Final = 0x400
 _LINEAGE: Final = slice(0x600, 0x680)
 _SET_BYTES: Final = SET_COUNT * BLOCKREF_BYTES
 _CRC_AT: Final = HEADER_BYTES - 4
+_ANCESTRY: Final = slice(_LINEAGE.stop, _CRC_AT)
+NO_ANCESTRY: Final = bytes(_ANCESTRY.stop - _ANCESTRY.start)
 
 
 class BadVolumeError(Exception):
@@ -74,6 +76,8 @@ class VolumeHeader:
 
     lineage: bytes = bytes(_LINEAGE.stop - _LINEAGE.start)
     """The writes that each master took part in (see ``lineage``); zeros if unknown."""
+    ancestry: bytes = NO_ANCESTRY
+    """The sessions that the live version descends from (see ``ancestry``). Releases up to 0.8.0 write zeros."""
 
     def pack(self) -> bytes:
         """Serialize the header to a block of HEADER_BYTES."""
@@ -96,6 +100,7 @@ class VolumeHeader:
         block[SROOT_AT : SROOT_AT + _SET_BYTES] = self.sroot
         block[FREEMAP_AT : FREEMAP_AT + _SET_BYTES] = self.freemap
         block[_LINEAGE] = self.lineage
+        block[_ANCESTRY] = self.ancestry
         block[_CRC_AT:] = crc32.iscsi(block[:_CRC_AT]).to_bytes(4, "little")
         return bytes(block)
 
@@ -108,9 +113,8 @@ class VolumeHeader:
         if version != FORMAT_VERSION:
             raise BadVolumeError(f"format version {version}, expected {FORMAT_VERSION}: made by another release")
         sroot, freemap = (bytearray(block[offset : offset + _SET_BYTES]) for offset in (SROOT_AT, FREEMAP_AT))
-        return cls(
-            size, generation, tid, radix, check, volume_id, clid, slot, nodes, sroot, freemap, bytes(block[_LINEAGE])
-        )
+        lineage, ancestry = bytes(block[_LINEAGE]), bytes(block[_ANCESTRY])
+        return cls(size, generation, tid, radix, check, volume_id, clid, slot, nodes, sroot, freemap, lineage, ancestry)
 
     @contracts.require(lambda self: self.generation >= 0, costly=True)
     @contracts.ensure(lambda result: result[1] == result[0] + HEADER_BYTES, costly=True)
@@ -209,7 +213,7 @@ class Generations:
         )
         """Why a newer generation may have been lost; empty if none can have been."""
         self.highest_tid: Final = max(header.mirror_tid for header in self.headers.values())
-        if self.newest.size != size:
+        if self.newest.size > size:
             raise BadVolumeError(f"the volume has {self.newest.size} bytes, the device {size}: truncated?")
         try:
             check_geometry(self.newest.size, self.newest.indirect_radix, self.newest.slot, self.newest.nodes)

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.outbox.member import CONFLICT_LOG
 from hammer2_cluster.store.replication.outbox.restores import RESTORE_LOG
+from hammer2_cluster.store.tree.images import IMAGE_LOG
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.words import escaped
 
@@ -29,15 +30,16 @@ class _ConflictHandler(logging.Handler):
 
 @contextmanager
 def told_conflicts() -> Iterator[list[tuple[int, Conflict]]]:
-    """Print conflicts and restores as they are found, and yield a list that collects the conflicts with their nodes."""
+    """Print conflicts, restores and kept images, and yield a list that collects the conflicts with their nodes."""
     handler = _ConflictHandler()
-    CONFLICT_LOG.addHandler(handler)
-    RESTORE_LOG.addHandler(handler)
+    logs = CONFLICT_LOG, RESTORE_LOG, IMAGE_LOG
+    for log in logs:
+        log.addHandler(handler)
     try:
         yield handler.conflicts
     finally:
-        CONFLICT_LOG.removeHandler(handler)
-        RESTORE_LOG.removeHandler(handler)
+        for log in logs:
+            log.removeHandler(handler)
 
 
 @contextmanager

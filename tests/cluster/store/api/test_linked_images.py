@@ -92,7 +92,7 @@ def test_replace_spares_the_image_of_another_store(store, target, tmp_path):
     h2.create(tmp_path / "other", size=SIZE).close()
     shutil.copy(tmp_path / "other" / "2.img", target)
     before = target.read_bytes()
-    with h2.open(store) as cluster, pytest.raises(h2.StoreError, match="the image of another node or store"):
+    with h2.open(store) as cluster, pytest.raises(h2.StoreError, match="the image of another store"):
         cluster.replace(2)
     assert target.read_bytes() == before
 

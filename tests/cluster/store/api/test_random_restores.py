@@ -2,6 +2,7 @@
 
 import itertools
 import logging
+import re
 from contextlib import suppress
 from random import Random
 from unittest.mock import AsyncMock
@@ -16,12 +17,14 @@ from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.resynchronization import resync
 from hammer2_cluster.store.replication.state.numbering import zero_sequence
+from hammer2_cluster.store.tree import ancestry
 from tests.support.soft_kit import MASTERS, SOFT_MASTER, copy_of, new_disks, seeded_host, view_of
 
 pytestmark = pytest.mark.slow
 
 NAMES = ("a", "b", "c")
 STEPS = 30
+KEPT_TREE = re.compile(PREFIX + rb"(\d+)\+*")
 ONE_CONTENT = "one tid names two contents"
 LAST_COPY = "the last copy is destroyed"
 
@@ -133,8 +136,8 @@ class Run:
 
     def check_tids(self):
         for survey in self.surveys:
-            kept = [(label, files) for label, files in survey.snapshots.items() if label.startswith(PREFIX)]
-            named = [(int(label.removeprefix(PREFIX).rstrip(b"+")), files) for label, files in kept]
+            kept = [(KEPT_TREE.fullmatch(label), files) for label, files in survey.snapshots.items()]
+            named = [(int(label[1]), files) for label, files in kept if label]
             for tid, files in (survey.tid, survey.live), *named:
                 assert self.versions.setdefault(tid, files) == files, (ONE_CONTENT, self.log)
 
@@ -143,9 +146,6 @@ class Run:
             return {content for survey in surveys for content in survey.contents}
 
         lost = contents(before) - contents(self.surveys) - self.given_up
-        if before[0].tid > before[SOFT_MASTER].tid:
-            # The manual's exception: once restored masters have overtaken a node, it drops what it had only received.
-            lost -= {content for content in lost - contents(before[:SOFT_MASTER]) if content.startswith(b"online")}
         assert not lost, (LAST_COPY, lost, self.log)
 
 
@@ -175,5 +175,11 @@ def test_reused_tids_are_found(monkeypatch):
 
 def test_a_follower_without_a_receipt_is_found(monkeypatch):
     monkeypatch.setattr(resync, "write_receipt", AsyncMock())
+    with pytest.raises(AssertionError, match=LAST_COPY):
+        run_histories(range(8))
+
+
+def test_a_higher_tid_that_is_taken_for_a_descendant_is_found(monkeypatch):
+    monkeypatch.setattr(ancestry, "may_overwrite", lambda *_: True)
     with pytest.raises(AssertionError, match=LAST_COPY):
         run_histories(range(8))

@@ -467,7 +467,9 @@ ONLINE_SAVES = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("save", "follows"), [*((save, save == "write") for save in ONLINE_SAVES), ("put", True)])
+@pytest.mark.parametrize(
+    ("save", "follows"), [*((save, False) for save in ONLINE_SAVES if save != "write"), ("put", True)]
+)
 def test_a_program_that_saves_online_and_offline_does_not_conflict_with_itself(disks, save, follows):
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
@@ -479,6 +481,27 @@ def test_a_program_that_saves_online_and_offline_does_not_conflict_with_itself(d
         for content in (b"offline", b"last"):
             soft.put("file", content)
             assert (soft.merge(), cluster.get("file")) == ([], content)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("reads_online", [False, True])
+@pytest.mark.parametrize("change", ["none", "write", "rename back", "write and rename back", "rename of theirs"])
+def test_an_offline_save_keeps_a_change_that_the_program_has_never_read(disks, change, reads_online):
+    with opened(disks) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        put_as_another_program(cluster, "file", b"line one")
+        soft.merge()
+        (cluster if reads_online else soft).get("file")
+        put_as_another_program(cluster, "draft" if change == "rename of theirs" else "file", b"line one, theirs")
+        if change == "rename of theirs":
+            cluster.rename("draft", "file")
+        for save in ("write", "rename back"):
+            if save in change:
+                ONLINE_SAVES[save](cluster)
+        soft.merge()
+        soft.put("file", b"offline")
+        [conflict] = soft.merge()
+        assert (cluster.get("file")[-6:], cluster.get(conflict.copy)) == (b"theirs", b"offline")
 
 
 @pytest.mark.slow

@@ -12,6 +12,7 @@ from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.outbox import writing
+from hammer2_cluster.store.replication.resynchronization import old_version
 from hammer2_cluster.store.tree.promises import EPOCH_BITS
 from hammer2_spec.vocabulary import PfsType
 from tests.support.recovery_kit import data, opened, rescued
@@ -114,7 +115,7 @@ def test_no_snapshot_of_restored_masters_is_confused_with_the_kept_one():
 
 
 @pytest.mark.parametrize("length", [1, 5000])
-def test_a_job_that_is_run_again_after_a_restore_reaches_the_soft_master(length):
+def test_a_job_that_is_run_again_after_a_restore_is_not_taken_for_the_first_run(length):
     disks = new_disks()
     backups = [*map(copy_of, disks)]
     with opened(disks) as cluster:
@@ -128,7 +129,12 @@ def test_a_job_that_is_run_again_after_a_restore_reaches_the_soft_master(length)
                 cluster.put(name, content)
     with opened(backups) as cluster:
         soft = cluster.soft(SOFT_MASTER)
-        assert (soft.merge(), files_of(soft)) == ([], files_of(cluster))
+        with pytest.raises(DivergedError):
+            soft.merge()
+        assert soft.get("report") == b"a" * length
+    with opened(backups, SOFT_MASTER) as cluster:
+        cluster.replace(SOFT_MASTER)
+        assert cluster.soft(SOFT_MASTER).get("report") == b"b" * length
 
 
 @pytest.mark.parametrize("follower", [PfsType.SLAVE, PfsType.SOFT_MASTER])
@@ -183,3 +189,65 @@ def test_the_kept_files_can_be_deleted_while_only_the_soft_master_has_them():
             cluster.delete_snapshot(label)
         soft.merge()
         assert (cluster.snapshots(), soft.snapshots(), cluster.status().healthy) == ([], [], True)
+
+
+def with_forgotten_snapshots(labels):
+    """Each snapshot has the last copy of its label. The restored masters use the first label again."""
+    disks = new_disks(2 << 20)[: SOFT_MASTER + 1]
+    with opened(disks) as cluster:
+        cluster.snapshot("common")
+    backups = [*map(copy_of, disks[:SOFT_MASTER])]
+    with opened(disks) as cluster:
+        for label in labels:
+            cluster.put("file", label.encode() + data(1, 150_000))
+            cluster.snapshot(label)
+        cluster.remove("file")
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("thesis", b"merged")
+        soft.merge()
+        soft.put("draft", b"pending")
+    disks[:SOFT_MASTER] = backups
+    while view_of(disks[0]).tid < view_of(disks[SOFT_MASTER]).tid:
+        with opened(disks, SOFT_MASTER) as cluster:
+            cluster.put("other", b"")
+    with opened(disks, SOFT_MASTER) as cluster:
+        cluster.snapshot(labels[0])
+    return disks
+
+
+def labels_kept_on(soft):
+    holders = [label for label in {*soft.snapshots()} - {"common"} if "file" in soft.names(snapshot=label)]
+    return sorted(soft.get("file", snapshot=label)[:-150_000].decode() for label in holders)
+
+
+def test_a_soft_master_that_follows_restored_masters_keeps_its_snapshots():
+    labels = ["nightly", "x" * 254 + "1", "x" * 254 + "2"]
+    with opened(with_forgotten_snapshots(labels)) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        assert cluster.status().writable
+        assert cluster.resync()[SOFT_MASTER].in_step
+        assert (labels_kept_on(soft), files_of(soft), cluster.get("draft")) == (labels, files_of(cluster), b"pending")
+        kept = {*cluster.snapshots()} - {"common", "nightly"}
+        assert len(kept) == 1 + len(labels)
+        for label in sorted(kept):
+            with pytest.raises(StoreError):
+                cluster.replace(SOFT_MASTER)
+            cluster.delete_snapshot(label)
+        assert cluster.replace(SOFT_MASTER)[SOFT_MASTER].in_step
+
+
+@pytest.mark.parametrize("lack", ["space", "snapshots"])
+def test_a_soft_master_that_cannot_keep_everything_does_not_follow(lack, monkeypatch):
+    labels = ["a", "b", "c"]
+    disks = with_forgotten_snapshots(labels)
+    with opened(disks, SOFT_MASTER) as cluster:
+        if lack == "space":
+            cluster.put("large", data(2, 600_000))
+        else:
+            monkeypatch.setattr(old_version, "MAX_SNAPSHOTS", 6)
+    with opened(disks) as cluster:
+        assert not cluster.resync()[SOFT_MASTER].in_step
+        with pytest.raises(StoreError):
+            cluster.replace(SOFT_MASTER)
+        soft = cluster.soft(SOFT_MASTER)
+        assert (labels_kept_on(soft), soft.get("thesis")) == (labels, b"merged")

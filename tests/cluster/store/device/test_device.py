@@ -120,8 +120,8 @@ def test_missing_truncated_or_existing_file_gets_a_one_line_error(tmp_path: Path
     path = tmp_path / "image"
     with pytest.raises(DeviceError, match="image: No such file or directory"):
         FileDevice(path)
-    path.write_bytes(bytes(SIZE - 1))
-    with pytest.raises(DeviceError, match=r"262143 bytes, expected a multiple of 65536: truncated\?"):
+    path.write_bytes(bytes(65535))
+    with pytest.raises(DeviceError, match=r"65535 bytes, expected a multiple of 65536: truncated\?"):
         FileDevice(path)
     with pytest.raises(DeviceError, match="File exists"):
         FileDevice.make(path, SIZE)

@@ -87,8 +87,6 @@ class Connection:
         """Bounds the wait for locks in simulated ticks, if the engine has other clients."""
         self.quorum_wait: QuorumWait | None = None
         """Set if operations wait for a lost quorum to return."""
-        self.written_tid = 0
-        """The tid under which the last change was made."""
         self.nodes: Final = NodeSet(media, semantics, read_only=read_only, clients=clients)
         self.diagnosis: Final = Diagnosis(self.nodes)
         self.warnings: Final = self.diagnosis.warnings
@@ -272,7 +270,7 @@ class Connection:
             nonlocal made_as
             tid = engine.control.now.client(0).tid
             await change(engine.clients[0].filesystem)
-            self.written_tid = made_as = tid
+            made_as = tid
 
         try:
             try:
@@ -375,18 +373,22 @@ class Connection:
         self.engine.recover(0, damaged, self.patience)
 
     def scrub(
-        self, count: Callable[[int], None] = lambda _: None, verified: Mapping[int, Verified] | None = None
+        self,
+        count: Callable[[int], None] = lambda _: None,
+        verified: Mapping[int, Verified] | None = None,
+        donors: Collection[Device] = (),
     ) -> int:
         """Rewrite damaged blocks from any image at hand, and return their number.
 
         count: gets the node of each block. Replaced images are numbered after the nodes.
         verified: for some nodes, the blocks that were just found good, and need not be read again.
+        donors: further read-only images.
         """
         self.nodes.unmount()
         confirmed_tid = self.confirmed_tid()
         volumes: dict[int, Volume] = {}
         with self.media.old_devices() as old_devices:
-            for node, device in enumerate((*self.devices, *old_devices)):
+            for node, device in enumerate((*self.devices, *old_devices, *donors)):
                 if device is not None:
                     with suppress(BadVolumeError):
                         volumes[node] = peek(device, confirmed_tid)

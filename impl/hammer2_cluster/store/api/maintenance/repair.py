@@ -1,7 +1,7 @@
 """Resync and replacement: run the resync workers, then verify the media before reporting success."""
 
 from collections.abc import Callable, Collection
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import contracts
@@ -21,6 +21,7 @@ from hammer2_cluster.store.api.client.soft_access import ConnectedMember, merge_
 from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots
 from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
 from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
+from hammer2_cluster.store.api.maintenance.outsiders import is_left_out, readable_volume, require_same_history
 from hammer2_cluster.store.api.maintenance.reviving import RefusedError, revive
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.storage import notes
@@ -221,6 +222,13 @@ class Repair:
             same = {node: verified[node] for node in self._not_replaced(ids)}
             self._on_media(lambda: self._connection.scrub(self._count_rewritten, same))
 
+    def _scrub_from(self, node: int) -> None:
+        """Rewrite damaged blocks from the image of a disconnected node, which a resync does not read."""
+        if self._connection.devices[node] is None:
+            with self._connection.media.image_of(node) as image:
+                if image is not None:
+                    self._on_media(lambda: self._connection.scrub(self._count_rewritten, donors=[image]))
+
     def _not_replaced(self, ids: dict[int, bytes]) -> set[int]:
         """Return the nodes that still have these volumes. Another client may replace one between two turns."""
         return {node for node, _ in ids.items() & volume_ids(self._connection).items()}
@@ -324,8 +332,11 @@ class Repair:
                 return HAS_OLDER_COPIES
         tid = connection.view().tid
         flushed = volumes_on(connection.devices, connection.volumes(tid))
-        with frozen(self._turn) as devices:
+        is_outside = is_left_out(connection, node)
+        with connection.media.image_of(node) if is_outside else nullcontext() as image, frozen(self._turn) as devices:
             volumes = volumes_on(devices, flushed)
+            if is_outside:
+                volumes |= readable_volume(image or devices[node], node, tid)
             remaining = View(
                 {number: volume for number, volume in volumes.items() if number in others}, tid, check_deadline
             ).readable()
@@ -377,8 +388,8 @@ class Repair:
         try:
             self.swap(node, size)
         except (NoQuorumError, DamagedError, _NeededError) as error:
-            device = connection.devices[node]
-            is_larger = size and device and size > device.size
+            found = connection.nodes.members().found[node]
+            is_larger = size and found and size > found.newest.size
             if isinstance(error, NoQuorumError) and is_larger and node in connection.diagnosis.full_laggards():
                 self._enlarge(node, deref(size))
             elif node in connection.nodes.unmountable_masters():
@@ -413,10 +424,12 @@ class Repair:
         self._require_own_medium(node)
         try:
             self._check_size(size)
+            require_same_history(connection, node)
             present = tuple(Member(takes_writes=device is not None) for device in connection.devices)
             if not may_go_on_without(present, connection.engine.control.setup.masters, node):
                 raise _NeededError(f"node {node} cannot be replaced, the others need it: no quorum without it")
             if need := self._need_for(node):
+                self._scrub_from(node)
                 need = self._need_for(node, [report.node for report in self.resync() if report.in_step])
         except (DamagedError, NoQuorumError) as error:
             raise type(error)(f"node {node} cannot be replaced: {error}") from None

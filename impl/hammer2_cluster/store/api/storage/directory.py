@@ -393,6 +393,20 @@ class Directory(Media):
             raise DeviceError(f"node {node} cannot switch its image ({problem}); restart it, {otherwise}")
         answer.result()
 
+    @contextmanager
+    def image_of(self, node: int) -> Iterator[Device | None]:
+        """See ``Media``. Raises StoreError in a shortage, which must not pass for a dead disk."""
+        with ExitStack() as stack:
+            image = None
+            try:
+                if not self._is_remote(node):
+                    path = self._path / f"{node}.img"
+                    image = stack.enter_context(closing(self._timed(path, is_observed=True, waits=True)))
+            except DeviceError as error:
+                if isinstance(error, ShortageError):
+                    raise StoreError(str(error)) from None
+            yield image
+
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
         """See ``Media``. Raises StoreError, TimedOutError."""
         try:
@@ -434,7 +448,7 @@ class Directory(Media):
             with suppress(DeviceError):
                 self._at_remote(node, RemoteNode.retire)
         else:
-            retire_image(self._path / f"{node}.img")
+            retire_image(self._path / f"{node}.img", partial(self._timed, is_observed=True, waits=True))
 
     @contextmanager
     def old_devices(self) -> Iterator[list[Device]]:

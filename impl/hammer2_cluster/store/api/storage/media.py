@@ -102,6 +102,10 @@ class Media(ABC):
     def observe(self) -> AbstractContextManager[Members]:
         """Open the devices read-only, beside any other user."""
 
+    def image_of(self, node: int) -> AbstractContextManager[Device | None]:  # noqa: ARG002 - for subclasses
+        """Open the local file that ``swap`` would replace, read-only and without any injected failure."""
+        return nullcontext()
+
     @abstractmethod
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
         """Give a node an empty device, and keep its old one until ``retire``."""

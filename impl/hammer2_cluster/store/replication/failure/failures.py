@@ -5,7 +5,7 @@ A missed write disables the whole node: its dirty state is discarded, its disk s
 with its root queued.
 """
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from dataclasses import replace
 from enum import Enum
 from typing import Final
@@ -20,15 +20,16 @@ from hammer2_cluster.store.files.directory import UnavailableError, shown
 from hammer2_cluster.store.files.pfs import LABEL, Root, find_root, make_root, root_chain, roots_of
 from hammer2_cluster.store.replication.failure import replacements
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors
-from hammer2_cluster.store.replication.failure.restores import Evidence
+from hammer2_cluster.store.replication.failure.restores import Evidence, Observed, examine
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.runners.node import Suspended, suspended
 from hammer2_cluster.store.runners.nodes import Nodes
+from hammer2_cluster.store.tree.ancestry import History, Present
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, own
 from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.lineage import committed_tid
+from hammer2_cluster.store.tree.lineage import Receipt, read_receipt
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.promises import read_promise
 from hammer2_cluster.store.tree.volume import Volume
@@ -110,6 +111,7 @@ class Failures:
         evidence: Evidence | None = None,
         resumes_queues: bool = True,
         soft_types: Mapping[int, int] | None = None,
+        observed: Mapping[int, Observed] | None = None,
     ) -> None:
         """Connect to the nodes' failure callbacks.
 
@@ -125,6 +127,7 @@ class Failures:
             evidence: what the disks proved when they were opened.
             resumes_queues: False leaves a failed queue to the engine's owner, which may have to lock the node first.
             soft_types: the type that a new disk of each soft member gets.
+            observed: the nodes that were opened.
         """
         self._control: Final = control
         self._shared: Final = shared
@@ -157,6 +160,8 @@ class Failures:
         """Counts the progress of each node's compactions, which tells a long one from one that hangs."""
         self.evidence = Evidence() if evidence is None else evidence
         """Lower bounds on the version to serve."""
+        self._receipts: Final = {node: seen.receipt for node, seen in (observed or {}).items()}
+        self._sightings: Final = {node: seen.sighting for node, seen in (observed or {}).items()}
         self.resumes_queues: Final = resumes_queues
         self.chances = 0
         """Counts the requests to retry nodes whose resync has given up."""
@@ -260,6 +265,14 @@ class Failures:
         """Return whether a node takes part. An evicted node does not, even if it is reachable."""
         return self._shared.nodes[n].connected
 
+    def present(self) -> Present:
+        """Return the nodes that take part, for the ancestry of a new session."""
+        return {node: self._sightings.get(node) for node in range(len(self.devices)) if self.is_mounted(node)}
+
+    def note_receipt(self, n: int, receipt: Receipt) -> None:
+        """Remember a node's new receipt, with which a node that returns is compared."""
+        self._receipts[n] = receipt
+
     def went_away(self, n: int) -> None:
         """Report that a node is unreachable, so that it is not mounted again before ``returned``."""
         if n not in self.away:
@@ -358,6 +371,7 @@ class Failures:
             waiting=self._shared.nodes[n],
             confirmed_tid=tids[n] if is_certain else max(tids),
             latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
+            before_undoing=self._require_own_flush,
         )
 
     async def mount_again(self, n: int) -> None:
@@ -388,9 +402,9 @@ class Failures:
             raise UnavailableError(f"node {n} went away while it was mounted")
         has_forgotten = is_certain and root.mirror_tid < known_tid  # it lost a durable version: treat it as new
         self._leave_old_media_out()
+        if not is_new and (not is_known or root.mirror_tid != known_tid):
+            await self._heed_receipt(volume, root.mirror_tid)
         if not is_known:
-            if self.label == LABEL:
-                self._heed_receipt(n, await committed_tid(volume))
             control.learn(n, chain.bref.mirror_tid, await read_promise(device))
         if is_new:
             chain.pmp = self._pmp  # a chain created below the super-root has no PFS until it is reloaded
@@ -404,8 +418,30 @@ class Failures:
         if not control.state.nodes[n].connected:  # another thread has just evicted it
             self._shared.disconnect(n)
 
-    def _heed_receipt(self, node: int, tid: int) -> None:
-        """Add a late node's receipt to the evidence. Raises DivergedError if a session has adopted an older version."""
+    async def _require_own_flush(self, volume: Volume) -> None:
+        """Raise DivergedError if a version that seems to be a late flush is the committed one of another history."""
+        if self.label == LABEL and (receipt := await read_receipt(volume)):
+            self._compare(volume.hmp, History.of(volume.header, volume.header.mirror_tid, receipt), strays=())
+            latest_tid = max(state.volatile_tid for state in self._control.now.nodes())
+            Evidence(committed=receipt.tid, witness=volume.hmp).require(latest_tid)
+
+    def _compare(self, node: int, history: History, strays: Collection[int]) -> None:
+        """Raise DivergedError if a returning node has another history than the others have by now."""
+        for other in self._roots.copy().keys() - {node, *self.soft_types}:
+            tid = self._control.now.node(other).durable_tid
+            if tid and self._control.knows(other):
+                known = History.of(self.root(other).volume.header, tid, self._receipts.get(other))
+                examine({node: history, other: known}, strays)
+
+    async def _heed_receipt(self, volume: Volume, held_tid: int) -> None:
+        """Add a late node's receipt to the evidence. Raises DivergedError if the others lack its write."""
+        if self.label != LABEL:
+            return
+        node = volume.hmp
+        receipt = await read_receipt(volume)
+        self._compare(node, History.of(volume.header, held_tid, receipt), strays=self.soft_types)
+        self._receipts[node] = receipt
+        tid = receipt.tid if receipt else 0
         if tid > self.evidence.committed:
             self.evidence = self.evidence._replace(committed=tid, witness=node)
         now = self._control.now

@@ -1,20 +1,12 @@
-"""Compare the nodes' receipts and lineages before a session may overwrite any version."""
+"""Compare the nodes' receipts and histories before a session may overwrite any version."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from hammer2_cluster.store.files.directory import DivergedError
-from hammer2_cluster.store.tree.lineage import Receipt, contradicts
-from hammer2_cluster.store.tree.promises import SOFT_WRITE
-
-
-class History(NamedTuple):
-    """The version on one node's disk, and the evidence about its origin."""
-
-    tid: int
-    is_master: bool
-    lineage: bytes
-    receipt: Receipt | None
+from hammer2_cluster.store.tree.ancestry import History
+from hammer2_cluster.store.tree.lineage import Receipt
+from hammer2_spec.store.descent import Sighting
 
 
 class Evidence(NamedTuple):
@@ -30,24 +22,49 @@ class Evidence(NamedTuple):
     def require(self, tid: int) -> None:
         """Raise DivergedError if serving this version would lose a committed one."""
         if tid < self.committed:
-            raise _refusal(self.witness, "the usable masters lack")
+            raise refusal(self.witness, "the usable masters lack")
 
 
-def examine(nodes: Mapping[int, History]) -> Evidence:
-    """Return the bounds that the nodes prove. Raises DivergedError if they hold two histories."""
+class Observed(NamedTuple):
+    """A node when the store was opened."""
+
+    receipt: Receipt | None = None
+    sighting: Sighting | None = None
+
+
+def newest_of(nodes: Mapping[int, History]) -> int:
+    """Return the node with the highest tid, if possible among the masters."""
+    return max(nodes, key=lambda number: (nodes[number].is_master, nodes[number].tid))
+
+
+def overtaken(nodes: Mapping[int, History]) -> list[int]:
+    """Return the nodes, apart from masters, whose writes the newest one lacks. Only these need a test for strays."""
+    return [
+        number
+        for number, held in nodes.items()
+        if not held.is_master and nodes[newest_of(nodes)].lacks_by_ancestry(number, held)
+    ]
+
+
+def examine(nodes: Mapping[int, History], strays: Collection[int] = ()) -> Evidence:
+    """Return the bounds that the nodes prove. Raises DivergedError if they hold two histories.
+
+    strays: soft members whose history may be another, because their resync keeps it in snapshots or else refuses.
+    """
+    for number, held in nodes.items():
+        for other, version in nodes.items():
+            is_kept = number in strays or other in strays
+            if version.lacks_by_lineage(held) or (not is_kept and version.lacks_by_ancestry(number, held)):
+                raise refusal(number, f"are not in the history of node {other}")
     receipts = {number: node.receipt for number, node in nodes.items() if node.receipt is not None}
-    for number, receipt in receipts.items():
-        for other, node in nodes.items():
-            is_version = not node.tid & SOFT_WRITE  # releases up to 0.5.0 gave soft writes a tid above later versions
-            if is_version and node.tid >= receipt.tid and contradicts(node.lineage, receipt):
-                raise _refusal(number, f"are not in the history of node {other}")
     newest = max((node.tid for node in nodes.values() if node.is_master), default=0)
     committed, witness = max(((receipt.tid, number) for number, receipt in receipts.items()), default=(0, 0))
     return Evidence(newest, committed, witness)
 
 
-def _refusal(node: int, conflict: str) -> DivergedError:
+def refusal(node: int, conflict: str) -> DivergedError:
+    """Return the error for a node whose version must not be overwritten."""
     return DivergedError(
         f"node {node} holds acknowledged changes that {conflict}: an image was restored from a backup; "
-        "save the files with 'store rescue', then move the unwanted image away and replace its node"
+        "save the files of both sides with 'store rescue', then move the unwanted images away and replace their nodes"
     )

@@ -5,8 +5,6 @@ from contextlib import suppress
 from typing import Final
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
-from hammer2_cluster.store.files.replicas import leading
-from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.outbox.batches import SoftView, pieces_of
 from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, Digest
 
@@ -23,37 +21,34 @@ class ClusterMemory:
         self.soft_nodes: Final[set[int]] = set()
         """The nodes that were found to be soft members."""
         self.by_name: Final[dict[bytes, _Digests]] = {}
-        self.unhashed: Final[dict[bytes, int]] = {}
-        """The tids of the online changes whose results the cluster has not read."""
 
-    def changed(self, name: bytes, digest: bytes | None, tid: int = 0) -> None:
-        """Let an online change supersede all that was seen under its name. Without a digest, its tid identifies it."""
+    def changed(self, name: bytes, digest: bytes | None) -> None:
+        """Let an online change supersede all that was seen under its name. None stands for an unseen result."""
         if self.soft_nodes:
             self.by_name[name] = {_ONLINE: digest or UNREADABLE}
-            self.unhashed.pop(name, None)
-            if digest is None:
-                self.unhashed[name] = tid
 
     def last_seen(self, name: bytes) -> bytes | None:
         """Return the digest of a content that the program has seen since its last online change of a name, if any."""
         digests = self.by_name.get(name, {}).copy().values()
         return next((digest for digest in reversed(digests) if digest != UNREADABLE), None)
 
-    def is_saved(self, name: bytes) -> bool:
-        """Return whether the cluster has changed a name online."""
-        return _ONLINE in self.by_name.get(name, ())
+    def read(self, name: bytes, digest: bytes) -> None:
+        """Record a read of the quorum's file. The bases that soft reads and writes have set stay."""
+        self.by_name.setdefault(name, {})[_ONLINE] = digest
 
-    def reread(self, name: bytes, digest: bytes) -> None:
-        """Record a read of the quorum's file, which ``is_saved``. The bases of soft writes since then stay."""
-        self.by_name[name][_ONLINE] = digest
-        self.unhashed.pop(name, None)
+    def is_seen_only_online(self, name: bytes) -> bool:
+        """Return whether the cluster has read or changed a name, and no soft member has since."""
+        return self.by_name.get(name, {}).keys() == {_ONLINE}
 
-    def recognize(self, name: bytes, view: SoftView) -> None:
-        """Read the result of an ``unhashed`` change, if a soft member has received just that."""
-        with suppress(NotFoundError, DamagedError):
-            file = View.find(view, name)
-            if leading(file).mirror_tid == self.unhashed.get(name):
-                self.reread(name, view.hash_of(file))
+    def forget_if_damaged(self, name: bytes, view: SoftView) -> None:
+        """Let the next write take the place and the base of a pending one that nobody can read."""
+        try:
+            if any(view.writes_to(name)):
+                with suppress(NotFoundError):
+                    for _ in pieces_of(view.replicas, view.find(name)):
+                        pass
+        except DamagedError:
+            self.by_name.pop(name, None)
 
 
 class SharedMemory(Mapping[bytes, bytes]):

@@ -1,11 +1,17 @@
-"""Notice that a soft master, or all masters, were restored from a backup. Receipts cannot show that."""
+"""Notice that a soft master, or all masters, were restored from a backup. The marks show that."""
 
 import logging
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
-from hammer2_cluster.store.replication.outbox.batches import Batch
-from hammer2_cluster.store.replication.outbox.marks import NO_BATCH, Mark
+from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.store.files.pfs import LABEL
+from hammer2_cluster.store.files.replicas import Replicas, super_root_entry
+from hammer2_cluster.store.replication.outbox.batches import Batch, read_batches
+from hammer2_cluster.store.replication.outbox.marks import NO_BATCH, Mark, read_mark
+from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.merging import fits
 
 RESTORE_LOG: Final = logging.getLogger("hammer2_cluster.restores")
@@ -27,3 +33,18 @@ def is_stray(batches: Sequence[Batch], own: Mark | None, quorum: Mark | None) ->
     if own is None or quorum is None or own.batch_id in (NO_BATCH, quorum.batch_id):
         return False
     return own.batch_id == quorum.stray_id or is_restored(batches, own, quorum)
+
+
+async def mark_on(volume: Volume, member: int) -> Mark | None:
+    """Return a soft member's mark in the flushed version of any node."""
+    replicas = Replicas.of({volume.hmp: volume})
+    live = (await replicas.roots({volume.hmp: super_root_entry(volume)})).get(dirhash(LABEL))
+    return await read_mark(replicas, live, member) if live else None
+
+
+async def has_stray_tree(volume: Volume, quorum: Mark | None) -> bool:
+    """Read a node's batches and its own mark, and return ``is_stray``."""
+    batches = []
+    with suppress(DamagedError):
+        batches = await read_batches(Replicas.of({volume.hmp: volume}), volume)
+    return is_stray(batches, await mark_on(volume, volume.hmp), quorum)

@@ -1,6 +1,6 @@
 """The version that a pass replaces on its target. Its blocks are used again, and its files are kept if they must be."""
 
-from collections.abc import Awaitable, Callable, Hashable, Mapping
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
@@ -11,17 +11,23 @@ from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.store.device.device import DisconnectedError, ReadError
 from hammer2_cluster.store.files import kept
 from hammer2_cluster.store.files.blocks import Block, Gap, below, identity, super_root_entry
+from hammer2_cluster.store.files.catalog import Snapshot, read_catalog
+from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.filesystem import MAX_SNAPSHOTS
 from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.store.replication.disks import tree_diff
+from hammer2_cluster.store.replication.failure.restores import refusal
 from hammer2_cluster.store.replication.outbox import restores
-from hammer2_cluster.store.replication.outbox.batches import read_batches
-from hammer2_cluster.store.replication.outbox.marks import read_mark
+from hammer2_cluster.store.replication.outbox.batches import Batch, read_batches
+from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
 from hammer2_cluster.store.replication.outbox.writing import root_of
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.store.replication.resynchronization.sources import Sources
+from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.inode_data import FileId
+from hammer2_cluster.store.tree.inode_data import NAME_MAX, FileId
+from hammer2_cluster.store.tree.lineage import read_receipt
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefFlag, BrefType
 
 
@@ -30,6 +36,14 @@ class _OwnedBlock(NamedTuple):
 
     file: FileId | None
     entry: Entry
+
+
+class _Merges(NamedTuple):
+    """The records of a soft member's merges. The batches are read only if the marks differ."""
+
+    batches: Sequence[Batch] = ()
+    own: Mark | None = None
+    quorum: Mark | None = None
 
 
 class OldVersion:
@@ -104,7 +118,7 @@ class OldVersion:
         and the last that can be read. The snapshot becomes durable with the next checkpoint or with the new version.
         """
         if not self._is_settled and await kept.has_whole_file(self._replicas, await self._changed_files()):
-            await self._add_snapshot()
+            await self._add_snapshots()
         self._is_settled = True
 
     async def keep_given_up_files(self) -> None:
@@ -114,52 +128,106 @@ class OldVersion:
             if await kept.has_whole_file(self._replicas, removed):
                 await self.keep()
 
-    async def keep_if_restored(self, sources: Replicas, live: Copies) -> None:
-        """Keep a soft master's version if the sources' mark does not fit its own. Raises Interrupted."""
+    async def is_stray(self, sources: Sources, live: Copies) -> bool:
+        """Return whether a soft member may have writes that the sources have forgotten. Raises Interrupted."""
+        return await self._has_diverged(sources, live) or restores.is_stray(*await self._merges(sources, live))
+
+    async def _has_diverged(self, sources: Sources, live: Copies) -> bool:
+        root = self._steps.root
+        receipt = await self._steps.at_target(partial(read_receipt, root.volume))
+        new = History(leading(live).mirror_tid, False, sources.lineage, None, sources.ancestry)
+        return new.lacks_by_ancestry(self._steps.target, History.of(root.volume.header, root.bref.mirror_tid, receipt))
+
+    async def _merges(self, sources: Sources, live: Copies) -> _Merges:
         steps = self._steps
         if (root := await self._root()) is None or (own := await read_mark(self._replicas, root, steps.target)) is None:
-            return
-        mark = await read_mark(sources, live, steps.target)
+            return _Merges()
+        mark = await read_mark(sources.replicas(), live, steps.target)
         if mark is None or mark.batch_id == own.batch_id:
-            return
+            return _Merges()
         batches = []
         with suppress(DamagedError):
             batches = await read_batches(self._replicas, steps.root.volume)
-        if restores.is_stray(batches, own, mark) and await kept.has_whole_file(
-            self._replicas, await self._changed_files()
-        ):
-            label = (await self._add_snapshot()).decode()
-            restores.RESTORE_LOG.warning(
-                "node %d: %s; the snapshot %r keeps its files, on that node alone",
-                steps.target,
-                restores.RESTORED,
-                label,
-            )
+        return _Merges(batches, own, mark)
+
+    async def keep_if_restored(self, sources: Sources, live: Copies) -> None:
+        """Keep a soft master's files and snapshots if the sources' mark does not fit its own.
+
+        Raises Interrupted, or DivergedError if the pass would erase a part of another history.
+        """
+        steps = self._steps
+        batches, own, mark = await self._merges(sources, live)
+        has_diverged = await self._has_diverged(sources, live)
+        if restores.is_stray(batches, own, mark):
+            forgotten = await self._forgotten_snapshots(sources, live)
+            if has_diverged or forgotten or await kept.has_whole_file(self._replicas, await self._changed_files()):
+                labels = ", ".join(map(shown, await self._add_snapshots(forgotten)))
+                restores.RESTORE_LOG.warning(
+                    "node %d: %s; these snapshots keep its files, on that node alone: %s",
+                    steps.target,
+                    restores.RESTORED,
+                    labels,
+                )
+        elif has_diverged:
+            raise refusal(steps.target, f"are not in the history of node {sources.primary}")
         # A batch of 0.6.0 has no parent. The own mark stands in for that, and this pass replaces it.
         for batch in batches[:1] if restores.is_restored(batches, own, mark) else ():
             if batch.parent is None and await self._replicas.content(batch.root):
-                inode = root_of(batch._replace(parent=own.batch_id))
+                inode = root_of(batch._replace(parent=deref(own).batch_id))
                 await steps.at(steps.target, partial(tree_diff.edit_root, steps.root.volume, batch.key, inode))
 
-    def _free_label(self, roots: Mapping[int, Copies], tid: int) -> bytes:
-        """Return a label that no other snapshot has, and that was never deleted."""
-
-        def is_taken(key: int) -> bool:
-            return key & ~DIRHASH_VISIBLE in self._files or (key in roots and leading(roots[key]).mirror_tid != tid)
-
-        label = kept.PREFIX + b"%d" % tid
-        while is_taken(dirhash(label)):
-            label += b"+"
-        return label
-
-    async def _add_snapshot(self) -> bytes:
-        steps = self._steps
+    async def _forgotten_snapshots(self, sources: Sources, live: Copies) -> list[Snapshot]:
+        """Return the target's snapshots that the new version lacks. Raises DivergedError if one cannot be kept."""
+        target = self._steps.target
         roots = await self._roots()
-        if len(roots) > MAX_SNAPSHOTS:
+        own = await read_catalog(self._replicas, roots[self._steps.root.bref.key], roots)
+        held = {key: snapshot for key, snapshot in own.snapshots.items() if key in roots}
+        if not held:
+            return []
+        new = await read_catalog(sources.replicas(), live, await sources.pin_all())
+        forgotten = []
+        for key, snapshot in held.items():
+            was_kept = key in own.uncataloged and snapshot.label.startswith(kept.PREFIX)  # only a deletion ends it
+            if target in new.obsolete.get(key, {}) and not was_kept:
+                if not snapshot.copies:
+                    raise refusal(
+                        target, f"it cannot keep, because it cannot read the snapshot {shown(snapshot.label)}"
+                    )
+                forgotten.append(snapshot)
+        return forgotten
+
+    def _free_label(self, tids: Mapping[int, int], root: Entry, suffix: bytes) -> bytes:
+        """Return a label that no other snapshot has, and that was never deleted. ``tids``: of the roots, by key."""
+        wanted = b"%s%d%s" % (kept.PREFIX, self._steps.root.bref.mirror_tid, suffix)
+        ending = b""
+        while True:
+            label = wanted[: NAME_MAX - len(ending)] + ending
+            key = dirhash(label)
+            if key & ~DIRHASH_VISIBLE not in self._files and tids.get(key, root.mirror_tid) == root.mirror_tid:
+                return label
+            ending += b"+"
+
+    async def _add_snapshots(self, forgotten: Sequence[Snapshot] = ()) -> list[bytes]:
+        """Keep the live tree and these snapshots under new labels, and return those."""
+        roots = await self._roots()
+        tids = {key: leading(root).mirror_tid for key, root in roots.items()}
+        by_suffix = {b"": roots[self._steps.root.bref.key]} | {b"-" + label: root for label, root in forgotten}
+        by_label = {}
+        for suffix, root in by_suffix.items():
+            label = self._free_label(tids, leading(root), suffix)
+            tids[dirhash(label)] = leading(root).mirror_tid
+            by_label[label] = root
+        if len(tids) - 1 > MAX_SNAPSHOTS:
+            if forgotten:
+                raise refusal(self._steps.target, "it cannot keep, because it would have too many snapshots")
             raise Interrupted("it must keep its files in a snapshot, because some are lost; delete another snapshot")
-        root = roots[steps.root.bref.key]
+        for label, root in by_label.items():
+            await self._add_root(label, root)
+        return [*by_label]
+
+    async def _add_root(self, label: bytes, root: Copies) -> None:
+        steps = self._steps
         tid = leading(root).mirror_tid
-        label = self._free_label(roots, tid)
         content = kept.as_snapshot(await self._replicas.inode(root), label)
         bref = Blockref(BrefType.INODE, key=dirhash(label))
 
@@ -175,7 +243,6 @@ class OldVersion:
                 volume.unlock(chain)
 
         await steps.at(steps.target, add)
-        return label
 
     async def _read(self, _node: int, entry: Entry) -> Block:
         return await self._steps.at_target(partial(self._read_at_target, entry))

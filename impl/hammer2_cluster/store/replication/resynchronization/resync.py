@@ -20,6 +20,7 @@ from hammer2_cluster.store.replication.failure.failures import Cause, Failures, 
 from hammer2_cluster.store.replication.outbox.writing import keep_released_writes
 from hammer2_cluster.store.replication.resynchronization import checkpoint
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
+from hammer2_cluster.store.replication.resynchronization.old_version import OldVersion
 from hammer2_cluster.store.replication.resynchronization.reclaim import Reclaimer
 from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store.replication.resynchronization.snapshot_staging import stage_snapshots
@@ -263,6 +264,7 @@ class Resync:
                 self._steps.root.volume.is_copied_to = False
             sources.pin(root.volume)
             sources.lineage = root.volume.header.lineage
+            sources.ancestry = root.volume.header.ancestry
             above = deref(root.volume.super_root)
             sources.has_snapshots = bool(above.error) or any(_may_be_a_snapshot(entry, root) for entry in above.table())
             return root.entry()
@@ -292,13 +294,19 @@ class Resync:
             await sources.add_unwritable()
             live = with_lenders(live, (await sources.pin_all()).get(leading(live).key, {}))
         if not has_space and sources.has_snapshots and sources.committed_tid:
-            await self.reclaimer.drop_deleted(await read_catalog(sources.replicas(), live, await sources.pin_all()))
+            await self._drop_deleted(sources, live)
         await TreeCopy(self._steps, sources, self.progress, self.checkpoints, has_space=has_space).copy(live)
         if not (sources.has_snapshots or sources.are_all):
             return None
         snapshots = await stage_snapshots(self._steps, sources, self.reclaimer, live, has_catalog=self.has_catalog)
         self.progress.copied += snapshots.copied
         return snapshots
+
+    async def _drop_deleted(self, sources: Sources, live: Copies) -> None:
+        """Free the space of deleted snapshots, unless the sources may only have forgotten them."""
+        if self.target in self.failures.soft_types and await OldVersion(self._steps, {}).is_stray(sources, live):
+            return
+        await self.reclaimer.drop_deleted(await read_catalog(sources.replicas(), live, await sources.pin_all()))
 
     async def _committed_tid(self, client: int, sources: Sources, tid: int) -> int:
         """Return the tid of a committed version with the same content as the copied one, or 0 if none is known."""
@@ -323,6 +331,7 @@ class Resync:
             await tree_diff.renew_tables(root, trusted_tid)
             volume.pins.pop(self._steps, None)
             volume.header.lineage = sources.lineage
+            volume.header.ancestry = sources.ancestry
             try:
                 if snapshots is not None:
                     await snapshots.install()

@@ -51,6 +51,8 @@ class Sources:
         self.is_released = False
         self.lineage = b""
         """The lineage of the copied version."""
+        self.ancestry = b""
+        """Its ancestry."""
         self.committed_tid = 0
         """A committed version with the copied content, or 0. Without one, a deletion may never take effect."""
         self.are_all = False

@@ -81,7 +81,7 @@ class TreeCopy:
             raise Interrupted("the root directory is damaged on every node that has its last change")
         if steps.target in steps.failures.soft_types:
             await self._require_space(directory)
-            await self._old.keep_if_restored(replicas, directory)
+            await self._old.keep_if_restored(self._sources, directory)
         for gap in gaps:
             await self._give_up_gap(gap)
         await self._old.keep_given_up_files()

@@ -49,8 +49,8 @@ async def write_headers(context: SessionContext, node: int, volume: Volume, tid:
 async def write_receipt(context: SessionContext, tid: int, node: int) -> None:
     """Note on a node that version ``tid`` of the live PFS is committed."""
     chain = context.root_on(node)
-    if chain.bref.key == dirhash(LABEL):
-        await lineage.write_receipt(chain.volume, tid)
+    if chain.bref.key == dirhash(LABEL) and (receipt := await lineage.write_receipt(chain.volume, tid)):
+        context.failures.note_receipt(node, receipt)
 
 
 def _is_restamped(context: SessionContext, node: int, tid: int) -> bool:

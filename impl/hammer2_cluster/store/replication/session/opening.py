@@ -7,12 +7,15 @@ from typing import Final
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.original.runner import wait_for
 from hammer2_cluster.store.device.device import WriteError
+from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.session import flushing
 from hammer2_cluster.store.replication.session.planning import Plan, Planner
 from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.replication.state.actions import Action
+from hammer2_cluster.store.tree.ancestry import Present, after_restamp
 from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.promises import write_promise
 from hammer2_spec.store.protocol.state import majority
@@ -126,7 +129,9 @@ class Opener:
         """
         context = self._context
         on = context.on
-        restamp_node = partial(self._restamp_node, context.client.tid)
+        restamp_node = partial(
+            self._restamp_node, context.client.prior_tid, context.client.tid, context.failures.present()
+        )
         with on.at_most(context.recovery_ticks):
             while True:
                 with on.at_most(on.spare(context.grace)):
@@ -139,7 +144,7 @@ class Opener:
                     break
         await self._take_or_end(Action.READY, "too few masters have the last version")
 
-    async def _restamp_node(self, tid: int, node: int) -> None:
+    async def _restamp_node(self, adopted_tid: int, tid: int, present: Present, node: int) -> None:
         """Flush the adopted version with its new tid, if the node holds it. Runs at the node."""
         context = self._context
         if not context.may(Action.RESTAMP, node):
@@ -154,6 +159,9 @@ class Opener:
                 return
             context.failures.stamped(node)
             await self._stamp(chain, tid)
+            if chain.bref.key == dirhash(LABEL):
+                header = chain.volume.header
+                header.ancestry = after_restamp(header.ancestry, adopted_tid, tid, present)
         await flushing.write_headers(context, node, chain.volume, tid)
 
     def _has_unfinished_write(self, chain: StoredChain) -> bool:

@@ -1,0 +1,47 @@
+"""Read the image of a node that takes no part, before ``replace`` destroys it. The mount has compared all others."""
+
+from contextlib import suppress
+
+from hammer2_cluster.store.api.client.connection import Connection, peek
+from hammer2_cluster.store.api.errors import StoreError
+from hammer2_cluster.store.device.device import Device, DeviceError
+from hammer2_cluster.store.replication.failure.restores import refusal
+from hammer2_cluster.store.tree.images import has_other_history, newest_header
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import BadVolumeError
+
+
+def is_left_out(connection: Connection, node: int) -> bool:
+    """Return whether no version of a node is mounted."""
+    engine = connection.engine
+    return not (engine.failures.is_mounted(node) and engine.control.now.node(node).durable_tid)
+
+
+def require_same_history(connection: Connection, node: int) -> None:
+    """Raise StoreError for the image of another store, and DivergedError for one with writes that this store lacks."""
+    view = connection.view()
+    if not is_left_out(connection, node):
+        return
+    current = connection.engine.failures.root(next(iter(view.live))).volume.header
+    with connection.media.image_of(node) as local_image:
+        image = local_image or connection.nodes.members().devices[node]
+        try:
+            if image is None or (header := newest_header(image)) is None:
+                return
+        except BadVolumeError as error:
+            raise StoreError(f"node {node} cannot be replaced: {error}; move its image away first") from None
+        if header.clid != current.clid:
+            raise StoreError(
+                f"node {node} cannot be replaced, it has the image of another store; "
+                "move it away first, or change the link to it"
+            )
+        if has_other_history(image, header, current):
+            raise refusal(node, "the other nodes lack")
+
+
+def readable_volume(image: Device | None, node: int, tid: int) -> dict[int, Volume]:
+    """Return the node with its volume, or nothing if its disk is dead."""
+    if image is not None:
+        with suppress(BadVolumeError, DeviceError):
+            return {node: peek(image, tid, node)}
+    return {}

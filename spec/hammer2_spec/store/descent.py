@@ -1,0 +1,72 @@
+"""Descent: a node's version is overwritten only by one that descends from the write on its receipt.
+
+The protocol guarantees that as long as no disk forgets. After a restore there can be two histories, and a higher tid
+no longer means a descendant. So each version carries its ancestry, and ``may_overwrite`` decides by that.
+
+Each session begins at a random tid within its epoch, so a tid belongs to one history. An ancestry lists only the latest
+sessions, which an absence can outlast. It therefore also keeps the last visit of each node, however old.
+"""
+
+from typing import Final, NamedTuple
+
+EPOCH_BITS: Final = 32
+"""A stored tid is its session's epoch followed by this many bits of sequence number."""
+
+
+class Sighting(NamedTuple):
+    """A node as a client has found it. Any version that it has taken since is at or after ``committed``."""
+
+    held: int = 0  # the tid of its version
+    committed: int = 0  # the highest tid on any receipt at that time
+
+
+class Visit(NamedTuple):
+    """The last session that began in a node's presence, and the last sighting of the node."""
+
+    first: int = 0  # the tid of the session's restamp
+    last: int = 0  # the session's last tid in this history
+    sighting: Sighting = Sighting()
+
+
+class Ancestry(NamedTuple):
+    """The record of a version's origin."""
+
+    known_from: int  # the tid at which the record begins
+    listed_from: int  # the sessions include every write from this tid on
+    sessions: tuple[tuple[int, int], ...]  # the first and the last tid of each, beginning with the version's own
+    visits: tuple[Visit, ...]  # by node
+
+
+class Holding(NamedTuple):
+    """A node's version and receipt."""
+
+    node: int
+    tid: int
+    committed: int  # the version on its receipt
+    write: int  # the last write of that version
+    visit: Visit  # according to its own version
+
+
+def may_overwrite(version: Ancestry, holding: Holding) -> bool:
+    """Return whether a version at or after the one on a node's receipt may take the place of the node's own."""
+    if holding.write < version.known_from:
+        return True  # it cannot tell, and the stores of earlier releases must go on working
+    if holding.write >= version.listed_from:
+        return any(first <= holding.write <= last for first, last in version.sessions)
+    visit = version.visits[holding.node]
+    return not _is_another_disk(holding, visit.sighting) and not _was_elsewhere(holding, visit, version.known_from)
+
+
+def _is_another_disk(holding: Holding, sighting: Sighting) -> bool:
+    """Return whether a node has neither the version that it was seen with, nor one that it can have taken since."""
+    return holding.tid != sighting.held and holding.tid < sighting.committed
+
+
+def _was_elsewhere(holding: Holding, visit: Visit, known_from: int) -> bool:
+    """Return whether a node's committed visit is missing from a history. An epoch has one session in each history."""
+    own = holding.visit
+    if not known_from <= own.first <= holding.committed:
+        return False
+    if own.first >> EPOCH_BITS == visit.first >> EPOCH_BITS and own.first != visit.first:
+        return True
+    return visit.last < min(own.last, holding.committed)
