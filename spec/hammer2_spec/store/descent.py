@@ -57,16 +57,24 @@ def may_overwrite(version: Ancestry, holding: Holding) -> bool:
     return not _is_another_disk(holding, visit.sighting) and not _was_elsewhere(holding, visit, version.known_from)
 
 
+def _share_an_epoch(tid: int, other: int) -> bool:
+    """Return whether two tids must be of one session, unless there are two histories."""
+    return tid >> EPOCH_BITS == other >> EPOCH_BITS
+
+
 def _is_another_disk(holding: Holding, sighting: Sighting) -> bool:
     """Return whether a node has neither the version that it was seen with, nor one that it can have taken since."""
+    restamp = holding.visit.first
+    if _share_an_epoch(restamp, sighting.committed) and sighting.committed < restamp:
+        return True  # its session is the second of that epoch
     return holding.tid != sighting.held and holding.tid < sighting.committed
 
 
 def _was_elsewhere(holding: Holding, visit: Visit, known_from: int) -> bool:
-    """Return whether a node's committed visit is missing from a history. An epoch has one session in each history."""
+    """Return whether a node's committed visit is missing from a history."""
     own = holding.visit
     if not known_from <= own.first <= holding.committed:
         return False
-    if own.first >> EPOCH_BITS == visit.first >> EPOCH_BITS and own.first != visit.first:
+    if _share_an_epoch(own.first, visit.first) and own.first != visit.first:
         return True
     return visit.last < min(own.last, holding.committed)
