@@ -26,6 +26,7 @@ class Visit(NamedTuple):
     first: int = 0  # the tid of the session's restamp
     last: int = 0  # the session's last tid in this history
     sighting: Sighting = Sighting()
+    earlier: int = 0  # the last tid of an earlier visit that is known to be committed; this one may never be
 
 
 class Ancestry(NamedTuple):
@@ -54,6 +55,9 @@ def may_overwrite(version: Ancestry, holding: Holding) -> bool:
     if holding.write >= version.listed_from:
         return any(first <= holding.write <= last for first, last in version.sessions)
     visit = version.visits[holding.node]
+    _, tid = version.sessions[0]
+    if version.known_from <= holding.visit.earlier <= tid and visit.last < holding.visit.earlier:
+        return False
     return not _is_another_disk(holding, visit.sighting) and not _was_elsewhere(holding, visit, version.known_from)
 
 

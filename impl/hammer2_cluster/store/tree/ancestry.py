@@ -16,7 +16,7 @@ from hammer2_spec.store.descent import Ancestry, Holding, Sighting, Visit, may_o
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 _BOUNDS: Final = struct.Struct("<QQ")
-_VISIT: Final = struct.Struct("<QQQQ")
+_VISIT: Final = struct.Struct("<QQQQQ")
 _SESSION: Final = struct.Struct("<QI")
 """The tid of a session's restamp, and the number of its writes."""
 _SESSIONS_AT: Final = _BOUNDS.size + MAXCLUSTER * _VISIT.size
@@ -38,8 +38,8 @@ def _unpack(field: bytes, tid: int) -> Ancestry | None:
         return None
     latest = max(restamp, tid)  # a header in memory may already be that of the next version
     visits = [
-        Visit(first, latest if first == restamp else last, Sighting(held, committed))
-        for first, last, held, committed in _VISIT.iter_unpack(field[_BOUNDS.size : _SESSIONS_AT])
+        Visit(first, latest if first == restamp else last, Sighting(held, committed), earlier)
+        for first, last, held, committed, earlier in _VISIT.iter_unpack(field[_BOUNDS.size : _SESSIONS_AT])
     ]
     known_from, listed_from = _BOUNDS.unpack_from(field)
     return Ancestry(known_from, listed_from, ((restamp, latest), *sessions[1:]), tuple(visits))
@@ -47,7 +47,7 @@ def _unpack(field: bytes, tid: int) -> Ancestry | None:
 
 def _pack(ancestry: Ancestry) -> bytes:
     bounds = _BOUNDS.pack(ancestry.known_from, ancestry.listed_from)
-    visits = [_VISIT.pack(visit.first, visit.last, *visit.sighting) for visit in ancestry.visits]
+    visits = [_VISIT.pack(visit.first, visit.last, *visit.sighting, visit.earlier) for visit in ancestry.visits]
     numbers = chain.from_iterable([(first, last - first) for first, last in ancestry.sessions])
     sessions = struct.pack("<" + "QI" * len(ancestry.sessions), *numbers)
     return b"".join([bounds, *visits, sessions]).ljust(len(NO_ANCESTRY), b"\0")
@@ -63,7 +63,11 @@ def after_restamp(field: bytes, adopted_tid: int, tid: int, present: Present) ->
         listed_from = last + 1
     visits = [*old.visits]
     for node, sighting in present.items():
-        visits[node] = Visit(tid, tid, sighting or visits[node].sighting)
+        previous = visits[node]
+        earlier = previous.earlier
+        if sighting is not None and previous.first <= sighting.committed:
+            earlier = min(previous.last, sighting.committed)
+        visits[node] = Visit(tid, tid, sighting or previous.sighting, earlier)
     return _pack(Ancestry(old.known_from, listed_from, tuple(sessions), tuple(visits)))
 
 
