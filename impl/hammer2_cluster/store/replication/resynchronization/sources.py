@@ -53,6 +53,8 @@ class Sources:
         """The root of the copied version, once all below it has been copied."""
         self.lineage = b""
         """The lineage of the copied version."""
+        self.ancestry = b""
+        """Its ancestry."""
         self.committed_tid = 0
         """A committed version with the copied content, or 0. Without one, a deletion may never take effect."""
         self.are_all = False
