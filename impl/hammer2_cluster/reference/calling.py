@@ -13,7 +13,7 @@ from hammer2_cluster.reference import operations
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import flushed_table_of
 from hammer2_cluster.reference.targets import check_key_is_free, is_in_a_wrong_slot
-from hammer2_cluster.reference.transaction import Transaction
+from hammer2_cluster.reference.transaction import Transaction, WouldBlockError
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Resolve
 
@@ -37,12 +37,14 @@ USING_TABLES: Final = (
 
 
 async def run(transaction: Transaction, operation: Callable[..., Any], bound: inspect.BoundArguments) -> object:
-    """Return the result of an operation. Raises ValueError, or the operation's error."""
+    """Return the result of an operation. Raises ValueError, WouldBlockError, or the operation's error."""
     on = transaction.on
     arguments = bound.arguments
     cluster = arguments.get("cluster") or arguments.get("ocluster") or arguments.get("supplied")
     focus = cluster and (cluster.focus or cluster.lost_focus)
     check_key_is_free(transaction.engine, operation.__name__, arguments)
+    if cluster and operation in (operations.parent, operations.snapshot):
+        _refuse_a_deadlock(transaction.client, cluster)
     if cluster and operation in _MAKING_WRITABLE:
         await _wait_for_readers(on, cluster)
     result: Any
@@ -59,6 +61,13 @@ async def run(transaction: Transaction, operation: Callable[..., Any], bound: in
     if operation is operations.parent:
         await _leave_out_stale_nodes(on, result, deref(cluster))
     return result
+
+
+def _refuse_a_deadlock(client: int, cluster: Cluster) -> None:
+    """Parents are locked first, so ``parent`` unlocks the child. A second lock on it would stay, and block for ever."""
+    for chain in (at_its_node(chain) for _, chain in cluster.members()):
+        if chain.locks > 1 and chain.parent is not None and chain.parent.lock.excludes(client, shared=False):
+            raise WouldBlockError(f"client {client} would wait for the parent of a chain that is locked twice")
 
 
 async def _wait_for_readers(on: Runner, cluster: Cluster) -> None:

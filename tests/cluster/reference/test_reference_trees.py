@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from hammer2_cluster.reference import ExistsError, NoSpaceError, NotFoundError, ReferenceCluster
+from hammer2_cluster.reference import ExistsError, NoSpaceError, NotFoundError, ReferenceCluster, WouldBlockError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE
 from tests.support.reference_kit import FILE, assert_healthy, bring_back, edit, find, make_block, make_inode
@@ -98,6 +98,17 @@ def test_a_reader_gets_no_snapshot_from_a_stale_node(cluster):
     cluster.reconnect(0)
     with cluster.lock_directory(shared=True) as directory:
         assert directory.call(op.rdata, file_in_the_snapshot(directory)).data[16:19] == b"new"
+
+
+def test_a_climb_towards_a_waiting_resync_leaves_no_deadlock(cluster):
+    cluster.fail(2)
+    cluster.lock().unlock()
+    directory = cluster.lock_directory(shared=True)
+    cluster.reconnect(2)
+    assert not cluster.resync(2)
+    with pytest.raises(WouldBlockError):
+        directory.call(op.parent, directory.call(op.lookup_init, directory.cluster, op.Lookup.SHARED))
+    assert_healthy(cluster)
 
 
 def test_any_element_of_the_super_root_is_copied_or_refused(cluster):

@@ -95,7 +95,7 @@ class TreeSubject(ReferenceSubject):
 
     def _is_alone(self, lock: reference.Lock) -> bool:
         is_copying = any(node.state is NodeState.RESYNCING for node in self._cluster.nodes)
-        return self._cluster.locks == [lock] and not is_copying
+        return self._cluster.locks == [lock] and not (is_copying or self._cluster.late_nodes)
 
     def _changes_of(self, draft: Draft) -> Iterator[Change]:
         elements = dict(walk(draft.trees))
