@@ -27,7 +27,7 @@ from hammer2_cluster.store.api.client.operation import Operation, SharedConnecti
 from hammer2_cluster.store.api.client.pacing import AutoResync
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.api.content import Content, File, files_of
-from hammer2_cluster.store.api.errors import ClusterError, StoreError
+from hammer2_cluster.store.api.errors import ClusterError, NotFoundError, StoreError
 from hammer2_cluster.store.api.maintenance.healing import Healer
 from hammer2_cluster.store.api.maintenance.repair import NodeReport, Repair
 from hammer2_cluster.store.api.monitoring.health import Status, look_at
@@ -148,7 +148,7 @@ class Cluster(Reader):
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
         memory = self._shared.memory
-        digest = Digest() if label is None and memory.soft_nodes else None
+        digest = Digest() if label is None and memory.is_recording else None
 
         def deliver(piece: bytes) -> None:
             write(piece)
@@ -161,7 +161,12 @@ class Cluster(Reader):
             for piece in self._with_quorum(lambda: Operation(self._shared).read(download.run)):
                 deliver(piece)
 
-        self._deadline(timeout).run(copy)
+        try:
+            self._deadline(timeout).run(copy)
+        except NotFoundError:
+            if digest is not None:
+                memory.read(name, NO_FILE)
+            raise
         if digest is not None:
             memory.read(name, digest.finish())
 
@@ -240,7 +245,7 @@ class Cluster(Reader):
             files = files_of(contents, progress, stack)
             check_deadline()  # a source may have been slow
             digests: dict[bytes, Digest] = {}
-            if self._shared.memory.soft_nodes:
+            if self._shared.memory.is_recording:
                 files = [file._replace(pieces=partial(_digested, file, digests)) for file in files]
             may_join = (
                 progress is None
@@ -269,6 +274,8 @@ class Cluster(Reader):
     def _change(self, timeout: float | None, commit: Callable[[Connection], None], blocks: int = 0) -> None:
         def work(_: Operation) -> None:
             commit(self._connection)
+            if (engine := self._connection.nodes.engine) is not None and engine.soft_types:
+                self._shared.memory.is_recording = True
             self._catch_up(blocks)
 
         self._run(timeout, work)

@@ -28,7 +28,13 @@ from hammer2_cluster.store.network.faults import Faults
 from hammer2_cluster.store.network.views import Views
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.images import retire_image, swap_image
-from hammer2_cluster.store.tree.layout import HEADER_BYTES, HEADER_COUNT, PROMISE_OFFSET, header_offset
+from hammer2_cluster.store.tree.layout import (
+    HEADER_BYTES,
+    HEADER_COUNT,
+    MAX_VOLUME_BYTES,
+    PROMISE_OFFSET,
+    header_offset,
+)
 from hammer2_cluster.store.tree.promises import read_promise, write_promise
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader, generations
 from hammer2_spec.store import locking
@@ -191,7 +197,8 @@ class ServedNode:
                 self._views.drop(question.token)
             case _:
                 assert_never(question)
-        state = cluster_id, self.number, self._device.size, self._promised, _on_wire(self._state.stamp), token
+        size = min(self._device.size, MAX_VOLUME_BYTES)  # an image file may have been enlarged
+        state = cluster_id, self.number, size, self._promised, _on_wire(self._state.stamp), token
         if request.version == m.VERSION:
             return m.State(*state)
         return m.Report(*state, self._highest_ticket, self._faults.unwritable, self._faults.unreadable)

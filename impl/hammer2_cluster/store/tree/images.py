@@ -26,7 +26,7 @@ REPLACEMENT: Final = ".replacement"
 OLD: Final = ".old"
 """The suffix of a replaced image until its successor is complete."""
 _UNRECOGNIZED: Final = ".unrecognized"
-"""The suffix of a link's former target that may have been a destroyed image, or any other file. It is never deleted."""
+"""The suffix of a file that stood in the way of a replacement, and could not be compared. It is never deleted."""
 IMAGE_LOG: Final = logging.getLogger("hammer2_cluster.images")
 
 
@@ -83,6 +83,7 @@ def swap_in(path: Path, node: int, size: int, peer: VolumeHeader, fill: Callable
     """Like ``swap_image``, with an image that ``fill`` has written."""
     try:
         _require_replaceable(path, node, peer)
+        _spare_a_renamed_image(path, peer)
         keep = _keep_old_image
         if path.is_symlink() and _is_unrecognized(path):
             _require_size_of_image(real_path(path), (size, peer.size))
@@ -155,14 +156,24 @@ def _require_size_of_image(target: Path, sizes: tuple[int, int]) -> None:
         raise ValueError(f"links to {target}, which is neither an image nor blank; change the link, or move that away")
 
 
-def _keep_unrecognized(path: Path) -> None:
-    target = real_path(path)
-    kept = _with_suffix(target, _UNRECOGNIZED)
+def _keep_for_good(file: Path, reason: str) -> None:
+    kept = _with_suffix(file, _UNRECOGNIZED)
     while os.path.lexists(kept):
         kept = _with_suffix(kept, "+")
-    target.replace(kept)
-    sync_directory(target.parent)
-    IMAGE_LOG.warning("%s was a destroyed image or another file; it is kept as %s", target, kept)
+    file.replace(kept)
+    sync_directory(file.parent)
+    IMAGE_LOG.warning("%s %s; it is kept as %s", file, reason, kept)
+
+
+def _keep_unrecognized(path: Path) -> None:
+    _keep_for_good(real_path(path), "was a destroyed image or another file")
+
+
+def _spare_a_renamed_image(path: Path, peer: VolumeHeader) -> None:
+    """Without an image beside it, an old one was moved there by the user. It must not pass for a compared one."""
+    old = _with_suffix(path, OLD)
+    if not path.exists() and old.exists() and not _is_unrelated(old, peer, _observed):
+        _keep_for_good(old, "was not compared with the other nodes")
 
 
 def _keep_old_image(path: Path) -> None:
@@ -183,11 +194,10 @@ def _keep_old_image(path: Path) -> None:
     sync_directory(target.parent)
 
 
-def _is_unrelated(old: Path, path: Path, open_image: Callable[[Path], Device]) -> bool:
-    """Return whether an old image is readable, and the one at ``path`` is not known to descend from it."""
+def _is_unrelated(old: Path, current: VolumeHeader | None, open_image: Callable[[Path], Device]) -> bool:
+    """Return whether an old image is readable, and the current version is not known to descend from it."""
     with suppress(BadVolumeError, DeviceError), closing(open_image(old)) as image:
         if header := newest_header(image):
-            current = _header_at(path, open_image)
             return current is None or header.clid != current.clid or has_other_history(image, header, current)
     return False
 
@@ -195,12 +205,14 @@ def _is_unrelated(old: Path, path: Path, open_image: Callable[[Path], Device]) -
 def retire_image(path: Path, open_image: Callable[[Path], Device] = _observed) -> None:
     """Delete the predecessor of an image, if there is one. A user may have given that name to another image."""
     old = _with_suffix(path, OLD)
-    if os.path.lexists(old) and _is_unrelated(old, path, open_image):
+    if os.path.lexists(old) and _is_unrelated(old, _header_at(path, open_image), open_image):
         IMAGE_LOG.warning(
             "%s may hold changes that the store lacks; save them with 'store rescue', and move it away", old
         )
         return
     with tolerate(OSError):
-        if (kept := real_path(old)).name.endswith(OLD):  # otherwise the user has made the link
+        kept = real_path(old)
+        is_ours = kept == _with_suffix(real_path(path), OLD) or (old.is_symlink() and _header_at(old, open_image))
+        if is_ours and kept.name.endswith(OLD):  # otherwise the user has made the link
             kept.unlink(missing_ok=True)
         old.unlink(missing_ok=True)

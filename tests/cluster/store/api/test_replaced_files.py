@@ -74,6 +74,29 @@ def test_a_dead_disk_is_replaced(store, state):
     assert ([*store.glob("2.img*")], run("rescue", store, "2", "thesis").stdout_bytes) == ([image], b"last copy")
 
 
+def test_an_image_that_the_user_has_renamed_is_kept(store):
+    content = (store / "3.img").rename(store / "3.img.old").read_bytes()
+    assert run("replace", store, "3").exit_code == 0
+    assert [path.read_bytes() for path in store.glob("3.img.*")] == [content]
+
+
+def test_a_document_behind_the_name_of_an_old_image_is_kept(store):
+    document = store.parent / "notes.old"
+    document.write_bytes(b"notes")
+    (store / "2.img.old").symlink_to(document)
+    good("replace", store, "2")
+    assert document.read_bytes() == b"notes"
+
+
+def test_replace_spares_a_soft_masters_image_under_another_name(tmp_path):
+    store = tmp_path / "store"
+    with h2.create(store, size=SIZE, masters=1, slaves=1, soft_masters=1) as cluster:
+        cluster.soft(2).put("pending", b"last copy")
+    (store / "2.img").replace(store / "1.img")
+    good("fail", store, "1", "--how", "disconnect")
+    assert "node 2" in refused("replace", store, "1")
+
+
 def link_to_document(store, content):
     document = store.parent / "notes"
     document.write_bytes(content)
@@ -98,7 +121,7 @@ def test_a_linked_file_that_may_be_a_destroyed_image_is_replaced_and_kept(store)
     assert {path.read_bytes() for path in store.parent.glob("notes.*")} == contents
 
 
-@pytest.mark.parametrize("size", [2 * SIZE, SIZE + 1, 3_000_000])
+@pytest.mark.parametrize("size", [2 * SIZE, SIZE + 1, 3_000_000, 9 << 30])
 def test_enlarged_images_work_as_before(store, size):
     for image in store.glob("?.img"):
         os.truncate(image, size)

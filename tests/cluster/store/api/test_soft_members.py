@@ -484,6 +484,23 @@ def test_a_program_that_saves_online_and_offline_does_not_conflict_with_itself(d
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("before", ["a write without a soft handle", "a read that finds nothing"])
+def test_an_offline_save_keeps_a_file_that_the_program_has_never_seen(disks, before):
+    with opened(disks) as cluster:
+        if before == "a read that finds nothing":
+            cluster.soft(SOFT_MASTER)
+            with pytest.raises(h2.NotFoundError):
+                cluster.get("new")
+        put_as_another_program(cluster, "new", b"all theirs")
+        if before == "a write without a soft handle":
+            cluster.write("new", 0, b"A")
+        cluster.resync()
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("new", b"offline")
+        assert (len(soft.merge()), cluster.get("new")[-6:]) == (1, b"theirs")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("reads_online", [False, True])
 @pytest.mark.parametrize("change", ["none", "write", "rename back", "write and rename back", "rename of theirs"])
 def test_an_offline_save_keeps_a_change_that_the_program_has_never_read(disks, change, reads_online):

@@ -35,6 +35,11 @@ def require_same_history(connection: Connection, node: int) -> None:
                 f"node {node} cannot be replaced, it has the image of another store; "
                 "move it away first, or change the link to it"
             )
+        if header.slot != node and header.slot in connection.engine.soft_types:
+            raise StoreError(
+                f"node {node} cannot be replaced, it has an image of node {header.slot}, which may hold "
+                "pending writes; give it back its name, or move it away"
+            )
         if has_other_history(image, header, current):
             raise refusal(node, "the other nodes lack")
 

@@ -15,16 +15,18 @@ _Digests = dict[int, bytes]
 
 
 class ClusterMemory:
-    """The contents that the writers of one open cluster have seen. It stays empty until a soft member is used."""
+    """The contents that one open cluster's writers have seen. It stays empty in a store without soft members."""
 
     def __init__(self) -> None:
         self.soft_nodes: Final[set[int]] = set()
         """The nodes that were found to be soft members."""
+        self.is_recording = False
+        """Set by the first use of a soft member, or by an earlier change whose result the program may not have seen."""
         self.by_name: Final[dict[bytes, _Digests]] = {}
 
     def changed(self, name: bytes, digest: bytes | None) -> None:
         """Let an online change supersede all that was seen under its name. None stands for an unseen result."""
-        if self.soft_nodes:
+        if self.is_recording:
             self.by_name[name] = {_ONLINE: digest or UNREADABLE}
 
     def last_seen(self, name: bytes) -> bytes | None:
@@ -56,6 +58,7 @@ class SharedMemory(Mapping[bytes, bytes]):
 
     def __init__(self, cluster: ClusterMemory, node: int) -> None:
         cluster.soft_nodes.add(node)
+        cluster.is_recording = True
         self._by_name: Final = cluster.by_name
         self._node: Final = node
         self._own: Final[dict[bytes, tuple[_Digests, bytes]]] = {}
