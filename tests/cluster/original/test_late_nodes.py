@@ -355,6 +355,9 @@ def test_the_reference_cluster_never_drops_the_edit_of_a_failed_focus_silently(n
             file.unlock()
             assert cluster.nodes[2].data == b"new"
         else:
+            if next_call == "resolve":  # the new focus lacks the edit, so its modsync must not count
+                file.call(operations.resolve, file.cluster)
+                file.call(operations.modsync, file.cluster)
             with pytest.raises(ViolationError, match="call modsync first"):
-                file.unlock() if next_call == "unlock" else file.call(operations.resolve, file.cluster)
+                file.unlock()
             assert cluster.nodes[2].data == b"old"
