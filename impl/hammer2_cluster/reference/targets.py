@@ -13,8 +13,8 @@ from hammer2_cluster.store.tree.blockref import last_key
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData, is_direct
-from hammer2_cluster.store.tree.insertion import Range
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ChainFlag
+from hammer2_cluster.store.tree.insertion import Range, live_ranges
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, SET_COUNT, BrefType, ChainFlag
 
 
 def check_target(engine: SteppedEngine, operation: str, arguments: Mapping[str, Any]) -> None:
@@ -50,8 +50,12 @@ def _check_source(engine: SteppedEngine, chain: Chain) -> None:
         return  # the rule for edits reports it
     if chain.bref.type != BrefType.INODE or is_direct(data) or InodeData.read(data).type == REGULAR_FILE:
         raise ValueError("snapshot needs a directory, not a file or its data")
-    if stored is stored.volume.super_root:
-        raise ValueError("snapshot needs a directory, not the super-root, which belongs to one node")
+    if stored is stored.volume.super_root and (
+        chain.flags & ChainFlag.MODIFIED or len(live_ranges(stored)) >= SET_COUNT
+    ):
+        raise ValueError(
+            "a snapshot of the super-root changes its own source, whose table must be unchanged and not full"
+        )
     if chain.parent is None or chain.flags & ChainFlag.DESTROY:
         raise ValueError("snapshot needs a directory that is not deleted")
     if flushed_table_of(engine.disks, stored) is None and len(stored.children):

@@ -18,6 +18,11 @@ def super_root(lock):
     return lock.call(op.parent, lock.cluster)
 
 
+def changed_super_root(lock):
+    lock.call(op.snapshot, lock.cluster, "first")
+    return super_root(lock)
+
+
 def new_directory_with_an_entry(lock):
     new = make_inode(lock, lock.cluster, 5)
     make_inode(lock, new, 5)
@@ -43,7 +48,7 @@ def deleted(lock, flags=0):
         (lambda lock: (op.snapshot, make_inode(lock, lock.cluster, 5, type=REGULAR_FILE), "s"), "not a file"),
         (lambda lock: (op.snapshot, make_block(lock, lock.cluster, 0), "s"), "not a file"),
         (lambda lock: (op.snapshot, block_table(lock), "s"), "block table"),
-        (lambda lock: (op.snapshot, super_root(lock), "s"), "super-root"),
+        (lambda lock: (op.snapshot, changed_super_root(lock), "s"), "super-root"),
         (lambda lock: (op.snapshot, new_directory_with_an_entry(lock), "s"), "last commit"),
         (lambda lock: (op.delete, super_root(lock), lock.cluster, 0), "root directory"),
         (lambda lock: (op.delete, *deleted(lock), 0), "already deleted"),
@@ -109,6 +114,15 @@ def test_a_climb_towards_a_waiting_resync_leaves_no_deadlock(cluster):
     with pytest.raises(WouldBlockError):
         directory.call(op.parent, directory.call(op.lookup_init, directory.cluster, op.Lookup.SHARED))
     assert_healthy(cluster)
+
+
+def test_a_snapshot_of_the_super_root_is_copied(cluster):
+    cluster.fail(0)
+    with cluster.lock_directory() as directory:
+        assert directory.call(op.snapshot, super_root(directory), "all") == 0
+    cluster.reconnect(0)
+    assert cluster.resync(0)
+    assert [cluster.snapshots(node) for node in range(3)] == [{b"all": {b"ROOT": b""}}] * 3
 
 
 def test_any_element_of_the_super_root_is_copied_or_refused(cluster):

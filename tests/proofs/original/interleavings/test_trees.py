@@ -42,7 +42,7 @@ def test_every_verb_is_applied_in_the_live_tree_and_in_snapshots_on_both_sides()
     assert len(cases) == 1214
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @with_each_of_its_bugs
 def test_a_change_of_a_small_tree_shows_a_bug(bug):
     start, *changes = CASES[bug.name]
@@ -53,7 +53,7 @@ def test_a_change_of_a_small_tree_shows_a_bug(bug):
         exec(case.failure().program, {})  # noqa: S102 - our own output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_command_prints_a_program_that_fails():
     with BUGS["a resync leaves out the flags"].injected(with_contracts=True):
         result = CliRunner().invoke(command.main, ["--part", str(command.STANDARD.index(command.Trees.SINGLE) + 1)])
