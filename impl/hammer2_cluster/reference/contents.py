@@ -8,9 +8,8 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.membership import SOFT_TYPES
-from hammer2_cluster.original.modifying import INODE_PFS_TYPE, TABLE
+from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.original.objects import Blockref
-from hammer2_cluster.original.snapshot import FSID
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.store.files.catalog import MARKS
 from hammer2_cluster.store.files.filesystem import mount
@@ -28,6 +27,7 @@ from hammer2_cluster.store.tree.check_codes import matches
 from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
 from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+from hammer2_spec.original.effects.modifying import PFS_FSID, PFS_TYPE
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, MAXCLUSTER, BrefType, PfsType
 
@@ -35,7 +35,6 @@ FILE_NAME: Final = b"file"
 """The entry that ``ReferenceCluster.lock`` locks."""
 MAX_DATA_BYTES: Final = EMBEDDED_BYTES
 """The most data in one entry, which is the size that fits into its inode."""
-_PFS_TYPE: Final = slice(INODE_PFS_TYPE, INODE_PFS_TYPE + 1)
 
 
 class Version(NamedTuple):
@@ -75,7 +74,7 @@ class Element(NamedTuple):
         """Return a block without the elements below it."""
         if content is not None and bref.type == BrefType.INODE and not is_direct(content):
             shared = bytearray(content)
-            for field in (TABLE, _PFS_TYPE, FSID) if is_live_root else (TABLE,):
+            for field in (TABLE, PFS_TYPE, PFS_FSID) if is_live_root else (TABLE,):
                 shared[field] = bytes(len(shared[field]))
             content = bytes(shared)
         return cls(bref.key, bref.keybits, bref.type, bref.flags, bref.mirror_tid, bref.methods, content)

@@ -231,7 +231,6 @@ class Edits:
 
     def require_all_on_all_nodes(self) -> None:
         """Refuse a commit that would lose an edit, or store it on only some of the nodes."""
-        self.require_sound_blocks()
         for buffer in self._buffers:
             if buffer.open:
                 self._require_on_all_nodes(buffer)

@@ -71,9 +71,10 @@ async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | None:
     if file is None:
         return None
     try:
-        inode = InodeData.read(await replicas.inode(file))
-        if inode.name != _name_of(node):
+        block = await replicas.inode(file)
+        if not is_mark(key, block):
             return None
+        inode = InodeData.read(block)
         names = b"".join([piece async for piece in replicas.pieces(file)]).split(b"\0")[:-1]
     except DamagedError:
         return None
