@@ -9,8 +9,9 @@ import pytest
 import mutate_store
 from hammer2_cluster.upstream import cluster_check
 from hammer2_proofs.engines.mutation import runner
-from hammer2_proofs.engines.mutation.runner import Draw, in_workers
+from hammer2_proofs.engines.mutation.runner import Draw
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
+from hammer2_proofs.support.workers import in_workers
 from hammer2_proofs.upstream.vote import mutation as vote
 
 UNCHANGED = mutate_store.unchanged(cluster_check.__name__)

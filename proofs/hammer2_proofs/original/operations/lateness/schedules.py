@@ -16,6 +16,7 @@ from hammer2_proofs.original.operations.chain_model import Node
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.lateness.comparison import Comparison, SequentialRuns
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
+from hammer2_proofs.original.operations.lateness.rewinding import RewindingRun
 from hammer2_proofs.original.operations.lateness.sequential import Program, Record
 from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.reading import EDITED
@@ -103,15 +104,19 @@ class PlannedSchedule:
     def __init__(self, size: Size, plan: Plan, seen: set[Hashable]) -> None:
         """seen: the states at which a run stops. It adds its own."""
         self._size: Final = size
-        self._plan: Final = plan
         self._seen: Final = seen
         self._varied_nodes: Final = [
             node for node, spec in enumerate(size.world.specs) if spec.type == PfsType.MASTER or not size.only_masters
         ]
+        self.follow(plan)
+
+    def follow(self, plan: Plan) -> None:
+        """Begin a run."""
+        self._plan = plan
         self._position = 0
-        self._last_planned: Final = max(plan.choices, default=0)
-        self._faults: Final[list[tuple[int, str]]] = []
-        self._unusual_episodes: Final[set[int]] = set()
+        self._last_planned = max(plan.choices, default=0)
+        self._faults: list[tuple[int, str]] = []
+        self._unusual_episodes: set[int] = set()
         self._start = 0
         """The number of this episode's first call."""
         self._is_varied = False
@@ -119,7 +124,7 @@ class PlannedSchedule:
         """The calls of this episode that have waited."""
         self._states: list[Hashable] = []
         """The state of each node at the start of the episode."""
-        self.extensions: Final[list[Plan]] = []
+        self.extensions: list[Plan] = []
 
     def is_replaying(self, run: LateRun) -> bool:
         """Return whether the run has yet to leave the path of an earlier one."""
@@ -264,10 +269,14 @@ class _SkippingReplays(Comparison):
 
 
 def run_once(sequential: SequentialRuns, schedule: PlannedSchedule) -> tuple[Violation | None, str]:
-    """Run a program under one schedule. Return the violation, if any, and its story."""
+    """Run a program from its start under one schedule. Return the violation, if any, and its story."""
     run = LateRun(sequential.world, sequential.semantics, schedule, _SkippingReplays(sequential, schedule))
+    return _outcome_of(run, sequential.program)
+
+
+def _outcome_of(run: LateRun, program: Program) -> tuple[Violation | None, str]:
     try:
-        run.run_program(sequential.program)
+        run.run_program(program)
     except _KnownState:
         pass
     except Violation as violation:
@@ -317,8 +326,15 @@ def search(size: Size, programs: Mapping[str, Program]) -> Iterator[Result]:
             continue
         seen: set[Hashable] = set()
         plans = deque(_first_plans(sequential.reference.records, size, episodes))
+        begun: dict[int, tuple[RewindingRun, PlannedSchedule]] = {}
         while plans:
             plan = plans.popleft()
-            schedule = PlannedSchedule(size, plan, seen)
-            yield Result(name, plan, *run_once(sequential, schedule))
+            if plan.choices:  # it extends a run that has reached the same start
+                run, schedule = begun[plan.start]
+                schedule.follow(plan)
+            else:
+                schedule = PlannedSchedule(size, plan, seen)
+                run = RewindingRun(sequential, schedule, _SkippingReplays(sequential, schedule), plan.start)
+                begun[plan.start] = run, schedule
+            yield Result(name, plan, *_outcome_of(run, program))
             plans += schedule.extensions
