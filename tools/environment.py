@@ -10,6 +10,7 @@ import fcntl
 import hashlib
 import os
 import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -78,10 +79,43 @@ def alone() -> Iterator[None]:
         yield
 
 
-def pip_install(*arguments: str) -> None:
-    """Run pip in `.venv`, printing only errors."""
-    command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install", *arguments]
-    subprocess.run(command, cwd=ROOT, check=True)
+def install_with_uv(uv: str, selection: Path, scope: Scope) -> None:
+    """Install the selected packages, and then the project."""
+    command = [uv, "--quiet", "pip", "install", "--python", str(PYTHON)]
+    compilation = [] if scope is Scope.ORIGINAL else ["--compile-bytecode"]
+    _install(command, selection, compilation)
+
+
+def add_pip() -> None:
+    """Add pip to a `.venv` that was made for uv."""
+    if not PYTHON.with_name("pip").exists():
+        subprocess.run([PYTHON, "-I", "-m", "ensurepip", "--default-pip"], stdout=subprocess.DEVNULL, check=True)
+
+
+def install_with_pip(selection: Path, scope: Scope) -> None:
+    """Install the selected packages, and then the project."""
+    add_pip()
+    command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install"]
+    # Compiling takes most of the time, and the first run compiles the few modules that it imports.
+    _install(command, selection, ["--no-compile" if scope is Scope.ORIGINAL else "--compile"])
+
+
+def _install(command: list[str], selection: Path, options: list[str]) -> None:
+    # Both installers build a package that has no wheel for this system or this Python.
+    subprocess.run([*command, *options, "--require-hashes", "--requirement", selection], cwd=ROOT, check=True)
+    subprocess.run([*command, "--no-build-isolation", "--no-deps", "--editable", "."], cwd=ROOT, check=True)
+
+
+def install(selection: Path, scope: Scope) -> None:
+    """Use uv if it is on the PATH, and pip if it is not or if it fails."""
+    if uv := shutil.which("uv"):
+        try:
+            install_with_uv(uv, selection, scope)
+        except (subprocess.CalledProcessError, OSError):
+            print("uv has failed; trying pip ...", file=sys.stderr)
+        else:
+            return
+    install_with_pip(selection, scope)
 
 
 def refresh(scope: Scope) -> None:
@@ -91,16 +125,15 @@ def refresh(scope: Scope) -> None:
     if started_with[:1] != [interpreter()]:
         print(f"Making .venv with {interpreter()} ...", file=sys.stderr)
         base = os.path.realpath(sys.executable)  # .venv must not be made by the Python inside it
-        subprocess.run([base, "-m", "venv", "--clear", ENVIRONMENT], check=True)
+        options = ["--without-pip"] if shutil.which("uv") else []  # adding pip takes longer than all of uv's work
+        subprocess.run([base, "-m", "venv", "--clear", *options, ENVIRONMENT], check=True)
     else:
         print("Updating .venv from requirements-dev.lock ...", file=sys.stderr)
     selection = ENVIRONMENT / "requirements.txt"
     selection.write_text(requirements(scope))
-    # Compiling takes most of the time, and the first run compiles the few modules that it imports.
-    compilation = "--no-compile" if scope is Scope.ORIGINAL else "--compile"
-    # pip builds a package that has no wheel for this system or this Python.
-    pip_install(compilation, "--require-hashes", "--requirement", str(selection))
-    pip_install("--no-build-isolation", "--no-deps", "--editable", ".")
+    install(selection, scope)
+    if scope is Scope.DEVELOPMENT:  # the tests of packaging use it
+        add_pip()
     STAMP.write_text(f"{interpreter()}\n{contents()}\n{scope.name}\n")
 
 

@@ -173,7 +173,13 @@ def commands(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         ran.append(" ".join(str(part) for part in command))
         if "venv" in command:
             (clone / ".venv").mkdir(exist_ok=True)
+            if "--without-pip" not in command:
+                script(clone / ".venv" / "bin" / "pip", "")
+        if "broken" in Path(command[0]).parts:
+            raise subprocess.CalledProcessError(2, command)
 
+    monkeypatch.setenv("PATH", str(clone / "bin"))
+    monkeypatch.setattr(environment, "PYTHON", clone / ".venv" / "bin" / "python")
     monkeypatch.setattr(subprocess, "run", pretend)
     monkeypatch.setattr(environment, "ROOT", clone)
     monkeypatch.setattr(environment, "ENVIRONMENT", clone / ".venv")
@@ -184,7 +190,7 @@ def commands(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 def kinds(commands: list[str]) -> list[str]:
     """Summarize each command in one word."""
-    words = {"venv --clear": "make", "--require-hashes": "install", "--editable": "link"}
+    words = {"venv --clear": "make", "--require-hashes": "install", "--editable": "link", "ensurepip": "add pip"}
     return [next(word for part, word in words.items() if part in command) for command in commands]
 
 
@@ -194,6 +200,22 @@ def test_a_missing_environment_is_made_and_a_current_one_left_alone(commands: li
     commands.clear()
     assert environment.main() == 0
     assert commands == []
+
+
+def test_uv_installs_with_the_hashes_if_it_is_on_the_path(commands, clone):
+    uv = script(clone / "bin" / "uv", "")
+    assert environment.main(environment.Scope.ORIGINAL) == 0
+    assert kinds(commands) == ["make", "install", "link"]
+    assert [command.split()[0] for command in commands[1:]] == [str(uv)] * 2
+    assert environment.main(environment.Scope.DEVELOPMENT) == 0
+    assert kinds(commands[3:]) == ["install", "link", "add pip"]
+
+
+def test_pip_takes_over_if_uv_fails(commands, clone, monkeypatch):
+    monkeypatch.setenv("PATH", str(script(clone / "broken" / "uv", "").parent))
+    assert environment.main(environment.Scope.ORIGINAL) == 0
+    assert kinds(commands) == ["make", "install", "add pip", "install", "link"]
+    assert all(" -m pip " in command for command in commands[3:])
 
 
 @pytest.mark.parametrize("name", ["requirements-dev.lock", "pyproject.toml"])
