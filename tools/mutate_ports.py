@@ -21,13 +21,13 @@ import hammer2_cluster.original.resolve
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
 from hammer2_proofs.engines.mutation.report import Options, Report
-from hammer2_proofs.engines.mutation.runner import in_workers
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.original.operations.mutation import belongs_to, code_of, mutants
 from hammer2_proofs.original.operations.probes import text_of
 from hammer2_proofs.original.operations.specialised import Code
 from hammer2_proofs.support.paths import ROOT
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.workers import in_workers
 from hammer2_spec.original.semantics import parse
 
 PORTS: Final = ROOT / "tests" / "ports"

@@ -266,6 +266,7 @@ RENAMED = {
 
 SPLIT = {
     "engines.explorer.partition": ["engines.explorer.pool"],
+    "engines.mutation.runner": ["support.workers"],
     "original.operations.programs": ["original.operations._released"],
     "original.operations.search": ["original.operations._released"],
     "store.protocol.mutation": ["store.protocol._released"],

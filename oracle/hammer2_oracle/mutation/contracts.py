@@ -15,7 +15,7 @@ import click
 
 from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.engines.mutation.report import Options, Report
-from hammer2_proofs.engines.mutation.runner import draw_sample, in_workers
+from hammer2_proofs.engines.mutation.runner import draw_sample
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure, outcome_of
 from hammer2_proofs.original.contracts.check import (
     EASY_SECONDS,
@@ -32,6 +32,7 @@ from hammer2_proofs.original.contracts.check import (
 from hammer2_proofs.original.contracts.check import targets_in as targets_of
 from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS
 from hammer2_proofs.support.isolation import Died, in_subprocess
+from hammer2_proofs.support.workers import in_workers
 
 SECONDS = EASY_SECONDS
 LIMIT_SECONDS = 60

@@ -25,11 +25,12 @@ AT_A_TIME: Final = 32
 class Died(ChildProcessError):
     """Raised when the process ends without a result."""
 
-    def __init__(self, how: str, cpu_seconds: float) -> None:
+    def __init__(self, how: str, cpu_seconds: float, signal_number: int = 0) -> None:
         super().__init__(f"the process {how} after {cpu_seconds:.1f} CPU-seconds")
         self.how = how
         """``stopped`` (for example at its time limit) or ``died``."""
         self.cpu_seconds = cpu_seconds
+        self.signal_number = signal_number
 
 
 class Child(Generic[Result]):
@@ -62,7 +63,7 @@ class Child(Generic[Result]):
             used = usage.ru_utime + usage.ru_stime
             if self._cpu_seconds is not None and os.waitstatus_to_exitcode(status) == -signal.SIGPROF:
                 used = max(used, self._cpu_seconds)  # the timer counts whole ticks, so it can expire early
-            raise Died("stopped" if os.WIFSIGNALED(status) else "died", used)
+            raise Died("stopped" if os.WIFSIGNALED(status) else "died", used, os.WTERMSIG(status))
         result: Result = pickle.loads(answer)  # noqa: S301 - from our own child
         return result
 

@@ -7,11 +7,13 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from hammer2_proofs.support.resources import cpu_quota
+
 F = TypeVar("F", bound=Callable[..., Any])
 
 DEFAULT_SEED: Final = 20150330
 CORES: Final = "HAMMER2_CORES"
-"""The environment variable by which `verify` gives each step its share of ``--jobs``."""
+"""The environment variable by which `verify` keeps a step from using cores outside its queue."""
 
 
 def seed_option(default: int | None = DEFAULT_SEED, name: str = "seed", least: int | None = None) -> Callable[[F], F]:
@@ -53,6 +55,8 @@ def scheduler_option(function: F) -> F:
 def usable_cores() -> int:
     """Return the number of cores that this process may use. Every default number of jobs comes from here."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    if quota := cpu_quota():
+        cores = max(1, min(cores, int(quota)))
     share = os.environ.get(CORES, "")
     return max(1, min(cores, int(share))) if share.isdecimal() else cores
 

@@ -1,24 +1,17 @@
-"""The mutation runner: sampling, the time budget, worker processes, progress, Ctrl-C and the exit status.
+"""The mutation runner: sampling, the time budget, progress, Ctrl-C and the exit status.
 
 Each kind of mutation testing supplies only its mutants and its kill criterion.
 """
 
-import gc
 import os
 import random
 import sys
-import traceback
-from collections import deque
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from functools import partial
-from itertools import islice
-from select import select
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, Generic, TypeVar
 
 import click
 
-from hammer2_proofs.support.isolation import Child, Died
-from hammer2_proofs.support.options import usable_cores
+from hammer2_proofs.support.isolation import Died
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
@@ -70,57 +63,6 @@ class Draw(Generic[Item]):
         budget = "" if self._seconds is None else f"a budget of {self._seconds:g} CPU-seconds, "
         drawn = f" ({budget}seed {self._seed})" if budget or self._sample else ""
         return f"{done} of {self._available} tried{drawn}"
-
-
-def in_workers(
-    check: Callable[[Item], Result],
-    items: Iterable[Item],
-    processes: int | None,
-    if_died: Callable[[Died], Result] | None = None,
-) -> Generator[Result, None, None]:
-    """Yield the results in order. Each comes from a fresh fork, so a check cannot affect the next one.
-
-    An item is taken only when a worker is free, so that a Draw can end the run. If a worker ends without a result,
-    ``if_died`` supplies one, or else Died is raised.
-    """
-    gc.freeze()  # a collection in a worker would copy every page
-    processes = processes or usable_cores()
-    waiting = iter(items)
-    workers = deque[Child[Result | Exception]]()
-    results: dict[Child[Result | Exception], Result] = {}
-    try:
-        while True:
-            for item in islice(waiting, processes - (len(workers) - len(results))):
-                workers.append(Child(partial(_result_or_error, check, item)))
-            if not workers:
-                return
-            finished, _, _ = select([worker for worker in workers if worker not in results], [], [])
-            results |= {worker: _result_of(worker, if_died) for worker in finished}
-            while workers and workers[0] in results:
-                yield results.pop(workers.popleft())
-    finally:
-        for worker in workers:
-            worker.close()
-
-
-def _result_or_error(check: Callable[[Item], Result], item: Item) -> Result | Exception:
-    try:
-        return check(item)
-    except Exception as error:  # noqa: BLE001 - the parent raises it
-        error.add_note(traceback.format_exc())
-        return error
-
-
-def _result_of(worker: Child[Result | Exception], if_died: Callable[[Died], Result] | None) -> Result:
-    try:
-        result = worker.result()
-    except Died as death:
-        if if_died is None:
-            raise
-        return if_died(death)
-    if isinstance(result, Exception):
-        raise result
-    return result
 
 
 def run_mutants(

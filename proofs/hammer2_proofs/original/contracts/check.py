@@ -40,16 +40,17 @@ from crosshair.statespace import MessageType
 
 from hammer2_cluster.core.contracts import COSTLY
 from hammer2_cluster.core.enforcement import needs_of
-from hammer2_proofs.engines.mutation.runner import in_workers
 from hammer2_proofs.original.contracts import bounds
 from hammer2_proofs.original.contracts.analysis import analyze
 from hammer2_proofs.original.contracts.bounds import MEMBERS
 from hammer2_proofs.original.contracts.raising import RaisedAsStated, with_checked_exceptions
 from hammer2_proofs.original.contracts.symbolic_clusters import with_words
 from hammer2_proofs.original.contracts.symbolic_operations import OPERATIONS, as_plain_function
+from hammer2_proofs.support.jobs import announce_failure
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.workers import in_workers
 
 LIST: Final = RESULTS / "contracts.toml"
 PACKAGE: Final = "hammer2_cluster"
@@ -369,6 +370,8 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
             counts[finding.verdict] += 1
             undecided += status is UNDECIDED
             contracts += max(1, len(found[name].ensures)) if finding.verdict is Verdict.CONFIRMED else 0
+            if status is REFUTED:
+                announce_failure(description)
             if description:
                 print(description)
                 command = [sys.executable, "-m", f"{__package__}.check", f"--masters={found[name].masters}", name]

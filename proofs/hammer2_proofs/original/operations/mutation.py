@@ -14,7 +14,6 @@ from functools import cache
 from typing import Final, NamedTuple, Protocol
 
 from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.engines.mutation.runner import in_workers
 from hammer2_proofs.engines.mutation.score import Outcome
 from hammer2_proofs.original.operations.probes import (
     STATEMENT_KIND,
@@ -30,6 +29,7 @@ from hammer2_proofs.original.operations.probes import (
 from hammer2_proofs.original.operations.specialised import Code, functions_of
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, in_subprocess
+from hammer2_proofs.support.workers import in_workers
 from hammer2_spec.original.semantics import Semantics
 
 MUTANT_SECONDS: Final = 60

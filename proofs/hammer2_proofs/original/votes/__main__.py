@@ -4,18 +4,19 @@ The first failure ends the run. `hammer2-cluster prove operation-votes` lists an
 """
 
 import sys
-import time
 from collections import Counter
 from typing import Final
 
 import click
 
 from hammer2_cluster.core.program import pasted, python, quoted
+from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.original.votes.obligations import FAMILY, obligations
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.votes.properties import PROPERTIES
 from hammer2_spec.vocabulary import MAXCLUSTER
@@ -38,22 +39,50 @@ def compare(runs: int, seed: int) -> ExitStatus:
     return ExitStatus.DIFFER
 
 
-def prove(proved: Counter[str]) -> ExitStatus:
-    """Discharge the obligations, and count the proved ones by operation."""
-    for obligation in obligations():
-        group = obligation.name.partition(":")[0]
-        if group not in proved:
-            print(f"votes: proving {group}", file=sys.stderr, flush=True)
+def prove_group(group: str) -> int:
+    """Discharge the lemmas, or the obligations of one operation, and return their number. Raises NotPassed."""
+    print(f"votes: proving {group}")
+    count = 0
+    for obligation in obligations(lambda name: _group_of(name) == group):
         result = discharge(obligation, timeout=QUERY_SECONDS)
         if result.status is not Status.PROVED:
-            print(BROKEN_RULE * (result.status is Status.REFUTED) + result.detail)
             verdict = f"{result.status.value}: {result.name}"
             if result.status is Status.REFUTED:
                 verdict = f"violated: {result.detail.splitlines()[0]}"
-            print(f"votes, repaired-2: {verdict}")
-            print(f"Reproduce with: {pasted('prove', f'{FAMILY}: {result.name}')}")
-            return ExitStatus.UNDECIDED if result.status is Status.UNDECIDED else ExitStatus.DIFFER
-        proved[group] += 1
+            raise NotPassed(
+                f"{BROKEN_RULE * (result.status is Status.REFUTED)}{result.detail}\n"
+                f"votes, repaired-2: {verdict}\n"
+                f"Reproduce with: {pasted('prove', f'{FAMILY}: {result.name}')}",
+                ExitStatus.UNDECIDED if result.status is Status.UNDECIDED else ExitStatus.DIFFER,
+            )
+        count += 1
+    return count
+
+
+def _group_of(name: str) -> str:
+    return name.partition(":")[0]
+
+
+def _groups() -> list[str]:
+    """Return the groups of all obligations, without lifting any."""
+    groups: dict[str, None] = {}
+
+    def note(name: str) -> bool:
+        groups[_group_of(name)] = None
+        return False
+
+    next(obligations(note), None)
+    return [*groups]
+
+
+def prove(proved: Counter[str]) -> ExitStatus:
+    """Discharge each group of obligations as a piece, and count them."""
+    groups = _groups()
+    try:
+        proved.update(dict(zip(groups, results_of(prove_group, groups), strict=True)))
+    except NotPassed as failure:
+        print(failure)
+        return failure.status
     return ExitStatus.AGREE
 
 
@@ -77,7 +106,7 @@ def main(runs: int, seed: int) -> None:
         print(*(f"{count:3} proved of {operation}" for operation, count in proved.items()), sep="\n")
         print(f"Tested, not proved: the operations do as their outlines do ({runs:,} runs, seed {seed})")
         counts = f"{len(PROPERTIES)} properties proved for 1 to {MAXCLUSTER} members ({proved.total()} obligations"
-        rest = f"{lemmas} lemmas); outlines tested in {runs:,} runs; {time.process_time():.0f} CPU-seconds"
+        rest = f"{lemmas} lemmas); outlines tested in {runs:,} runs; {cpu_seconds():.0f} CPU-seconds"
         print(f"votes, repaired-2: {counts}, {rest}")
     sys.exit(status)
 

@@ -6,13 +6,13 @@ from hammer2_cluster.original import votes
 from hammer2_proofs.engines.mutation.injection import compiled, running
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
 from hammer2_proofs.engines.mutation.report import Options, Report
-from hammer2_proofs.engines.mutation.runner import in_workers
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.engines.smt.source import Refused
 from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.original.votes.obligations import obligations
 from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_proofs.support.workers import in_workers
 
 QUERY_SECONDS: Final = 10
 RANDOM_RUN: Final = "a random run"

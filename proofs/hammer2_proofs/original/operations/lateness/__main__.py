@@ -5,19 +5,22 @@ A world is a small initial cluster, and a size a world with bounds on the latene
 
 import gc
 import sys
-import time
 from collections.abc import Mapping, Sequence
-from itertools import groupby
-from typing import Final
+from contextlib import closing
+from functools import partial
+from itertools import groupby, takewhile
+from typing import Final, NamedTuple
 
 import click
 
 from hammer2_cluster.core.program import python, quoted
+from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Result, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import Program
 from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS
+from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 
 _KINDS: Final = {
@@ -47,37 +50,64 @@ def bounds_of(size: Size) -> str:
     return ", ".join(bounds) + (f" ({'; '.join(heuristics)})" if heuristics else "")
 
 
-def report(size: Size, result: Result, *, deep: bool) -> None:
-    """Print a counterexample, and the command that finds it again."""
+def report(size: Size, result: Result, *, deep: bool) -> str:
+    """Return a counterexample, and the command that finds it again."""
     options = [*["--deep"] * deep, "--world", size.name, "--program", result.program]
-    print(f"{result.violation}\n  {result.program} on {size.name} {result.story}")
-    print(f"Reproduce with: {' '.join(map(quoted, [python(), '-m', str(__package__), *options]))}")
+    return (
+        f"{result.violation}\n  {result.program} on {size.name} {result.story}\n"
+        f"Reproduce with: {' '.join(map(quoted, [python(), '-m', str(__package__), *options]))}"
+    )
+
+
+class Searched(NamedTuple):
+    """The result of one size."""
+
+    runs: int
+    reports: dict[tuple[str, str], str]
+    """The first counterexample for each rule and operation."""
+
+
+def search_size(size: Size, programs: Mapping[str, Program], *, deep: bool, keep_going: bool) -> Searched:
+    """Search one size. Without ``keep_going``, raise NotPassed at the first violation."""
+    runs = 0
+    reports: dict[tuple[str, str], str] = {}
+    for result in search(size, programs):
+        runs += 1
+        if violation := result.violation:
+            text = report(size, result, deep=deep)
+            if not keep_going:
+                raise NotPassed(f"{text}\nlate nodes, repaired-2: {violation}")
+            reports.setdefault((violation.rule, violation.operation), text)
+    return Searched(runs, reports)
 
 
 def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool, keep_going: bool) -> ExitStatus:
-    """Search the sizes in order, until a rule is violated."""
-    began = time.process_time()
+    """Search each size as a piece, until a rule is violated."""
+    began = cpu_seconds()
     total = 0
     violated: set[tuple[str, str]] = set()
-    for bounds, group in groupby(sizes, bounds_of):
-        runs = {}
-        for size in group:
-            print(f"late nodes: {size.name}", file=sys.stderr, flush=True)
-            runs[size.name] = 0
-            for result in search(size, programs):
-                runs[size.name] += 1
-                if result.violation and (result.violation.rule, result.violation.operation) not in violated:
-                    violated.add((result.violation.rule, result.violation.operation))
-                    report(size, result, deep=deep)
-                    if not keep_going:
-                        print(f"late nodes, repaired-2: {result.violation}")
-                        return ExitStatus.DIFFER
-        total += sum(runs.values())
-        print(f"{sum(runs.values()):,} runs, {bounds}", *runs, sep="\n  ", flush=True)
+    check = partial(search_size, programs=programs, deep=deep, keep_going=keep_going)
+    without_faults = [*takewhile(lambda size: not size.faults, sizes)]
+    try:
+        with closing(results_of(check, sizes, small=len(without_faults))) as results:
+            for bounds, group in groupby(sizes, bounds_of):
+                runs = {}
+                for size in group:
+                    print(f"late nodes: {size.name}", file=sys.stderr, flush=True)
+                    runs[size.name], reports = next(results)
+                    for kind, text in reports.items():
+                        if kind not in violated:
+                            violated.add(kind)
+                            print(text)
+                total += sum(runs.values())
+                print(f"{sum(runs.values()):,} runs, {bounds}", *runs, sep="\n  ", flush=True)
+    except NotPassed as failure:
+        print(failure)
+        return failure.status
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
     print(
         f"late nodes, repaired-2: {len(violated)} violations in {total:,} runs; programs: {len(programs)}, "
-        f"worlds: {len({size.name for size in sizes})}; {time.process_time() - began:.0f} CPU-seconds"
+        f"worlds: {len({size.name for size in sizes})}; {cpu_seconds() - began:.0f} CPU-seconds"
     )
     return ExitStatus.DIFFER if violated else ExitStatus.AGREE
 

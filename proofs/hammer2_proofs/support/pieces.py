@@ -1,0 +1,68 @@
+"""Run the independent pieces of a long check in parallel, with the output of a run that takes them in order."""
+
+import signal
+import traceback
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing, redirect_stderr, redirect_stdout
+from functools import partial
+from io import StringIO
+from typing import Final, TypeVar
+
+from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH, rule_broken_by
+from hammer2_proofs.support.isolation import Died
+from hammer2_proofs.support.jobs import announce_failure
+from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.workers import in_workers
+
+Piece = TypeVar("Piece")
+Result = TypeVar("Result")
+
+CRASHES: Final = (signal.SIGSEGV, signal.SIGBUS, signal.SIGABRT, signal.SIGILL, signal.SIGFPE)
+
+
+class NotPassed(Exception):
+    """A piece has failed, or is undecided. The message is its report, whose first line names the rule."""
+
+    def __init__(self, report: str, status: ExitStatus = ExitStatus.DIFFER) -> None:
+        super().__init__(report)
+        self.status = status
+
+
+def results_of(
+    check: Callable[[Piece], Result], pieces: Sequence[Piece], small: int = 0
+) -> Generator[Result, None, None]:
+    """Print the output of each piece, and yield its result. `verify` gives priority to the first ``small`` pieces.
+
+    Raises NotPassed for the first piece that raises anything, or is killed.
+    """
+
+    def lost(death: Died) -> tuple[str, Result | NotPassed]:
+        if death.signal_number in CRASHES:
+            return "", NotPassed(f"{BROKEN_RULE}{NO_CRASH}: {signal.strsignal(death.signal_number)}")
+        report = f"a piece is undecided: {death}, perhaps at a limit of memory or time"
+        return "", NotPassed(report, ExitStatus.UNDECIDED)
+
+    outcomes = in_workers(partial(_with_output, check), pieces, None, lost, small)
+    with progress_display("pieces", len(pieces)) as update, closing(outcomes):
+        for output, result in outcomes:
+            print(output, end="", flush=True)
+            if isinstance(result, NotPassed):
+                raise result
+            update(1)
+            yield result
+
+
+def _with_output(check: Callable[[Piece], Result], piece: Piece) -> tuple[str, Result | NotPassed]:
+    output = StringIO()
+    result: Result | NotPassed
+    try:
+        with redirect_stdout(output), redirect_stderr(output):
+            result = check(piece)
+    except NotPassed as failure:
+        result = failure
+    except BaseException as error:  # noqa: BLE001 - any crash is a failure, also one that cannot be pickled
+        result = NotPassed(f"{BROKEN_RULE}{rule_broken_by(error)}\n{traceback.format_exc().rstrip()}")
+    if isinstance(result, NotPassed) and result.status is ExitStatus.DIFFER:
+        announce_failure(str(result))
+    return output.getvalue(), result
