@@ -67,7 +67,6 @@ pages: environment
 	@$(PY) tools/sync_findings.py
 	@$(PY) tools/timeouts.py
 	@$(PY) tools/claims.py
-	@$(PY) tools/results.py
 	@$(PY) tools/manual.py
 
 ## make regenerate       recompute the list of contracts, the property table and the counterexamples; then the pages

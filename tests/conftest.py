@@ -24,7 +24,8 @@ from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.device import delays
 from hammer2_cluster.store.replication import engine, soft
 from hammer2_cluster.store.runners import threaded
-from hammer2_oracle.selfcheck.claims import evidence, ledger
+from hammer2_oracle.selfcheck.claims import ledger
+from hammer2_oracle.selfcheck.verify import evidence
 from hammer2_proofs.support.options import usable_cores
 from tests.support.clock_kit import CLOCK
 from tests.support.sharing import made_once

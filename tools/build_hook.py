@@ -42,7 +42,7 @@ def stubs(root: Path) -> dict[str, str]:
 def source_hashes(root: Path) -> bytes:
     """Return the hashes that tell an installed package which stored results are current."""
     search_path = os.pathsep.join(str(root / home) for home in ("spec", "impl", "proofs", "oracle"))
-    command = [sys.executable, "-S", "-B", "-m", "hammer2_oracle.selfcheck.claims.sources"]
+    command = [sys.executable, "-S", "-B", "-m", "hammer2_oracle.selfcheck.verify.sources"]
     return subprocess.check_output(command, env=os.environ | {"PYTHONPATH": search_path})
 
 

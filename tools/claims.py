@@ -27,7 +27,9 @@ A part that the original leaves undefined, or that is implemented differently, i
 - *proved*: for all inputs, by z3, and in some cases also by cvc5
 - *confirmed*: a contract, on all paths, by CrossHair
 - *explored*: every run or reachable state, up to the bounds that `hammer2-cluster verify --verbose` prints
-- *tested*: by tests in the named file
+- *tested*: on chosen or random cases, by the named step or by tests in the named file
+
+A check has the strength of its step. The checks of `operations` count as explored only after a deep run.
 
 `hammer2-cluster claims C34` also names the tests, and lists the mutants that each check has killed.
 """
@@ -64,7 +66,7 @@ def _claims() -> Iterator[str]:
 
 
 def _line(check: Check) -> str:
-    if check.means is Means.TEST:  # without its name, so that renaming a test leaves the page as it is
+    if check.is_pytest:  # without its name, so that renaming a test leaves the page as it is
         return f"- {WORDS[check.means]} in [{check.by}](../../{check.by})"
     statement = f": {check.says}" if check.says else ""
     return f"- {WORDS[check.means]} (`{check.by}`) `{for_display(check.name)}`{statement}"

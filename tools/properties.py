@@ -1,4 +1,4 @@
-"""Write the property tables of the manual, and the README's counts of properties and contracts."""
+"""Write the property tables of the manual, and the README's counts."""
 
 import re
 from pathlib import Path
@@ -7,8 +7,12 @@ from typing import Final
 from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.original.contracts import descriptions
 from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_oracle.findings import observed, sync
+from hammer2_oracle.findings.catalogue import entries
+from hammer2_oracle.selfcheck.verify.steps import ORIGINAL_RECORDINGS
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.votes import properties as votes_properties
 from hammer2_spec.upstream.vote.findings import property_table
 
@@ -92,13 +96,16 @@ def replaced(file: Path, texts: dict[str, object]) -> str:
 
 
 def pages() -> dict[Path, str]:
-    """Return the text of each file that lists or counts properties."""
+    """Return the text of each file that lists properties, and of the README with its counts."""
     votes = property_table()
     rows = "".join(f"| `{row.name}` | {row.upstream} | {row.repaired} | {row.findings} |\n" for row in votes)
     counts: dict[str, object] = {
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
         r"\d+(?= further properties\]\(docs/reference/properties)": len(votes_properties.PROPERTIES),
         r"\d+ of the \d+(?= at run time)": contracts_at_run_time(),
+        r"[\d,]+(?=\srecorded\scalls)": f"{ORIGINAL_RECORDINGS:,}",
+        r"\d+(?= defects\]\(docs/reference/findings/)": len(FINDINGS),
+        r"\d+(?= defects\]\(docs/reference/sync-findings)": len(entries(sync.KIND, observed.KIND)),
     }
     readme = ROOT / "README.md"
     vote = PAGE.with_name("vote-findings.md")

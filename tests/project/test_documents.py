@@ -17,7 +17,6 @@ import manual
 import operations_table
 import properties
 import protocol_tables
-import results
 import timeouts
 from hammer2_cluster.core import timing
 from hammer2_oracle.cli import COMMANDS
@@ -158,10 +157,6 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
 
 def test_the_tables_and_counts_of_properties_are_current():
     assert {path: path.read_text() for path in properties.pages()} == properties.pages(), "make pages"
-
-
-def test_the_page_of_results_and_the_counts_in_the_readme_are_those_stored():
-    assert {path: path.read_text() for path in results.pages()} == results.pages(), "make pages"
 
 
 def test_the_tables_of_the_protocol_are_current():

@@ -175,7 +175,7 @@ def test_the_installed_ledger_knows_the_checks_of_every_claim(python):
 
 
 STORE_PASSES = """
-from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.verify import evidence
 from hammer2_oracle.selfcheck.verify.steps import STEPS
 records = [*evidence.read(evidence.KEPT)]
 kept = {record.step for record in records}

@@ -9,7 +9,7 @@ from importlib import import_module
 import pytest
 
 from hammer2_cluster.original.objects import Cluster
-from hammer2_oracle.selfcheck.claims.evidence import every_source
+from hammer2_oracle.selfcheck.verify.evidence import every_source
 from hammer2_proofs.support.paths import PACKAGES
 from hammer2_proofs.support.source_hash import syntax_of
 from hammer2_spec._compat import ALIASES, RENAMED, SPLIT

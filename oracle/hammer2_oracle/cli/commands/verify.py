@@ -23,7 +23,7 @@ from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
-from hammer2_proofs.support.options import scheduler_option, usable_cores
+from hammer2_proofs.support.options import scheduler_option
 
 FILE = click.Path(dir_okay=False, path_type=Path)
 
@@ -63,7 +63,7 @@ def _selection(names: Sequence[str], tier: Sequence[Step], steps: Sequence[Step]
 @click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing.")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
 @click.option("--list", "listing", is_flag=True, help="List the steps without running them; --verbose adds commands.")
-@click.option("--jobs", type=click.IntRange(min=1), help="Processes to work at once.  [default: 2, or 1 on one core]")
+@click.option("--jobs", type=click.IntRange(min=1), help="Processes to work at once.  [default: all usable cores]")
 @click.option("--verbose", "-v", is_flag=True, help="Print the steps' output, each property and the exact bounds.")
 @click.option(
     "--json",
@@ -122,7 +122,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
             )
         return ExitStatus.AGREE
 
-    from hammer2_oracle.selfcheck.verify import outputs, runner, summary
+    from hammer2_oracle.selfcheck.verify import outputs, queue, runner, summary
 
     wanted = (json_file, outputs.as_json), (junit, outputs.as_junit), (html, outputs.as_html)
     files = [(path, content) for path, content in wanted if path]
@@ -136,7 +136,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
         print(*summary.announcement(result, count), sep="\n", file=sys.stderr, flush=True)
 
     with connected(scheduler) as cluster:
-        jobs = jobs or (sum(cluster.threads.values()) if cluster else min(2, usable_cores()))
+        jobs = jobs or (sum(cluster.threads.values()) if cluster else queue.default_jobs(steps))
         run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed, announce=announce)
     chosen = [] if set(tier) <= set(steps) else [_selection(names, tier, steps, deep=deep or nightly)]
     if reused := sum(bool(result.reused) for result in run.results):

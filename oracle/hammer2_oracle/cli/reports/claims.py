@@ -52,20 +52,19 @@ class ClaimStatus(NamedTuple):
 
     @property
     def by_means(self) -> dict[Means, Outcome]:
-        """The worst result of each method. Tests that have not run are ignored if others have."""
+        """The worst result of each method. Test files that have not run are ignored if other tests have."""
         found: dict[Means, list[Outcome]] = {}
         for check, outcome in self.checks:
-            found.setdefault(check.means, []).append(outcome)
-        if tests := found.get(Means.TEST):
-            found[Means.TEST] = [test for test in tests if test is not Outcome.NOT_RUN] or tests
-        return {means: _worst(outcomes) for means, outcomes in found.items()}
+            outcomes = found.setdefault(check.means, [])
+            if not check.is_pytest or outcome is not Outcome.NOT_RUN:
+                outcomes.append(outcome)
+        return {means: _worst(outcomes or [Outcome.NOT_RUN]) for means, outcomes in found.items()}
 
     @property
     def outcome(self) -> Outcome:
-        """The worst result over all methods. Tests count only if they failed or are the only method."""
-        steps = self.by_means
-        tests = steps.pop(Means.TEST, Outcome.PASSED)
-        return tests if tests is Outcome.FAILED or not steps else _worst(steps.values())
+        """The worst result of the steps. Test files count only if they failed, or if no step checks the claim."""
+        counting = [outcome for check, outcome in self.checks if not check.is_pytest or outcome is Outcome.FAILED]
+        return _worst(counting) if counting else self.by_means.get(Means.TEST, Outcome.PASSED)
 
     @property
     def is_checked(self) -> bool:
@@ -103,9 +102,9 @@ class ClaimStatus(NamedTuple):
         steps = dict.fromkeys(
             f"{check.by} ({check.means.value})" if outcome is Outcome.PASSED else check.by
             for check in checks
-            if check.means is not Means.TEST
+            if not check.is_pytest
         )
-        tests = sum(check.means is Means.TEST for check in checks)
+        tests = sum(check.is_pytest for check in checks)
         return ", ".join([*steps, *[counted(tests, "test")] * bool(tests)])
 
 
@@ -115,8 +114,8 @@ def _worst(outcomes: Iterable[Outcome]) -> Outcome:
 
 def claim_statuses() -> list[ClaimStatus]:
     """Return the status of every claim."""
-    found = checks()
     evidence = Evidence()
+    found = {claim: [*map(evidence.with_strength, its)] for claim, its in checks().items()}
     return [
         ClaimStatus(
             claim,
@@ -218,16 +217,16 @@ def _print_open_checks(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     """Name the checks that have not passed on the current sources, and the commands that run them."""
     pending = [one for status in known for one in status.checks if one[1] is not Outcome.PASSED]
     for outcome, style in STYLES.items():
-        runners = ("tests" if check.means is Means.TEST else check.by for check, its in pending if its is outcome)
+        runners = ("tests" if check.is_pytest else check.by for check, its in pending if its is outcome)
         if names := dict.fromkeys(runners):
             screen.line(f"{outcome.value}: {', '.join(names)}", style)
     if failed := [status.claim for status in known if status.outcome is Outcome.FAILED or not status.is_checked]:
         screen.line(f"Claims with a failed check or with none: {', '.join(failed)}", STYLES[Outcome.FAILED])
-    if steps := dict.fromkeys(check.by for check, _ in pending if check.means is not Means.TEST):
+    if steps := dict.fromkeys(check.by for check, _ in pending if not check.is_pytest):
         if deep := [name for name in steps if name not in {step.name for step in level(deep=False, nightly=False)}]:
             screen.line(f"These steps run only by name or with --deep: {', '.join(deep)}")
         screen.line(f"Run the steps with: {pasted('verify', *steps)}")
-    if any(check.means is Means.TEST for check, _ in pending):
+    if any(check.is_pytest for check, _ in pending):
         screen.line("Run the tests in a checkout with: make test test-slow")
 
 

@@ -26,6 +26,7 @@ from hammer2_proofs.engines.smt.obligations import Status as Answer
 from hammer2_proofs.engines.smt.values import negation
 from hammer2_proofs.original.votes.obligations import FAMILY as OPERATION_VOTES
 from hammer2_proofs.proving import NOT_PROVED, Tally, questions
+from hammer2_proofs.support.jobs import announce_failure
 from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, Semantics
 from hammer2_spec.upstream.vote.repairs import Repairs
@@ -61,6 +62,8 @@ def prove(
         try:
             before = ""
             for result in tally.ask(to_ask, timeout):
+                if STATUS[result.status] is ExitStatus.DIFFER:
+                    announce_failure(result.name)
                 if not as_json:
                     _show(result, screen, before)
                 before = result.detail

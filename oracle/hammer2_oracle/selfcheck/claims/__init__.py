@@ -1,1 +1,1 @@
-"""The checks of each claim and their stored results."""
+"""The checks of each claim, and their latest results."""

@@ -20,12 +20,14 @@ from typing import Any, Final, NamedTuple
 import hammer2_cluster
 from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.original.contracts import descriptions
-from hammer2_oracle.selfcheck.claims import evidence
-from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.claims.marked_tests import (
     MARK,  # noqa: F401 - released here
     marked_tests,
 )
+from hammer2_oracle.selfcheck.verify import evidence
+from hammer2_oracle.selfcheck.verify.evidence import Record
+from hammer2_oracle.selfcheck.verify.step import Kind as Strength
+from hammer2_oracle.selfcheck.verify.steps import level, selected
 from hammer2_proofs.support import paths
 from hammer2_spec.original import cluster_rules
 from hammer2_spec.original.claims import CLAIMS, GAPS
@@ -46,8 +48,8 @@ OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "m
 TESTED: Final = Path("build/tests.json")
 TESTS_STEP: Final = "tests"
 """The verification step that runs every test of a claim."""
-SUFFICIENT_SHARES: Final = ("properties", "contracts")
-"""``verify original`` runs only a share of these steps, which has all their checks of claims."""
+FORMS: Final = ("", ".original", ".deep")
+"""The endings of the records that count for a step. The share of ``verify original`` has all checks of claims."""
 
 
 class Means(Enum):
@@ -69,6 +71,23 @@ class Check(NamedTuple):
     by: str
     """The verification step or the test file that runs it."""
 
+    @property
+    def is_pytest(self) -> bool:
+        """Whether a test file runs it. The check of a step can be a test too."""
+        return self.by.startswith("tests/")
+
+
+def means_of(step: str, *, deep: bool = False) -> Means:
+    """Return the strength of a step's checks, which is the one that `verify` states."""
+    [kind] = (found.kind for found in selected(level(deep=deep, nightly=False), [step]))
+    if kind is Strength.PROVED:
+        return Means.PATHS if step == "contracts" else Means.PROOF
+    return Means.EXPLORATION if kind is Strength.EXPLORED else Means.TEST
+
+
+def _check(name: str, says: str, step: str) -> Check:
+    return Check(means_of(step), name, says, step)
+
 
 class Outcome(Enum):
     """The latest result of a check."""
@@ -85,6 +104,7 @@ def checks() -> dict[str, list[Check]]:
     for claims, check in (
         *_decision_checks(),
         *_operation_checks(),
+        *_search_checks(),
         *_protocol_checks(),
         *_survival_checks(),
         *_sync_checks(),
@@ -124,22 +144,24 @@ def _used_attributes(where: Path, *owners: str) -> set[str]:
 
 def _decision_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for prop in PROPERTIES:
-        yield prop.claims, Check(Means.PROOF, prop.name, prop.sentence, "properties")
+        yield prop.claims, _check(prop.name, prop.sentence, "properties")
+    of_resolve = tuple(dict.fromkeys(claim for prop in PROPERTIES for claim in prop.claims))
+    yield of_resolve, _check("equivalence", "The code of resolve equals its specification.", "proofs")
     for function in (prop.holds for prop in vote_properties.PROPERTIES):
-        yield _claims_cited_by(function), Check(Means.PROOF, function.__name__, _statement_of(function), "votes")
+        yield _claims_cited_by(function), _check(function.__name__, _statement_of(function), "votes")
 
 
 def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for number, finding in FINDINGS.items():
         if finding.repair not in RESOLVE_REPAIRS:  # its counterexample passes with all repairs
-            check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
+            check = _check(f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
     users = CLUSTER, Path(cluster_rules.__file__).with_name("effects"), paths.RESULTS.parent / "original/operations"
     used = {name for folder in users for name in _used_attributes(folder, "rules")}
     for function in (function for function in _functions(cluster_rules) if function.__name__ in used):
         yield (
             _claims_cited_by(function),
-            Check(Means.EXPLORATION, function.__name__, _statement_of(function), "operations"),
+            _check(function.__name__, _statement_of(function), "operations"),
         )
     stored = tomllib.loads(CONTRACTS.read_text())
     for module in OPERATIONS:
@@ -147,13 +169,23 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
             contract = stored.get(f"original.{module}.{name}")
             if contract is None:
                 continue
-            means, step = Means.PATHS, "contracts"
+            step = "contracts"
             promises = descriptions(function, Kind.POSTCONDITION)
             if "checked_by" in contract:
-                means, step = Means.EXPLORATION, "operations"
+                step = "operations"
                 promises += descriptions(function, Kind.POSTCONDITION, costly=True)
             claims = _claims_at_cited_lines(function.__doc__ or "")
-            yield claims, Check(means, f"{module}.{name}", "; ".join(promises), step)
+            yield claims, _check(f"{module}.{name}", "; ".join(promises), step)
+
+
+def _search_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
+    from hammer2_oracle.selfcheck.claims import searches
+
+    for invariant, claims in searches.OF_INVARIANTS.items():
+        for step in searches.steps_of(invariant):
+            yield claims, _check(invariant.__name__, _statement_of(invariant), step)
+    for rule, claims in searches.OF_LATE_NODES.items():
+        yield claims, _check(rule.lower().replace(" ", "_"), f"{rule}.", "late-nodes")
 
 
 def _explored() -> dict[object, str]:
@@ -176,24 +208,24 @@ def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         for function in filter(explored.__contains__, _functions(module)):
             name = stable_name(function).replace(" ", "_")
             step = explored[function]
-            yield _claims_cited_by(function), Check(Means.EXPLORATION, name, _statement_of(function), step)
+            yield _claims_cited_by(function), _check(name, _statement_of(function), step)
     for function in filter(proved.__contains__, _functions(inductive)):
         yield (
             _claims_cited_by(function),
-            Check(Means.PROOF, stable_name(function).replace(" ", "_"), _statement_of(function), "protocol-proofs"),
+            _check(stable_name(function).replace(" ", "_"), _statement_of(function), "protocol-proofs"),
         )
 
 
 def _survival_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for function in (*survival.THEOREM, *mounting_model.THEOREM, *snapshots.THEOREM):
-        yield _claims_cited_by(function), Check(Means.PROOF, function.__name__, _statement_of(function), "survival")
+        yield _claims_cited_by(function), _check(function.__name__, _statement_of(function), "survival")
 
 
 def _sync_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for name, function in sync_properties.BY_NAME.items():
         scope = "In the reference for upstream's thread, with all patches and an idealized design"
         statement = f"{scope}: {_statement_of(function)}"
-        yield _claims_cited_by(function), Check(Means.EXPLORATION, name, statement, "sync-orders")
+        yield _claims_cited_by(function), _check(name, statement, "sync-orders")
 
 
 def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
@@ -202,7 +234,7 @@ def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for function in SENTENCES:
         yield (
             _claims_cited_by(function),
-            Check(Means.EXPLORATION, function.__name__, _statement_of(function), "schedules"),
+            _check(function.__name__, _statement_of(function), "schedules"),
         )
 
 
@@ -214,7 +246,7 @@ def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         if isinstance(method, FunctionType) and _claims_cited_by(method):
             yield (
                 _claims_cited_by(method),
-                Check(Means.EXPLORATION, method.__qualname__, _statement_of(method), "state-machine"),
+                _check(method.__qualname__, _statement_of(method), "state-machine"),
             )
 
 
@@ -279,24 +311,40 @@ def _read_test_results(path: Path) -> dict[str, Any]:
         return {"sources": "", "outcomes": {}}
 
 
+def _weight(result: tuple[Record, bool]) -> tuple[bool, bool, str]:
+    """A pass of one form of a step does not hide the failure of another on the same sources."""
+    record, is_current = result
+    return is_current, record.outcome == "failed", record.date
+
+
+def _origin(step: str, record: Record, *, is_current: bool) -> str:
+    if is_current:
+        return step
+    release = f"version {record.version}, " if record.commit else ""
+    return f"{step}, {release}{Outcome.STALE.value}"
+
+
 class Evidence:
     """The stored results of the latest runs."""
 
     def __init__(self) -> None:
-        self._steps = evidence.latest()
-        self._records = {
-            step if is_current else f"{step}, {Outcome.STALE.value}": record
-            for step, (record, is_current) in self._steps.items()
-        }
-        for step in SUFFICIENT_SHARES:
-            if results := [self._steps[name] for name in (step, f"{step}.original") if name in self._steps]:
-                self._steps[step] = max(results, key=evidence.relevance)
+        latest = evidence.latest()
+        self._steps: dict[str, tuple[Record, bool]] = {}
+        self._records: dict[str, Record] = {}
+        self._deep_passes: set[str] = set()
+        for step in sorted({name.partition(".")[0] for name in latest}):
+            if results := [latest[step + form] for form in FORMS if step + form in latest]:
+                self._steps[step] = max(results, key=_weight)
+            for record, is_current in results:
+                self._records[_origin(step, record, is_current=is_current)] = record
+                if is_current and record.step.endswith(".deep") and record.outcome == "passed":
+                    self._deep_passes.add(step)
         self._tests = _read_test_results(ROOT / TESTED)
         self._tests_are_current = bool(self._tests["outcomes"]) and self._tests["sources"] == digest()
 
     def of(self, check: Check) -> Outcome:
         """Return the result of a check."""
-        if check.means is not Means.TEST:
+        if not check.is_pytest:
             return self._of_step(check.by)
         name = f"{check.by}::{check.name}"
         results = {result for case, result in self._tests["outcomes"].items() if case.partition("[")[0] == name}
@@ -306,6 +354,10 @@ class Evidence:
         if self._of_step(TESTS_STEP) is Outcome.PASSED:
             return Outcome.PASSED
         return Outcome.STALE if results else Outcome.NOT_RUN
+
+    def with_strength(self, check: Check) -> Check:
+        """Give a check the strength of its step's deep form, if that has passed on the current sources."""
+        return check._replace(means=means_of(check.by, deep=True)) if check.by in self._deep_passes else check
 
     def _of_step(self, step: str) -> Outcome:
         if step not in self._steps:

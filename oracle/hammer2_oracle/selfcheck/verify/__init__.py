@@ -1,1 +1,1 @@
-"""``hammer2-cluster verify``: the verification steps, running them, and reporting their results."""
+"""``hammer2-cluster verify``: the verification steps, running them, and reporting and storing their results."""

@@ -16,11 +16,13 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.verify import evidence
+from hammer2_oracle.selfcheck.verify.queue import JobQueue
 from hammer2_oracle.selfcheck.verify.refutation import first_refutation
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import QUALIFIED
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.jobs import QUEUE
 from hammer2_proofs.support.options import CORES
 
 LIMIT_FACTOR = 10
@@ -39,6 +41,8 @@ GUARDED = (
     "sh",
 )
 """Leaves a shell in the group that kills it when standard input ends, as it does however this process dies."""
+ENVIRONMENT = {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1", "PYTHONOPTIMIZE": "", CORES: "1"}
+"""Neither a skipped test nor a disabled assertion may pass, and further cores come only from the queue."""
 FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
 """Signals that say nothing about the step, unlike those of a crash."""
 
@@ -114,12 +118,16 @@ class Stopper:
             running.send(signal.SIGKILL)
 
 
-def run(step: Step, stopper: Stopper, say: Callable[[str], object], cores: int = 1) -> Result:
-    """Run the parts of a step on so many cores until one does not pass. ``say`` gets each line of their output."""
+def run(step: Step, stopper: Stopper, say: Callable[[str], object], queue: JobQueue | None = None) -> Result:
+    """Run the parts of a step until one does not pass. ``say`` gets each line of their output.
+
+    Without a queue, the step has one job.
+    """
     results: list[Result] = []
     killed: dict[str, list[str]] = {}
     for part in step.parts:
-        results.append(_run_part(part, stopper, say, killed, cores))
+        with queue.serving(step) if queue else contextlib.nullcontext() as connection:
+            results.append(_run_part(part, stopper, say, killed, connection))
         if results[-1].status:
             break
     last = results[-1]
@@ -137,15 +145,15 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object], cores: int =
 
 
 def _run_part(
-    step: Step, stopper: Stopper, say: Callable[[str], object], killed: dict[str, list[str]], cores: int
+    step: Step, stopper: Stopper, say: Callable[[str], object], killed: dict[str, list[str]], connection: int | None
 ) -> Result:
     started = time.monotonic()
     limit = max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
     process = subprocess.Popen(  # noqa: S603 - our own commands
         [*GUARDED, *LIMITED, str(limit), *step.argv],
         cwd=step.directory,
-        # Neither a skipped test nor a disabled assertion may pass.
-        env=os.environ | {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1", "PYTHONOPTIMIZE": "", CORES: str(cores)},
+        env=os.environ | ENVIRONMENT | {QUEUE: f"{os.getpid()} {connection}" if connection else ""},
+        pass_fds=[connection] if connection else [],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -1,13 +1,14 @@
 """Run verification steps in parallel and store their results for the claims ledger.
 
-Each step runs in a child process, which a thread waits for. Its result is stored with hashes of its inputs. The
+Each step runs in a child process, when ``queue`` gives it a job. Its result is stored with hashes of its inputs. The
 *ledger*, which the command ``claims`` shows, uses them to tell whether a result is still current, and ``verify
 --changed`` to skip a step that has already passed.
 """
 
+import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -20,15 +21,18 @@ from typing import Final
 import click
 
 from hammer2_cluster.core.program import NAME
-from hammer2_oracle.selfcheck.claims import evidence
-from hammer2_oracle.selfcheck.verify import process
+from hammer2_oracle.selfcheck.verify import evidence, process
+from hammer2_oracle.selfcheck.verify.queue import JobQueue
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import Restriction, is_most, restricted
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 
+PROGRESS_SECONDS = 20
 NOT_KEPT: Final = "its pass was not stored, because its inputs were edited or the run was interrupted; run it again"
 
 
@@ -44,6 +48,8 @@ class Run:
     """Steps that ``--quick`` excluded."""
     chosen: Sequence[Restriction] = ()
     """The restrictions that the arguments impose."""
+    repeated: Sequence[Result] = ()
+    """The results of the steps that ``--changed`` would have skipped."""
 
     @property
     def restrictions(self) -> list[Restriction]:
@@ -69,7 +75,8 @@ class Run:
 
     def passed(self, name: str) -> bool:
         """Return whether the whole step of that name ran and passed."""
-        return any(result.step.record_name == name and result.status is ExitStatus.AGREE for result in self.results)
+        steps = (result.step for result in self.results if result.status is ExitStatus.AGREE)
+        return any(step.name == name and not step.is_narrowed for step in steps)
 
 
 def run_steps(
@@ -94,8 +101,9 @@ def run_steps(
         for step in steps:
             if result := _reused(step, keep=keep):
                 done[step] = result
-    runnable = _in_starting_order([step for step in steps if not step.obstacle and step not in done], jobs)
-    cores_of_a_step = max(1, jobs // max(1, len(runnable)))
+    runnable = [step for step in dict.fromkeys(steps) if not step.obstacle and step not in done]
+    queue = JobQueue(runnable, jobs, show_failure)
+    repeated: list[Result] = []
     reused = len(done)
     announcing = Lock()
     storing = Lock()  # or two threads would parse the same sources
@@ -110,40 +118,61 @@ def run_steps(
         if stopper.interrupted:
             return False
         with storing:
+            if _reused(result.step, keep=False):
+                repeated.append(result)
             return _store(result, before, keep=keep)
 
     def perform(step: Step) -> None:
-        if stopper.interrupted:
-            return
         before = evidence.file_versions()
         if cluster and not step.needs_checkout:
             result = run_on(cluster, step, stopper, partial(say, step))
         else:
-            result = process.run(step, stopper, partial(say, step), cores_of_a_step)
+            result = process.run(step, stopper, partial(say, step), queue)
         if keep:
             report(step, _as_kept(result, is_stored=store(result, before)))
         else:
             report(step, result)  # first, because storing takes seconds
             store(result, before)
 
-    click.echo(f"verify: running {len(runnable)} of {len(steps)} steps, {jobs} at a time", err=True)
-    with stopper.listening(), progress_display("steps", len(runnable)) as update, ThreadPoolExecutor(jobs) as pool:
-        for future in as_completed([pool.submit(perform, step) for step in runnable]):
-            future.result()
+    def perform_in_turn(step: Step) -> None:
+        with queue.turn_of(step):
+            if not stopper.interrupted:
+                perform(step)
+
+    def show_progress() -> None:
+        ended = f"{len(done) - reused} of {len(runnable)} steps have ended after {time.monotonic() - started:.0f} s"
+        with announcing:
+            click.echo(f"verify: {ended}; running: {', '.join(step.name for step in queue.busy)}", err=True)
+
+    click.echo(f"verify: running {len(runnable)} of {len(steps)} steps with {counted(jobs, 'job')}", err=True)
+    threads = ThreadPoolExecutor(len(runnable) or 1)
+    with stopper.listening(), progress_display("steps", len(runnable)) as update, threads:
+        _await([threads.submit(perform_in_turn, step) for step in runnable], show_progress)
     not_run = {step: step.obstacle or "interrupted" for step in steps if step not in done}
-    return Run([done[step] for step in steps if step in done], not_run, time.monotonic() - started)
+    results = [done[step] for step in steps if step in done]
+    return Run(results, not_run, time.monotonic() - started, repeated=repeated)
 
 
-def _in_starting_order(steps: Sequence[Step], jobs: int) -> list[Step]:
-    """Put the quickest step first, for an early result. Several jobs then take the longest, to end together."""
-    by_cost = sorted(steps, key=lambda step: step.cpu_budget)
-    if jobs == 1:
-        return by_cost
-    return by_cost[:1] + sorted(by_cost[1:], key=lambda step: -step.cpu_budget)
+def show_failure(step: Step, rule: str) -> None:
+    """Print the rule that a running step has found broken. Its counterexample follows when the step ends."""
+    print(f"{step.name}: found a failure: {rule.removeprefix(BROKEN_RULE)}\n", end="", file=sys.stderr, flush=True)
+
+
+def _await(futures: Sequence[Future[None]], show_progress: Callable[[], object]) -> None:
+    """A terminal has a progress bar instead of these lines."""
+    while wait(futures, PROGRESS_SECONDS).not_done:
+        if not sys.stderr.isatty():
+            show_progress()
+    for future in futures:
+        future.result()
 
 
 def _reused(step: Step, *, keep: bool) -> Result | None:
-    if not step.reusable or (record := evidence.last_pass(step.record_name, step.command)) is None:
+    try:
+        record = evidence.last_pass(step.record_name, step.command) if step.reusable else None
+    except SyntaxError:  # its inputs are unknown
+        return None
+    if record is None:
         return None
     if keep:
         evidence.write(record, evidence.KEPT)

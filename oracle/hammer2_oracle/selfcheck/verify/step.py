@@ -7,12 +7,12 @@ those in, so that one list serves both a checkout and an installed package.
 
 import sys
 from dataclasses import dataclass
-from enum import Enum
+from enum import Enum, IntEnum, auto
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.program import NAME, from_here, pasted, python, quoted
-from hammer2_oracle.selfcheck.claims.evidence import THEN, parts_of
+from hammer2_oracle.selfcheck.verify.evidence import THEN, parts_of
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.optional import NEEDS_COMPILER, has_compiler, missing, remedy
@@ -44,6 +44,17 @@ class Subject(Enum):
     STORE = "the store"
 
 
+class Stage(IntEnum):
+    """The order in which the steps and their pieces start."""
+
+    FIRST = auto()
+    """Cheap checks that show most bugs within seconds."""
+    PROOFS = auto()
+    SMALL = auto()
+    """The small pieces of a search. Its other pieces wait for the last stage."""
+    LARGE = auto()
+
+
 class Step(NamedTuple):
     """A command that exits with an ExitStatus and sums up its result in its last line of output."""
 
@@ -67,10 +78,15 @@ class Step(NamedTuple):
     is_narrowed: bool = False
     """Whether this is only one subject's share of the step of that name."""
     needs_compiler: bool = False
+    stage: Stage = Stage.LARGE
+    is_enlarged: bool = False
+    """Whether this is the deep form of a standard step."""
 
     @property
     def record_name(self) -> str:
-        """The name of its stored result. The pass of a share must not count as one of the whole step."""
+        """The name of its stored result. A share, the whole step and its deep form do not replace each other."""
+        if self.is_enlarged:
+            return f"{self.name}.deep"
         return f"{self.name}.{self.subject.name.lower()}" if self.subject and self.is_narrowed else self.name
 
     @property

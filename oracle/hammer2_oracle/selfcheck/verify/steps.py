@@ -13,8 +13,8 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.selfcheck.claims.evidence import joined
-from hammer2_oracle.selfcheck.verify.step import Kind, Step, Subject
+from hammer2_oracle.selfcheck.verify.evidence import joined
+from hammer2_oracle.selfcheck.verify.step import Kind, Stage, Step, Subject
 from hammer2_proofs.support.options import DEFAULT_SEED
 
 PYTEST: Final = ("python", "-m", "pytest", "-q")
@@ -57,6 +57,7 @@ STEPS: tuple[Step, ...] = (
         "The count of votes meets its specification, at any size",
         quick=True,
         subject=Subject.ORIGINAL,
+        stage=Stage.FIRST,
     ),
     Step(
         "recorded-current",
@@ -66,6 +67,7 @@ STEPS: tuple[Step, ...] = (
         f"The reference agrees with {CURRENT_RECORDINGS:,} recordings of upstream",
         quick=True,
         subject=Subject.UPSTREAM,
+        stage=Stage.FIRST,
     ),
     Step(
         "recorded-real",
@@ -79,6 +81,7 @@ STEPS: tuple[Step, ...] = (
         "The reference predicts passes and disks of the whole filesystem",
         quick=True,
         subject=Subject.UPSTREAM,
+        stage=Stage.FIRST,
     ),
     Step(
         "recorded-original",
@@ -88,6 +91,7 @@ STEPS: tuple[Step, ...] = (
         f"The reference agrees with {ORIGINAL_RECORDINGS:,} recordings of the 2015 code",
         quick=True,
         subject=Subject.ORIGINAL,
+        stage=Stage.FIRST,
     ),
     Step(
         "survival",
@@ -97,6 +101,7 @@ STEPS: tuple[Step, ...] = (
         "The protocol keeps acknowledged writes while a majority survives",
         ("cvc5",),
         subject=Subject.STORE,
+        stage=Stage.PROOFS,
     ),
     Step(
         "check-proofs",
@@ -106,6 +111,7 @@ STEPS: tuple[Step, ...] = (
         "The reference's repaired cluster_check has all its properties",
         quick=True,
         subject=Subject.UPSTREAM,
+        stage=Stage.PROOFS,
     ),
     Step(
         "c-example",
@@ -124,6 +130,7 @@ STEPS: tuple[Step, ...] = (
         "resolve equals its specification with any set of repairs",
         ("cvc5",),
         subject=Subject.ORIGINAL,
+        stage=Stage.PROOFS,
     ),
     Step(
         "properties",
@@ -132,6 +139,7 @@ STEPS: tuple[Step, ...] = (
         Kind.PROVED,
         "The repaired specification has its properties, for up to 8 nodes",
         subject=Subject.ORIGINAL,
+        stage=Stage.PROOFS,
     ),
     Step(
         "votes",
@@ -140,6 +148,7 @@ STEPS: tuple[Step, ...] = (
         Kind.PROVED,
         "Votes and focus of all operations, 8 nodes; call order tested",
         subject=Subject.ORIGINAL,
+        stage=Stage.PROOFS,
     ),
     Step(
         "contracts",
@@ -156,6 +165,7 @@ STEPS: tuple[Step, ...] = (
         Kind.EXPLORED,
         "Fixed points of lock, modify and fail; commit and copy modelled",
         subject=Subject.ORIGINAL,
+        stage=Stage.SMALL,
     ),
     Step(
         "collect-interleavings",
@@ -204,6 +214,7 @@ STEPS: tuple[Step, ...] = (
         30,
         about="Repaired operations keep contracts; 1 in 8 cases gets a fault",
         subject=Subject.ORIGINAL,
+        stage=Stage.FIRST,
     ),
     Step(
         "late-nodes",
@@ -211,6 +222,7 @@ STEPS: tuple[Step, ...] = (
         100,
         about="Repaired operations cope with late nodes; a heuristic search",
         subject=Subject.ORIGINAL,
+        stage=Stage.SMALL,
     ),
     Step(
         "protocol",
@@ -253,6 +265,7 @@ STEPS: tuple[Step, ...] = (
         95,
         about="The real commit and resync keep invariants; a systematic test",
         subject=Subject.ORIGINAL,
+        stage=Stage.SMALL,
     ),
     Step(
         "interleavings-random",
@@ -323,7 +336,7 @@ def _standard(name: str) -> Step:
 
 def _larger(name: str, cpu_budget: int, command: tuple[str, ...]) -> Step:
     """Return the deep form of a standard step, whose command checks all that the standard one does."""
-    return _standard(name)._replace(command=command, cpu_budget=cpu_budget, quick=False)
+    return _standard(name)._replace(command=command, cpu_budget=cpu_budget, quick=False, is_enlarged=True)
 
 
 def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:

@@ -7,7 +7,7 @@ leaves out the *second opinions*, which confirm a result in another way. A step'
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from hammer2_oracle.selfcheck.claims.evidence import joined
+from hammer2_oracle.selfcheck.verify.evidence import joined
 from hammer2_oracle.selfcheck.verify.step import Step, Subject
 from hammer2_oracle.selfcheck.verify.steps import selected
 

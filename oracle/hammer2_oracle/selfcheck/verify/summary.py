@@ -16,6 +16,7 @@ from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import Kind, Result, Subject
 from hammer2_oracle.terminal.restrictions import closing_lines
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 
 WIDTH: Final = 100
@@ -27,6 +28,8 @@ STYLES: Final = {ExitStatus.AGREE: "", ExitStatus.UNDECIDED: "yellow"}
 FAILURE_LINES: Final = 20
 """Lines of output that are shown of a step that did not pass, and has named no rule."""
 EXAMPLE_LINES: Final = 60
+NOTABLE_SECONDS: Final = 2
+"""A smaller saving is not worth a line."""
 
 
 def duration(seconds: float) -> str:
@@ -116,6 +119,10 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
             "`hammer2-cluster findings` explains the defects. --verbose adds each property and the exact bounds.",
             "dim",
         )
+    saving = sum(result.cpu_seconds for result in run.repeated)
+    if saving >= NOTABLE_SECONDS and not failed:
+        unchanged = f"{counted(len(run.repeated), 'step')} had already passed on the same inputs"
+        yield f"{unchanged}: --changed would have saved {duration(saving)} of CPU time.", "dim"
     yield conclusion(run), "bold red" if run.status else "bold green"
     yield from ((line, "bold yellow") for line in closing_lines(run.status, run.restrictions))
     yield from ((f"Reproduce with: {result.reproduction}", "") for result in failed)

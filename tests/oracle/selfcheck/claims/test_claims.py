@@ -15,16 +15,21 @@ import claims
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.reports.claims import ClaimStatus, claim_statuses, status_of
-from hammer2_oracle.selfcheck.claims import evidence, ledger
-from hammer2_oracle.selfcheck.claims.evidence import Record
+from hammer2_oracle.selfcheck.claims import ledger, searches
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.selfcheck.claims.marked_tests import marked_tests
-from hammer2_oracle.selfcheck.claims.sources import HOMES
+from hammer2_oracle.selfcheck.verify import evidence
+from hammer2_oracle.selfcheck.verify.evidence import Record
+from hammer2_oracle.selfcheck.verify.sources import HOMES
+from hammer2_oracle.selfcheck.verify.step import Kind
+from hammer2_oracle.selfcheck.verify.steps import level, named
 from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.store.protocol import verification
 from hammer2_proofs.store.schedules.judge import Judge
 from hammer2_spec.original import cluster_rules
 from hammer2_spec.original.claims import CLAIMS
+from tests.support.paths import TESTS
 
 PROVED = Check(Means.PROOF, "it_holds", "It holds.", "properties")
 KEPT = evidence.KEPT
@@ -254,15 +259,15 @@ def test_the_worst_result_decides_and_a_claim_without_checks_fails(outcomes: lis
 @pytest.mark.slow
 def test_the_status_names_the_methods_when_all_checks_passed() -> None:
     every = [check for its in all_checks().values() for check in its]
-    store_test_results({f"{check.by}::{check.name}": "passed" for check in every if check.means is Means.TEST})
-    for step in {check.by for check in every if check.means is not Means.TEST}:
+    store_test_results({f"{check.by}::{check.name}": "passed" for check in every if check.is_pytest})
+    for step in {check.by for check in every if not check.is_pytest}:
         store_step_result(step)
     assert run().exit_code == Status.AGREE
     report = {status.claim: status.summary for status in claim_statuses()}
     methods, _, kills = report["C36"].rpartition("; ")
     assert methods == (
         "violated by the original (F01); the checks apply to the repaired code; "
-        "passed: properties (proved for all inputs)"
+        "passed: properties (proved for all inputs), proofs (proved for all inputs)"
     )
     assert int(kills.removesuffix(" mutants killed")) >= 3  # a further property of this claim may kill more
     assert report["C96"] == "passed: protocol (explored to bounds), 1 test"
@@ -270,9 +275,9 @@ def test_the_status_names_the_methods_when_all_checks_passed() -> None:
 
 @pytest.mark.slow
 def test_step_results_and_summaries_are_shown_before_the_tests_have_run() -> None:
-    for step in {check.by for its in all_checks().values() for check in its if check.means is not Means.TEST}:
+    for step in {check.by for its in all_checks().values() for check in its if not check.is_pytest}:
         store_step_result(step, said=f"{step}: 5 states")
-    by_tests = {claim for claim, its in all_checks().items() if {check.means for check in its} == {Means.TEST}}
+    by_tests = {claim for claim, its in all_checks().items() if all(check.is_pytest for check in its)}
     assert {status.claim for status in claim_statuses() if status.outcome is Outcome.NOT_RUN} == by_tests
     assert len(by_tests) < 20
     shown = run("C96")
@@ -280,14 +285,14 @@ def test_step_results_and_summaries_are_shown_before_the_tests_have_run() -> Non
     assert shown.stdout.splitlines()[1:3] == ["passed: protocol (explored to bounds)", "not run: 1 test"]
     assert "protocol: 5 states" in shown.stdout.splitlines()
     assert "schedules: 5 states" in run("--verbose").stdout.splitlines()
-    [test] = [check for check in all_checks()["C96"] if check.means is Means.TEST]
+    [test] = [check for check in all_checks()["C96"] if check.is_pytest]
     store_test_results({f"{test.by}::{test.name}": "failed"})
     assert run("C96").exit_code == Status.DIFFER
 
 
 @pytest.mark.slow
 def test_a_pass_without_most_checks_is_undecided_until_that_is_accepted() -> None:
-    for step in {check.by for check in all_checks()["C97"] if check.means is not Means.TEST}:
+    for step in {check.by for check in all_checks()["C97"] if not check.is_pytest}:
         store_step_result(step)
     undecided = run("C97")
     assert undecided.exit_code == Status.UNDECIDED
@@ -402,9 +407,9 @@ def test_a_gap_is_reported_once() -> None:
 @pytest.mark.slow
 def test_a_check_that_has_not_run_is_not_called_proved() -> None:
     shown = run("C36").stdout
-    assert "not run: properties" in shown.splitlines()
+    assert "not run: properties, proofs" in shown.splitlines()
     assert "proved" not in shown
-    assert shown.splitlines()[-2] == f"Run the steps with: {pasted('verify', 'properties')}"
+    assert shown.splitlines()[-2] == f"Run the steps with: {pasted('verify', 'properties', 'proofs')}"
 
 
 def test_the_status_lists_every_step_under_its_own_result() -> None:
@@ -422,3 +427,67 @@ def test_the_status_lists_every_step_under_its_own_result() -> None:
 def test_the_state_machine_is_listed_for_the_claims_that_it_checks() -> None:
     checked = {claim for claim, its in all_checks().items() if any(check.by == "state-machine" for check in its)}
     assert checked == {"C02", "C22", "C25", "C80", "C90", "C97"}
+
+
+@pytest.fixture
+def release(monkeypatch):
+    """Store the passes that a release stores."""
+    monkeypatch.setattr("hammer2_oracle.cli.reports.claims.checks", all_checks)
+    for name in (
+        *(step.name for step in level(deep=False, nightly=False)),
+        "operations.deep",
+        "protocol-proofs",
+        "tests",
+    ):
+        store_step_result(name)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("release")
+@pytest.mark.parametrize("step", ["proofs", "interleavings", "real-cluster", "late-nodes", "state-machine"])
+def test_the_verdict_follows_each_main_checker(step):
+    assert run().exit_code == Status.AGREE
+    store_step_result(step, sources="others")
+    assert run().exit_code == Status.UNDECIDED
+    store_step_result(step, "failed")
+    assert run().exit_code == Status.DIFFER
+
+
+@pytest.mark.parametrize("form", [".original", ".deep"])
+def test_a_later_pass_does_not_hide_the_failure_of_another_form_on_the_same_sources(form):
+    store_step_result(f"properties{form}", "failed", date="2026-01-01")
+    store_step_result("properties", date="2026-01-02")
+    assert Evidence().of(PROVED) is Outcome.FAILED
+    store_step_result(f"properties{form}", "failed", sources="others")
+    assert Evidence().of(PROVED) is Outcome.PASSED
+
+
+def test_each_check_has_the_strength_of_its_step():
+    standard = level(deep=False, nightly=False)
+    of_steps = [check for its in all_checks().values() for check in its if not check.is_pytest]
+    assert {(named(check.by, standard).kind, check.means) for check in of_steps} == {
+        (Kind.PROVED, Means.PROOF),
+        (Kind.PROVED, Means.PATHS),
+        (Kind.EXPLORED, Means.EXPLORATION),
+        (Kind.TESTED, Means.TEST),
+    }
+
+
+@pytest.mark.usefixtures("release")
+def test_the_operations_count_as_explored_only_after_a_current_deep_run():
+    assert "passed: operations (explored to bounds)" in run("C15").stdout
+    store_step_result("operations.deep", sources="others")
+    assert "passed: operations (tested)" in run("C15").stdout
+
+
+def test_the_mutants_of_an_older_release_carry_its_version():
+    record = store_step_result("mutation.deep", sources="others", noticed={PROVED.name: ["a mutant"]})
+    evidence.write(record._replace(version="0.8.0", commit="60f7fa0"), evidence.LAST)
+    store_step_result("mutation")
+    assert Evidence().mutants(PROVED) == {"mutation, version 0.8.0, stale: sources changed": ["a mutant"]}
+
+
+def test_the_searches_check_the_rules_that_the_ledger_names():
+    bugs = read_bugs(TESTS / "proofs/original/operations/late_bugs.toml")
+    assert {bug.shows for bug in bugs.values()} >= searches.OF_LATE_NODES.keys()
+    assert all(map(searches.steps_of, searches.OF_INVARIANTS))

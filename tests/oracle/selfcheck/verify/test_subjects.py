@@ -7,8 +7,8 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.selfcheck.claims import evidence, ledger
-from hammer2_oracle.selfcheck.verify import process
+from hammer2_oracle.selfcheck.claims import ledger
+from hammer2_oracle.selfcheck.verify import evidence, process
 from hammer2_oracle.selfcheck.verify.step import Result
 from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_oracle.selfcheck.verify.subjects import SUBJECTS, steps_for

@@ -23,11 +23,10 @@ from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.mutation.targets import TARGETS
-from hammer2_oracle.selfcheck.claims import evidence
-from hammer2_oracle.selfcheck.verify import outputs, process, runner, summary
+from hammer2_oracle.selfcheck.verify import evidence, outputs, process, runner, summary
 from hammer2_oracle.selfcheck.verify import steps as known
 from hammer2_oracle.selfcheck.verify.process import Stopper
-from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, Result, Step
+from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, Result, Stage, Step
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support import paths
 from tests.support.paths import ROOT
@@ -271,8 +270,8 @@ def test_interrupt_summarizes_partial_results_and_steps_not_run(number: signal.S
 def test_interrupt_between_steps_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     run_one = process.run
 
-    def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object], cores: int) -> Result:
-        result = run_one(step, stopper, say, cores)
+    def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object], queue) -> Result:
+        result = run_one(step, stopper, say, queue)
         os.kill(os.getpid(), signal.SIGINT)
         wait_until(lambda: stopper.interrupted)
         return result
@@ -389,7 +388,7 @@ def test_every_step_has_a_unique_name_and_a_budget() -> None:
 
 def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
     for record in evidence.read(Path("data/evidence")):
-        assert known.selected(known.level(), [record.step])
+        assert known.selected(known.level(), [record.step.removesuffix(".deep")])
         assert record.outcome == "passed"
 
 
@@ -447,6 +446,8 @@ protocol-proofs protocol-teeth reach recorded-calls recorded-syncs recorded-trac
 replay-teeth schedules schedules-complete schedules-deep schedules-mutation schedules-teeth state-machine
 state-machine-deep stateful store stress survival survivors sync-advice sync-derivation sync-orders sync-random teeth
 tested-claims tree-mutation tree-teeth vectors-all-mutants vectors-mutation vectors-teeth vote-mutation
+conditions injected-bugs interleavings interleavings-random late-nodes quorum real-cluster recorded-current
+recorded-original recorded-real tests votes wrong-ports
 """
 
 
@@ -621,10 +622,10 @@ def test_keep_refuses_an_install_of_another_version(monkeypatch):
     assert "--keep: 0.0.1 is installed, but pyproject.toml has" in refused.stderr
 
 
-def test_the_quickest_step_comes_first_and_is_announced_before_the_next_one_starts():
+def test_a_step_of_the_first_stage_is_announced_before_the_next_one_starts():
     events = []
     runner.run_steps(
-        [HOLDS, REFUTED._replace(cpu_budget=1)],
+        [HOLDS, REFUTED._replace(stage=Stage.FIRST)],
         say=lambda step, _: events.append(step.name),
         announce=lambda result, count: events.append("\n".join(summary.announcement(result, count))),
     )
@@ -634,12 +635,30 @@ def test_the_quickest_step_comes_first_and_is_announced_before_the_next_one_star
     assert "3 of 3 proved" in events[-1]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("steps", "jobs", "cores"), [(1, 1, 1), (2, 2, 1), (3, 2, 1), (1, 2, 2), (2, 5, 2)])
-def test_the_steps_share_the_jobs(steps, jobs, cores):
+def test_a_step_takes_no_core_outside_the_queue():
     program = (
         "import os; os.sched_getaffinity = lambda _: range(64); "
         "from hammer2_proofs.support.options import usable_cores; print(usable_cores())"
     )
-    done = runner.run_steps([Step(f"step {n}", ("python", "-c", program), 60) for n in range(steps)], jobs)
-    assert [int(result.summary) for result in done.results] == [cores] * steps
+    assert runner.run_steps([Step("step", ("python", "-c", program), 60)], 4).results[0].summary == "1"
+
+
+def test_the_summary_mentions_changed_only_if_it_would_have_saved_time(monkeypatch):
+    monkeypatch.setattr(summary, "NOTABLE_SECONDS", 1e-9)
+    assert ["--changed" in run(HOLDS)[1] for _ in range(2)] == [False, True]
+    monkeypatch.setattr(evidence, "text_of", lambda _: "another text")
+    assert "--changed" not in run(HOLDS)[1]
+
+
+def test_a_standard_result_leaves_the_deep_one_on_record():
+    for step in HOLDS._replace(is_enlarged=True), HOLDS:
+        assert runner.run_steps([step], keep=True).passed("holds")
+    assert {record.step for record in evidence.read(evidence.KEPT)} == {"holds", "holds.deep"}
+
+
+@pytest.mark.parametrize("damage", [b"", b"[]", b"{}", b"\xff"])
+def test_a_damaged_record_is_named_and_replaced(damage, capsys):
+    evidence.LAST.mkdir()
+    (evidence.LAST / "holds.json").write_bytes(damage)
+    assert [runner.run_steps([HOLDS], changed=True).results[0].word for _ in range(2)] == ["passed", "reused"]
+    assert "holds.json is ignored" in capsys.readouterr().err

@@ -8,12 +8,14 @@ import json
 import os
 import re
 import shlex
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, lru_cache
 from hashlib import sha256
 from itertools import groupby
 from pathlib import Path
-from typing import Final
+from stat import S_ISREG
+from typing import Final, NamedTuple
 
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_proofs.support import paths
@@ -46,6 +48,8 @@ FACADE = "hammer2_cluster"
 API = ("hammer2_cluster.store.api.", "hammer2_cluster.reference")
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""
 INCLUDE: Final = re.compile(r'#\s*include\s*["<](?:[^">]*/)?([^">]+)')
+TIMESTAMP_NANOSECONDS = 2 * 10**9
+"""The resolution of the coarsest timestamps of files."""
 THEN: Final = "&&"
 """Separates the parts of a step's command. As in a shell, a part runs only if those before it have passed."""
 
@@ -60,20 +64,61 @@ def digest(files: Iterable[Path]) -> str:
     return source_hash((file for file in files if file.name != "_aliases.py"), with_places=True)
 
 
-def text_hash(files: Mapping[str, Path]) -> str:
-    """Hash the exact bytes of files, and the names that they are given."""
-    hashes = sorted((name, sha256(path.read_bytes()).hexdigest()) for name, path in files.items())
-    return sha256(repr(hashes).encode()).hexdigest()
+class Version(NamedTuple):
+    """It changes with every write to a file."""
+
+    inode: int
+    size: int
+    changed: int
+
+
+def version_of(file: str | Path) -> Version | None:
+    """Return None unless a regular file is there."""
+    try:
+        status = os.stat(file)  # noqa: PTH116 - making a Path takes longer than the call
+    except OSError:
+        return None
+    return Version(status.st_ino, status.st_size, status.st_ctime_ns) if S_ISREG(status.st_mode) else None
+
+
+def _versions_below(root: Path) -> dict[str, Version]:
+    """Return the version of each source file, by its path relative to the root."""
+    names = (name for folder in FOLDERS for name in _names_below(root, folder))
+    return {name: version for name in names if (version := version_of(f"{root}/{name}"))}
+
+
+def current_sources(root: Path) -> "Sources":
+    """Return the sources. While no file changes, this is the same object, which reads and hashes each file once."""
+    settled = time.time_ns() - TIMESTAMP_NANOSECONDS
+    versions = _versions_below(root)
+    if any(version.changed > settled for version in versions.values()):  # a further write might keep the version
+        return Sources(root, versions)
+    return _settled_sources(root, tuple(versions.items()))
+
+
+@lru_cache(maxsize=1)
+def _settled_sources(root: Path, versions: tuple[tuple[str, Version], ...]) -> "Sources":
+    return Sources(root, dict(versions))
 
 
 class Sources:
     """The files that a test or a step can depend on, as they are listed at one moment."""
 
-    def __init__(self, root: Path) -> None:
-        self.by_name: Final = {name: root / name for folder in FOLDERS for name in _names_below(root, folder)}
+    def __init__(self, root: Path, versions: Mapping[str, Version]) -> None:
+        self.by_name: Final = {name: root / name for name in versions}
         """The files by their paths relative to the root."""
         self.files: Final = [*self.by_name.values()]
+        self.versions: Final = {path: versions[name] for name, path in self.by_name.items()}
         self._digests: dict[tuple[Path, ...], str] = {}
+        self._inputs: dict[tuple[str, ...], list[Path]] = {}
+        self._hashes: dict[Path, str] = {}
+
+    def text_hash(self, files: Mapping[str, Path]) -> str:
+        """Hash the exact bytes of files, and the names that they are given."""
+        for path in files.values():
+            if path not in self._hashes or path not in self.versions:  # other files, such as pages, may have changed
+                self._hashes[path] = sha256(path.read_bytes()).hexdigest()
+        return sha256(repr(sorted((name, self._hashes[path]) for name, path in files.items())).encode()).hexdigest()
 
     def logic_of(self, command: Sequence[str]) -> str:
         """Hash the logic of the inputs of a command."""
@@ -84,7 +129,12 @@ class Sources:
 
     def inputs_of(self, command: Sequence[str]) -> list[Path]:
         """Return the inputs of a command, or all files if they cannot be determined."""
-        inputs = {file for part in parts_of(command) for file in self._inputs_of_part(part)}
+        inputs: set[Path] = set()
+        for part in parts_of(command):
+            if part not in self._inputs:
+                with rare_garbage_collection():
+                    self._inputs[part] = self._inputs_of_part(part)
+            inputs.update(self._inputs[part])
         return [file for file in self.files if file in inputs]
 
     @cached_property
@@ -125,7 +175,7 @@ def _names_below(root: Path, folder: str) -> Iterator[str]:
         prefix = Path(directory).relative_to(root)
         for name in sorted(files):
             is_ignored = name.startswith(".") or name.endswith((".md", ".pyi")) or name in BUILT
-            if not is_ignored and Path(directory, name).is_file():
+            if not is_ignored:
                 yield f"{prefix}/{name}"
 
 
@@ -176,7 +226,7 @@ def hashes_for_wheel() -> dict[str, dict[str, str]]:
 
     A wheel has no tests or tools, so it could not compute the hash of a step that depends on them.
     """
-    sources = Sources(paths.ROOT)
+    sources = current_sources(paths.ROOT)
     packaged = {}
     for name, path in sources.by_name.items():
         folder, _, below = name.partition("/")
@@ -185,7 +235,7 @@ def hashes_for_wheel() -> dict[str, dict[str, str]]:
         elif below.startswith(paths.PACKAGES):
             packaged[below] = path
     commands = [json.loads(path.read_bytes())["command"] for path in sorted(RESULTS.glob("*.json"))]
-    return {text_hash(packaged): {shlex.join(command): sources.logic_of(command) for command in commands}}
+    return {sources.text_hash(packaged): {shlex.join(command): sources.logic_of(command) for command in commands}}
 
 
 if __name__ == "__main__":

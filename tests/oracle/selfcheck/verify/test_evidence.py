@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from hammer2_oracle.selfcheck.claims import evidence, sources
+from hammer2_oracle.selfcheck.verify import evidence, sources
 from tests.support.paths import ROOT
 
 SCHEDULES = ("python", "-m", "hammer2_proofs.store.schedules")
@@ -159,3 +159,20 @@ def test_every_way_to_import_makes_an_input(tmp_path, monkeypatch, statement, he
     assert evidence.was_edited(command, versions)
     assert evidence.text_of(command) != text
     assert evidence.sources_of(command) != logic
+
+
+def test_the_sources_are_read_again_only_after_a_change(tmp_path, monkeypatch):
+    module = tmp_path / "impl" / "module.py"
+    module.parent.mkdir()
+    module.write_text("VALUE = 1")
+    monkeypatch.setattr(evidence, "ROOT", tmp_path)
+    monkeypatch.setattr(sources, "TIMESTAMP_NANOSECONDS", 10**15)
+    assert sources.current_sources(tmp_path) is not sources.current_sources(tmp_path)
+    monkeypatch.setattr(sources, "TIMESTAMP_NANOSECONDS", -(10**15))
+    assert sources.current_sources(tmp_path) is sources.current_sources(tmp_path)
+    hashes = {evidence.text_of(["pytest"])}
+    for file in module, module.with_name("new.py"), tmp_path / "README.md":
+        for text in "VALUE = 10", "VALUE = 100":
+            file.write_text(text)
+            hashes.add(evidence.text_of(["pytest"]))
+    assert len(hashes) == 7

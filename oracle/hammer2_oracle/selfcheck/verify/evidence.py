@@ -11,6 +11,7 @@ import platform
 import re
 import shlex
 import subprocess
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
@@ -21,10 +22,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from hammer2_oracle.selfcheck.claims.sources import BUILT_HASHES, RESULTS, Sources, text_hash
-from hammer2_oracle.selfcheck.claims.sources import THEN as THEN  # noqa: PLC0414 - released here
-from hammer2_oracle.selfcheck.claims.sources import digest as digest  # noqa: PLC0414 - released here
-from hammer2_oracle.selfcheck.claims.sources import parts_of as parts_of  # noqa: PLC0414 - released here
+from hammer2_oracle.selfcheck.verify.sources import BUILT_HASHES, RESULTS, current_sources, version_of
+from hammer2_oracle.selfcheck.verify.sources import THEN as THEN  # noqa: PLC0414 - released here
+from hammer2_oracle.selfcheck.verify.sources import digest as digest  # noqa: PLC0414 - released here
+from hammer2_oracle.selfcheck.verify.sources import parts_of as parts_of  # noqa: PLC0414 - released here
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_proofs.support import paths
@@ -89,9 +90,14 @@ def write(record: Record, directory: Path) -> None:
 
 
 def read(directory: Path, step: str = "*") -> Iterator[Record]:
-    """Yield the records in a directory, or that of one step."""
+    """Yield the records in a directory, or that of one step. A damaged record counts as missing."""
     for path in sorted((ROOT / directory).glob(f"{step}.json")):
-        yield Record(**json.loads(path.read_text(encoding="utf-8")))
+        try:
+            record = Record(**json.loads(path.read_text(encoding="utf-8")))
+        except (OSError, ValueError, TypeError) as error:
+            print(f"{path} is ignored, until its step runs again: {error}", file=sys.stderr)
+        else:
+            yield record
 
 
 def relevance(result: tuple[Record, bool]) -> tuple[bool, str]:
@@ -140,12 +146,12 @@ def commit() -> str:
 
 def every_source() -> list[Path]:
     """Return every file that a test or a step can depend on."""
-    return Sources(ROOT).files
+    return current_sources(ROOT).files
 
 
 def files_of(command: Sequence[str]) -> list[Path]:
     """Return the inputs of a command, or all sources if they cannot be determined."""
-    return Sources(ROOT).inputs_of(command)
+    return current_sources(ROOT).inputs_of(command)
 
 
 def sources_of(command: Sequence[str]) -> str:
@@ -155,8 +161,8 @@ def sources_of(command: Sequence[str]) -> str:
 
 def sources_of_each(commands: Sequence[Sequence[str]]) -> list[str]:
     """Hash the logic of the inputs of each command. That takes seconds, so it is cached until any source changes."""
-    sources = Sources(ROOT)
-    text = text_hash(sources.by_name)
+    sources = current_sources(ROOT)
+    text = sources.text_hash(sources.by_name)
     cache_file = ROOT / LAST.with_name(BUILT_HASHES.name)
     known = _cached(cache_file, text) | _cached(BUILT_HASHES, text)
     with rare_garbage_collection():
@@ -164,7 +170,7 @@ def sources_of_each(commands: Sequence[Sequence[str]]) -> list[str]:
             shlex.join(command): sources.logic_of(command) for command in commands if shlex.join(command) not in known
         }
     known |= new
-    if new and text_hash(Sources(ROOT).by_name) == text:
+    if new and current_sources(ROOT).versions == sources.versions:
         with suppress(OSError):  # it is only a cache
             cache_file.parent.mkdir(parents=True, exist_ok=True)
             write_whole(cache_file, json.dumps({text: known}).encode())
@@ -180,17 +186,13 @@ def _cached(file: Path, text: str) -> dict[str, str]:
 
 def text_of(command: Sequence[str]) -> str:
     """Hash the names and bytes of the files that a command may read."""
-    return text_hash({str(path.relative_to(ROOT)): path for path in _read_by(command)})
+    return current_sources(ROOT).text_hash({str(path.relative_to(ROOT)): path for path in _read_by(command)})
 
 
 def file_versions() -> dict[Path, object]:
     """Return, for each file that any command may read, a value that changes with every write."""
-    versions: dict[Path, object] = {}
-    for file in (*every_source(), *_read_only_by_tests()):
-        with suppress(FileNotFoundError):
-            status = file.stat()
-            versions[file] = status.st_ino, status.st_size, status.st_ctime_ns
-    return versions
+    pages = {file: version_of(file) for file in _read_only_by_tests()}
+    return {**current_sources(ROOT).versions, **pages}
 
 
 def was_edited(command: Sequence[str], before: Mapping[Path, object]) -> bool:
@@ -210,7 +212,7 @@ def _read_by(command: Sequence[str]) -> list[Path]:
 
     A path can be computed at run time, so this includes all data files outside tests/, not only the named ones.
     """
-    sources = Sources(ROOT)
+    sources = current_sources(ROOT)
     every = sources.files
     inputs = sources.inputs_of(command)
     if inputs == every:  # it runs tests, which also read the pages and pytest's settings

@@ -1,0 +1,150 @@
+"""The steps and their pieces share one queue, and the results do not depend on the number of jobs."""
+
+import fcntl
+import os
+import signal
+from itertools import accumulate
+from pathlib import Path
+from textwrap import dedent, indent
+
+import pytest
+
+from hammer2_oracle.selfcheck.verify import queue, runner
+from hammer2_oracle.selfcheck.verify.step import Stage, Step
+from hammer2_oracle.selfcheck.verify.steps import level
+from hammer2_oracle.selfcheck.verify.subjects import steps_for
+from hammer2_oracle.terminal.status import ExitStatus
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+import fcntl, os, time
+from hammer2_proofs.support.pieces import NotPassed, results_of
+
+def log(word):
+    with open("log", "a") as file:
+        file.write(word + " ")
+
+def wait_for(word, times=1):
+    deadline = time.monotonic() + 60
+    while open("log").read().split().count(word) < times:
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+def check(piece):
+{body}
+    return piece
+
+try:
+    for _ in range({rounds}):
+        print(list(results_of(check, range({count}), small={small})))
+except NotPassed as failure:
+    print(failure)
+    raise SystemExit(failure.status)
+"""
+LOG = Path("log")
+
+
+@pytest.fixture(autouse=True)
+def scratch(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(runner, "_store", lambda *_, keep: keep)
+    monkeypatch.setattr(runner.evidence, "file_versions", dict)
+    LOG.touch()
+
+
+def in_pieces(name, body, count, small=0, rounds=1):
+    program = PROGRAM.format(body=indent(dedent(body), "    "), count=count, small=small, rounds=rounds)
+    return Step(name, ("python", "-c", program), 60, stage=Stage.SMALL, reusable=False)
+
+
+def whole(name, stage, cpu_budget=60):
+    program = f"open('log', 'a').write('{name} ')"
+    return Step(name, ("python", "-c", program), cpu_budget, stage=stage, reusable=False)
+
+
+@pytest.mark.parametrize(("steps", "jobs"), [(1, 4), (3, 1), (3, 2), (2, 5)])
+def test_the_pieces_use_all_jobs_and_no_more(steps, jobs):
+    body = f"log('+1'); wait_for('+1', {jobs}); print('piece', piece); time.sleep(0.02); log('-1')"
+    run = runner.run_steps([in_pieces(f"step {number}", body, 5, rounds=2) for number in range(steps)], jobs)
+    assert max(accumulate(map(int, LOG.read_text().split()))) == jobs
+    expected = 2 * ("".join(f"piece {piece}\n" for piece in range(5)) + "[0, 1, 2, 3, 4]\n")
+    assert [(result.status, result.output) for result in run.results] == [(ExitStatus.AGREE, expected)] * steps
+
+
+def test_the_small_pieces_of_all_searches_follow_the_proofs_and_precede_all_large_ones():
+    steps = [
+        whole("other", Stage.LARGE),
+        *(in_pieces(name, f"log(f'{name}{{piece}}')", 3, small=2) for name in "ab"),
+        whole("short-proof", Stage.PROOFS, 1),
+        whole("long-proof", Stage.PROOFS),
+        whole("recordings", Stage.FIRST),
+        whole("quickest", Stage.FIRST, 1),
+    ]
+    runner.run_steps(steps, 1)
+    assert LOG.read_text() == "quickest recordings long-proof short-proof a0 b0 a1 b1 other a2 b2 "
+
+
+def test_a_failure_is_shown_at_once_and_the_first_one_in_order_is_the_result(monkeypatch, capsys):
+    warn = runner.show_failure
+
+    def warn_and_release(step, rule):
+        warn(step, rule)
+        LOG.write_text("shown")
+
+    monkeypatch.setattr(runner, "show_failure", warn_and_release)
+    body = """
+        if piece == 0:
+            wait_for("shown")
+        raise NotPassed(f"Broken rule: rule {piece}")
+    """
+    [parallel] = runner.run_steps([in_pieces("search", body, 4)], 2).results
+    assert "search: found a failure: rule 1\n" in capsys.readouterr().err
+    [sequential] = runner.run_steps([in_pieces("search", body, 4)], 1).results
+    assert (parallel.status, parallel.summary, parallel.output) == (ExitStatus.DIFFER, "rule 0", sequential.output)
+
+
+@pytest.mark.parametrize(
+    ("body", "status"),
+    [
+        ("raise ValueError(lambda: 'not picklable')", ExitStatus.DIFFER),
+        ("raise SystemExit(0)", ExitStatus.DIFFER),
+        ("os.kill(os.getpid(), 11)", ExitStatus.DIFFER),
+        ("raise NotPassed('the solver gave up', 3)", ExitStatus.UNDECIDED),
+        ("os.kill(os.getpid(), 9)", ExitStatus.UNDECIDED),
+        ("os.killpg(0, 9)", ExitStatus.UNDECIDED),
+    ],
+)
+def test_a_piece_without_a_result_is_no_pass_and_loses_no_job(body, status):
+    needs_both_jobs = in_pieces("other", "log('running'); wait_for('running', 2)", 2)
+    run = runner.run_steps([in_pieces("search", body, 3), needs_both_jobs], 2)
+    assert [result.status for result in run.results] == [status, ExitStatus.AGREE]
+
+
+def test_an_interrupt_ends_running_pieces_and_waiting_steps():
+    body = f"""
+        lock = open("log")
+        fcntl.flock(lock, fcntl.LOCK_SH)
+        os.kill({os.getpid()}, {signal.SIGINT.value})
+        time.sleep(60)
+        log("survived")
+    """
+    run = runner.run_steps([in_pieces("a", body, 3, small=3), in_pieces("b", body, 3), whole("last", Stage.LARGE)], 1)
+    assert ([result.status for result in run.results], len(run.not_run)) == ([ExitStatus.UNDECIDED] * 2, 1)
+    with LOG.open() as log:
+        fcntl.flock(log, fcntl.LOCK_EX)
+        assert not log.read()
+
+
+def test_a_log_gets_progress_while_no_step_ends(monkeypatch):
+    monkeypatch.setattr(runner, "PROGRESS_SECONDS", 0.05)
+    monkeypatch.setattr(runner.click, "echo", lambda line, **_: LOG.write_text(line))
+    assert runner.run_steps([in_pieces("search", "wait_for('search')", 1)]).status is ExitStatus.AGREE
+
+
+@pytest.mark.parametrize(("gibibytes", "jobs"), [(0.5, [1, 1, 1]), (4, [6, 3, 1]), (16, [16, 15, 3]), (99, [16] * 3)])
+def test_the_default_jobs_fit_the_memory(monkeypatch, gibibytes, jobs):
+    monkeypatch.setattr(queue, "usable_cores", lambda: 16)
+    monkeypatch.setattr(queue, "usable_memory", lambda: int(gibibytes * 2**30))
+    standard = level(deep=False, nightly=False)
+    assert [*map(queue.default_jobs, [steps_for(["original"], standard, deep=False), standard, level()])] == jobs
