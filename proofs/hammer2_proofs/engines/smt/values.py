@@ -13,6 +13,7 @@ or an element of a set.
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, Final, TypeAlias
 
 import z3
@@ -127,9 +128,24 @@ def _if(condition: z3.BoolRef, x: z3.ExprRef, y: z3.ExprRef) -> z3.Ast:
     return z3.Z3_mk_ite(condition.ctx_ref(), condition.as_ast(), x.as_ast(), y.as_ast())
 
 
+@cache
+def _numeral(value: int) -> z3.ArithRef:
+    return z3.IntVal(value)
+
+
+def _number_term(value: Number) -> z3.ArithRef:
+    return _numeral(value) if isinstance(value, int) else value
+
+
 def _if_else_number(condition: z3.BoolRef, x: Number, y: Number) -> z3.ArithRef:
-    x_term, y_term = (z3.IntVal(value) if isinstance(value, int) else value for value in (x, y))
-    return z3.ArithRef(_if(condition, x_term, y_term), condition.ctx)
+    return z3.ArithRef(_if(condition, _number_term(x), _number_term(y)), condition.ctx)
+
+
+def _same_number(x: Number, y: Number) -> Truth:
+    """Return ``x == y`` without z3py's coercions. As in z3py, a constant goes to the right."""
+    if isinstance(x, int):
+        return x == y if isinstance(y, int) else _same_number(y, x)
+    return z3.BoolRef(z3.Z3_mk_eq(x.ctx_ref(), x.as_ast(), _number_term(y).as_ast()), x.ctx)
 
 
 def choose_truth(condition: Truth, x: Truth, y: Truth) -> Truth:
@@ -340,7 +356,7 @@ def equal(x: Value, y: Value) -> Truth:
         if not _constants(x, y) and (x_bits := bits(x)) and (y_bits := bits(y)):
             same = _bitwise(same_truth, x_bits, y_bits)
             return conjunction(*same.bit.values(), same.sign)
-        return number(x, _never) == number(y, _never)
+        return _same_number(number(x, _never), number(y, _never))
     raise Unliftable(f"{kind(x)} compared with {kind(y)}")
 
 

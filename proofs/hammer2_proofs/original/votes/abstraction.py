@@ -239,7 +239,16 @@ class Abstraction(UnboundedLifter):
 
 
 def _names_in(condition: Truth) -> tuple[str, ...]:
-    return () if isinstance(condition, bool) else tuple(dict.fromkeys(_NAME.findall(condition.sexpr())))
+    return () if isinstance(condition, bool) else tuple(dict.fromkeys(_NAME.findall(_plain_text(condition))))
+
+
+def _plain_text(term: z3.ExprRef) -> str:
+    """Print a term without a layout, on which z3's default printer spends most of its time."""
+    z3.Z3_set_ast_print_mode(term.ctx_ref(), z3.Z3_PRINT_LOW_LEVEL)
+    try:
+        return str(term.sexpr())
+    finally:
+        z3.Z3_set_ast_print_mode(term.ctx_ref(), z3.Z3_PRINT_SMTLIB2_COMPLIANT)
 
 
 def _key(value: Value) -> Hashable:

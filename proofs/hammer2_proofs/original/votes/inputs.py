@@ -1,7 +1,7 @@
 """Symbolic situations, with a given number of nodes or, for None, with any number."""
 
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from typing import Any, Final
 
 import z3
@@ -15,6 +15,7 @@ from hammer2_spec.vocabulary import NMASTERS_MAX, TID_MAX
 
 SLOT: Final = Domain("Slot")
 BOOL, INT = z3.BoolSort(), z3.IntSort()
+_TERM_CLASSES: Final = {z3.BoolSortRef: z3.BoolRef, z3.ArithSortRef: z3.ArithRef, z3.SortRef: z3.ExprRef}
 
 Field = Callable[[str, z3.SortRef], Any]
 """Returns one node's variable of this name and sort."""
@@ -23,12 +24,23 @@ Field = Callable[[str, z3.SortRef], Any]
 def for_each_node(count: int | None, make: Callable[[Field], Value]) -> Any:  # noqa: ANN401 - a tuple or a Table
     """Return a tuple with one value for each node."""
     if count is None:
-        return Table(SLOT, lambda i: make(lambda name, sort: z3.Function(name, SLOT.sort, sort)(i.term)))
+        return Table(SLOT, lambda i: make(partial(_field_at, i.term)))
 
     def field_of(i: int) -> Field:
         return lambda name, sort: z3.Const(f"{name}[{i}]", sort)
 
     return tuple(make(field_of(i)) for i in range(count))
+
+
+def _field_at(slot: z3.ExprRef, name: str, sort: z3.SortRef) -> z3.ExprRef:
+    """Return a field of any node, without z3py's slow coercions. z3 itself still checks the sorts."""
+    term = z3.Z3_mk_app(slot.ctx_ref(), _field_function(name, sort).ast, 1, (z3.Ast * 1)(slot.as_ast()))
+    return _TERM_CLASSES[type(sort)](term, slot.ctx)
+
+
+@cache
+def _field_function(name: str, sort: z3.SortRef) -> z3.FuncDeclRef:
+    return z3.Function(name, SLOT.sort, sort)
 
 
 def any_set(count: int | None, name: str) -> Value:
