@@ -80,9 +80,6 @@ def prove(
     if failed and failed[0] not in tally.results[-IN_SIGHT:]:
         screen.line("The first failure again:")
         _show(failed[0], screen, before="")
-    for family, rest in NOT_PROVED.items():
-        if any(prop.name.startswith(f"{family}: ") for prop in asked):
-            screen.line(f"{family}: {rest}")
     screen.line("; ".join([tally.sentence, *map(str, restrictions)]), "bold red" if status else "bold green")
     if again:
         screen.line(f"Reproduce with: {again}")
@@ -101,6 +98,9 @@ def _restrictions(
         yield Restriction("only the named obligations", " ".join(map(quoted, names)))
     if any(needs_more_repairs(obligation, semantics) for obligation in asked):
         yield Restriction(f"{OPERATION_VOTES} only under repaired-2")
+    for family, rest in NOT_PROVED.items():
+        if any(obligation.name.startswith(f"{family}: ") for obligation in asked):
+            yield Restriction(f"{family}: {rest}")
     if len(solvers) == 1:
         yield Restriction("only one solver", f"--solver {solvers[0]}")
     if semantics_name(semantics) != semantics_name(REPAIRED):

@@ -329,3 +329,16 @@ def test_a_proof_of_the_operations_never_passes_for_one_with_fewer_repairs():
         report = json_report(*arguments)
         assert report["status"] == 0
         assert any("repaired-2" in restriction["what"] for restriction in report["restrictions"])
+
+
+@pytest.mark.parametrize(
+    ("name", "assumed"),
+    [
+        ("operation-votes: lock: the_focus_is_the_best_member", ("lemmas", "outlines")),
+        ("properties: a_majority_of_sound_masters", ("`sizes`", "`equivalence`")),
+    ],
+)
+@pytest.mark.slow
+def test_what_a_proof_assumes_is_a_restriction(name, assumed):
+    restrictions = [restriction["what"] for restriction in json_report(name)["restrictions"]]
+    assert any(all(word in restriction for word in assumed) for restriction in restrictions)
