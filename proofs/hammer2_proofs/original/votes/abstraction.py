@@ -228,8 +228,10 @@ class Abstraction(UnboundedLifter):
         return provided
 
     def _resolve(self, slots: Value, pfs_nmasters: Value, prior: Value, flags: Value, semantics: Value) -> Provided:
-        if prior is not None or flags != 0:
-            raise Unliftable("resolve with a previous focus or flags")
+        """The lemmas hold for any flags, and say nothing of the verdict's flags besides its access."""
+        del flags
+        if prior is not None:
+            raise Unliftable("resolve with a previous focus")
         fits, otherwise, agreed = self._quorum(slots, pfs_nmasters, semantics)
         name = self._new_name()
         focus: Any = Optional(z3.Bool(f"{name}.none"), SLOT.named(f"{name}.slot"))

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple, TypeVar
 
+from hammer2_proofs.original.votes.arguments import first_difference, recorded_decisions
 from hammer2_proofs.original.votes.description import described
 from hammer2_proofs.original.votes.drawing import situations
 from hammer2_proofs.original.votes.outlines import OUTLINES
@@ -17,6 +18,7 @@ Item = TypeVar("Item")
 RUNS = 2_000
 OPERATION_OF = {call: name for name, calls in OPERATIONS.items() for call in calls}
 OUTLINE = "The operation has the result of its outline, which is its order of calls in the proof (votes/outlines.py)."
+ARGUMENTS = "The operation calls each decision with arguments that its outline passes too (votes/outlines.py)."
 NO_EXCEPTION = "The real operation raises no exception."
 
 
@@ -31,13 +33,26 @@ def broken_rule(situation: Situation) -> str:
     """Run the real operation, and return the first rule that it breaks, or the empty string."""
     operation = OPERATION_OF[Call(situation.call)]
     try:
-        result = replay(situation)
+        with recorded_decisions() as real:
+            result = replay(situation)
     except Exception:  # noqa: BLE001 - a wrong operation can raise anything
         return NO_EXCEPTION
     for prop in PROPERTIES:
         if prop.second is None and operation in prop.operations and not prop.holds(situation, result):
             return prop.sentence
-    return "" if result == observable(OUTLINES[operation](situation), situation.call) else OUTLINE
+    with recorded_decisions() as outlined:
+        expected = OUTLINES[operation](situation)
+    if result != observable(expected, situation.call):
+        return OUTLINE
+    return ARGUMENTS if first_difference(real, outlined, len(situation.nodes)) else ""
+
+
+def _other_arguments(situation: Situation) -> str:
+    with recorded_decisions() as real:
+        replay(situation)
+    with recorded_decisions() as outlined:
+        OUTLINES[OPERATION_OF[Call(situation.call)]](situation)
+    return first_difference(real, outlined, len(situation.nodes))
 
 
 def failure_in(situation: Situation) -> Failure | None:
@@ -50,6 +65,8 @@ def failure_in(situation: Situation) -> Failure | None:
     lines = [described(situation)]
     if rule == OUTLINE:
         lines.append(described(situation, OUTLINES[OPERATION_OF[Call(situation.call)]]).splitlines()[-1])
+    if rule == ARGUMENTS:
+        lines.append(_other_arguments(situation))
     return Failure(rule, "\n".join(lines))
 
 

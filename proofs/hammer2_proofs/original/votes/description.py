@@ -1,12 +1,14 @@
 """Describing a run in a situation."""
 
 from collections.abc import Callable
+from textwrap import indent
 
 from hammer2_proofs.original.votes.replay import replay
+from hammer2_proofs.support.broken_rule import first_frames
 from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters, format_slot, type_name
 from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
-from hammer2_spec.original.votes.terms import REPLICAS, SEARCHES, SOFT, WITH_TWO_CLUSTERS, access_through
-from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.original.votes.terms import ACCESS, REPLICAS, SEARCHES, SOFT, WITH_TWO_CLUSTERS, access_through
+from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, PfsType
 
 _READS = (Call.LOCK, Call.NARROW, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CACHE)
 _LOCKS = (Call.LOCK, Call.NARROW)
@@ -16,15 +18,19 @@ def is_usual(s: Situation) -> bool:
     """Return whether a situation makes a plain counterexample: an ordinary PFS, with the flags that its focus gives."""
     masters = {i for i, pfs_type in enumerate(s.roster.types) if pfs_type == PfsType.MASTER}
     is_ordinary = s.roster.nmasters == len(masters) and all(each in (*REPLICAS, *SOFT) for each in s.roster.types)
-    return is_ordinary and s.focus is not None and s.flags == access_through(s.roster.types[s.focus])
+    if not is_ordinary or s.error != 0 or (s.flags | s.other_flags | s.granted) & ~CLUSTER_ZFLAGS:
+        return False
+    return s.focus is not None and s.flags & ACCESS == access_through(s.roster.types[s.focus])
 
 
 def described(situation: Situation, run: Callable[[Situation], Result] = replay) -> str:
-    """Describe a situation and, in the last line, the result of the real operation or of an outline."""
+    """Describe a situation and, at the end, the result of the real operation or of an outline."""
     call = Call(situation.call)
     focus = format_focus(situation.focus) if situation.lost_tid is None else f"lost at tid {situation.lost_tid}"
     head = f"{call.name.lower()} with {format_nmasters(situation.roster.nmasters)}, focus {focus}"
     head += f", flags {format_flags(situation.flags)}"
+    if situation.error:
+        head += f", error {situation.error}"
     if call in WITH_TWO_CLUSTERS:
         head += f"; the second cluster has {format_flags(situation.other_flags)}"
     if call == Call.SNAPSHOT:
@@ -36,13 +42,13 @@ def described(situation: Situation, run: Callable[[Situation], Result] = replay)
     try:
         end = _result(call, run(situation))
     except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
-        end = f"raises {error!r}"
+        end = f"raises {error!r}\n{indent(first_frames(error), '  ')}"
     return "\n".join([head, *nodes, f"  {'the real operation' if run is replay else 'its outline'} {end}"])
 
 
 def _member(member: Member) -> str:
     if not member.held:
-        return "no member"
+        return "late without a chain" if member.late else "no member"
     return f"{'late at ' * member.late}tid {member.tid}" + (f", error {member.error}" if member.error else "")
 
 

@@ -8,7 +8,16 @@ from random import Random
 from typing import Final
 
 from hammer2_spec.original.votes.situation import Call, Member, Node, Roster, Situation
-from hammer2_spec.original.votes.terms import ALONE, DECIDED, SEARCHES, WITH_TWO_CLUSTERS, access_through, is_possible
+from hammer2_spec.original.votes.terms import (
+    ACCESS,
+    ALONE,
+    DECIDED,
+    SEARCHES,
+    WITH_A_LOST_FOCUS,
+    WITH_TWO_CLUSTERS,
+    access_through,
+    is_possible,
+)
 from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 _SOUND: Final = Member(held=True, late=False, tid=5, error=0)
@@ -17,6 +26,8 @@ _OTHER_MEMBERS: Final = (
     _SOUND._replace(late=True),
     _SOUND._replace(late=True),
     _SOUND._replace(late=True, tid=4),
+    _SOUND._replace(late=True, held=False),
+    _SOUND._replace(late=True, error=2),
     _SOUND._replace(tid=4),
     _SOUND._replace(tid=6),
     _SOUND._replace(error=1),
@@ -88,6 +99,11 @@ def _with_caches(random: Random) -> Situation:
     return Situation(Call.CACHE, Roster(tuple(types), 0), nodes, retained, None, *[ClusterFlag.RDSOFT] * 3)
 
 
+def _flags(random: Random, usual_access: int) -> int:
+    access = random.choice(DECIDED) if random.random() < _RARELY / 2 else usual_access
+    return access | sum(flag for flag in ClusterFlag if not flag & ACCESS and random.random() < 0.5)
+
+
 def _situation(random: Random, call: Call) -> Situation:
     """Return a situation, which may be an impossible one."""
     if call == Call.CACHE:
@@ -99,11 +115,12 @@ def _situation(random: Random, call: Call) -> Situation:
     candidates = prompt if random.random() < _RARELY else alone or prompt
     focus = random.choice(candidates) if candidates else None
     access = 0 if focus is None else access_through(roster.types[focus])
-    flags = [random.choice(DECIDED) if random.random() < _RARELY / 2 else access for _ in range(3)]
+    flags, other_flags, granted = (_flags(random, access) for _ in range(3))
+    error = int(random.random() < _RARELY)
     lost_tid = None
     if random.random() < _RARELY:
-        focus, lost_tid = None, random.choice((5, 5, 4, None)) if call in (Call.MODSYNC, Call.LOAD) else None
-    return Situation(call, roster, nodes, focus, lost_tid, *flags)
+        focus, lost_tid = None, random.choice((5, 5, 4, None)) if error or call in WITH_A_LOST_FOCUS else None
+    return Situation(call, roster, nodes, focus, lost_tid, flags, other_flags, granted, error)
 
 
 def situations(seed: int) -> Iterator[Situation]:

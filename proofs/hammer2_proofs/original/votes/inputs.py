@@ -8,9 +8,8 @@ import z3
 
 from hammer2_proofs.engines.smt.unbounded import Domain, Subset, Table
 from hammer2_proofs.engines.smt.values import Bits, Members, Optional, Truth, Value
-from hammer2_proofs.original.decision.inputs import within
+from hammer2_proofs.original.decision.inputs import FLAG_BITS, within
 from hammer2_spec.original.votes.situation import Member, Node, Roster, Situation
-from hammer2_spec.original.votes.terms import ACCESS
 from hammer2_spec.vocabulary import NMASTERS_MAX, TID_MAX
 
 SLOT: Final = Domain("Slot")
@@ -78,12 +77,14 @@ def any_situation(count: int | None, name: str) -> Situation:
         return Node._make([*members, *behaviour, element, *variables(name, INT, "tid", "error")])
 
     def flags(field: str) -> Bits:
-        return Bits({k: z3.Bool(f"{name}.{field}{k}") for k in range(ACCESS.bit_length()) if ACCESS >> k & 1})
+        return Bits({k: z3.Bool(f"{name}.{field}{k}") for k in range(FLAG_BITS)})
 
     focus = Optional(z3.Bool(f"{name}.no_focus"), any_slot(count, f"{name}.focus"))
     lost_tid = Optional(z3.Bool(f"{name}.none_lost"), z3.Int(f"{name}.lost_tid"))
     head = [z3.Int(f"{name}.call"), any_roster(count), for_each_node(count, node), focus, lost_tid]
-    return Situation._make([*head, flags("flags"), flags("other_flags"), flags("granted")])
+    return Situation._make(
+        [*head, flags("flags"), flags("other_flags"), flags("granted"), z3.Int(f"{name}.error_before")]
+    )
 
 
 def roster_domain(count: int) -> list[Truth]:
@@ -95,7 +96,7 @@ def roster_domain(count: int) -> list[Truth]:
 def domain(count: int, name: str, largest: int = TID_MAX) -> list[Truth]:
     """State that a situation's focus is a slot, and that its tids, errors and names are in 0..largest."""
     s: Any = any_situation(count, name)
-    numbers = [s.lost_tid.value]
+    numbers = [s.lost_tid.value, s.error]
     for node in s.nodes:
         numbers += [node.member.tid, node.member.error, node.other.tid, node.other.error]
         numbers += [node.element.value, node.tid, node.error]

@@ -47,14 +47,19 @@ QUANTIFIED: Final[Z3Options] = (("random_seed", 0), ("arith.solver", 2))
 _WAITS: Final = (votes.is_majority_decided,)
 _MEMBERS: Final = (outlines.usable_members,)
 _PARENTS: Final = (outlines.usable_members, outlines.writable_parents)
-PARTS: Final = (outlines.is_known, *_WAITS, *_PARENTS)
+_START: Final = (outlines.is_known, *_WAITS, *_PARENTS)
+PARTS: Final = (*_START, outlines.has_enough_replies)
 NEEDED_PARTS: Final[Mapping[Callable[..., bool], Sequence[Callable[..., object]]]] = {
     properties.an_agreeing_majority_ends_the_wait: _WAITS,
     properties.an_impossible_majority_ends_the_wait: _WAITS,
     properties.an_agreeing_majority_is_awaited: _WAITS,
     properties.a_majority_for_a_write_is_awaited: (*_WAITS, *_MEMBERS),
     properties.only_trusted_members_are_used: _PARENTS,
-    properties.every_trusted_master_is_used: PARTS,
+    properties.every_trusted_master_is_used: _START,
+    properties.the_soft_members_end_the_wait: (outlines.has_enough_replies,),
+    properties.a_member_is_used_only_under_its_own_access: _PARENTS,
+    properties.every_trusted_member_with_access_is_used: (outlines.is_known, *_MEMBERS),
+    properties.a_write_on_a_soft_master_is_accepted: _MEMBERS,
     properties.an_accepted_write_is_on_a_majority: (outlines.is_known, *_MEMBERS),
     properties.no_trusted_member_misses_an_accepted_write: (outlines.is_known, *_MEMBERS),
     properties.a_write_on_a_majority_is_accepted: _MEMBERS,

@@ -25,12 +25,21 @@ from hammer2_cluster.original.votes import (
     winners,
     write_error,
 )
-from hammer2_spec.original.decision.configuration import ABSENT, Slot
+from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.original.votes import properties
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Roster, Situation
-from hammer2_spec.original.votes.terms import ACCESS, given_slots, slots_of, super_roots, tid_of_the_focus, written_tids
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
+from hammer2_spec.original.votes.terms import (
+    ACCESS,
+    given_slots,
+    is_asked,
+    needs_a_new_vote,
+    slots_of,
+    super_roots,
+    tid_of_the_focus,
+    written_tids,
+)
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, ChainFlag, ClusterFlag, Error, PfsType
 
 # ---- the clusters and the nodes
 
@@ -39,12 +48,34 @@ def _view(roster: Roster, members: tuple[Member, ...], flags: int, tid: int | No
     return View(roster, slots_of(roster, members), {i for i, member in enumerate(members) if member.late}, flags, tid)
 
 
+def _members(s: Situation) -> tuple[Member, ...]:
+    return tuple(node.member for node in s.nodes)
+
+
+def _others(s: Situation) -> tuple[Member, ...]:
+    return tuple(node.other for node in s.nodes)
+
+
+def _asked(members: tuple[Member, ...]) -> set[int]:
+    return {i for i, member in enumerate(members) if is_asked(member)}
+
+
+def _held(members: tuple[Member, ...]) -> set[int]:
+    """Return the slots in which a step finds a chain."""
+    return {i for i, member in enumerate(members) if member.held}
+
+
+def _unusable(members: tuple[Member, ...]) -> set[int]:
+    """Return the slots in which a step finds no chain, or one with an error."""
+    return {i for i, member in enumerate(members) if not member.held or member.error != 0}
+
+
 def _given(s: Situation) -> View:
-    return _view(s.roster, tuple(node.member for node in s.nodes), s.flags, tid_of_the_focus(s))
+    return _view(s.roster, _members(s), s.flags, tid_of_the_focus(s))
 
 
 def _second(s: Situation, roster: Roster) -> View:
-    return _view(roster, tuple(node.other for node in s.nodes), s.other_flags, None)
+    return _view(roster, _others(s), s.other_flags, None)
 
 
 def _heard(s: Situation, in_time: bool) -> set[int]:
@@ -62,6 +93,11 @@ def _answers(s: Situation, roster: Roster, members: set[int]) -> tuple[Slot, ...
     return tuple(
         Slot(True, roster.types[i], node.tid, node.error) if i in members else ABSENT for i, node in enumerate(s.nodes)
     )
+
+
+def _elements(s: Situation, members: set[int]) -> tuple[int | None, ...]:
+    """matching.by_slot, of the elements of these nodes."""
+    return tuple(node.element if i in members else None for i, node in enumerate(s.nodes))
 
 
 def _sound(slots: tuple[Slot, ...]) -> tuple[Slot, ...]:
@@ -93,12 +129,21 @@ def writable_parents(parents: View) -> set[int]:
     return usable(parents.roster, believed, parents.late, parents.flags & CLUSTER_WROK)
 
 
+def _vote(roster: Roster, slots: tuple[Slot, ...], flags: int) -> Verdict:
+    """locking.resolve."""
+    return resolve(slots, roster.nmasters, None, flags, REPAIRED_2)
+
+
 def _resolved(roster: Roster, slots: tuple[Slot, ...], wanted: int | None, used: set[int], stops: bool) -> Result:
-    """locking.resolve, and then membership.follow."""
-    verdict = resolve(slots, roster.nmasters, None, 0, REPAIRED_2)
+    """The end of a read. No decision sees its flags, and the earlier flags do not change its access."""
+    return _result(roster, slots, _vote(roster, slots, 0), wanted)._replace(used=used, is_decided=stops)
+
+
+def _result(roster: Roster, slots: tuple[Slot, ...], verdict: Verdict, wanted: int | None) -> Result:
+    """membership.follow, after a vote."""
     focus = followed(slots, roster.nmasters, verdict.focus, wanted, REPAIRED_2)
     end = End.SERVED if verdict.error == 0 else End.REFUSED
-    return Result(end, _sound(slots), focus, verdict.flags & ACCESS, used, stops)
+    return Result(end, _sound(slots), focus, verdict.flags & ACCESS, set(), True)
 
 
 # ---- reads
@@ -106,8 +151,8 @@ def _resolved(roster: Roster, slots: tuple[Slot, ...], wanted: int | None, used:
 
 def lock(s: Situation) -> Result:
     """locking.lock."""
-    asked = {i for i, node in enumerate(s.nodes) if node.member.held}
-    locked = asked & _heard(s, True)
+    asked = _asked(_members(s))
+    locked = _held(_members(s)) & _heard(s, True)
     slots = _answers(s, s.roster, locked)
     return _resolved(s.roster, slots, None, locked, _stops(s.roster, slots, asked & _silent(s, True)))
 
@@ -117,14 +162,15 @@ def search(s: Situation) -> Result:
     parents = _given(s)
     in_time = is_known(parents)
     readable = usable_members(parents, CLUSTER_RDOK)
-    asked = {i for i, node in enumerate(s.nodes) if node.other.held} if s.call == Call.NEXT else readable
-    voters = {i for i in asked & readable & _heard(s, in_time) if not s.nodes[i].fails}
-    elements = tuple(node.element for node in s.nodes)
+    asked = _asked(_others(s)) if s.call == Call.NEXT else readable
+    searching = readable & _held(_others(s)) if s.call == Call.NEXT else readable
+    voters = {i for i in (searching & _heard(s, in_time)) - _unusable(_members(s)) if not s.nodes[i].fails}
+    elements = _elements(s, voters)
     ballots = tuple(
         slot._replace(tid=0, error=0) if elements[i] is None else slot
         for i, slot in enumerate(_answers(s, s.roster, voters))
     )
-    stops = in_time and is_decided(s.roster, ballots, elements, asked & _silent(s, in_time))
+    stops = is_decided(s.roster, ballots, elements, asked & _silent(s, in_time)) and in_time
     won = winners(s.roster, voters, elements, s.focus)
     found = {i for i in won if elements[i] is not None}
     result = _resolved(s.roster, _answers(s, s.roster, found), s.focus, voters, stops)
@@ -141,16 +187,21 @@ def parent_of_a_root(s: Situation) -> Result:
     return _climb(s, super_roots(s))
 
 
+def _directories(s: Situation, members: set[int]) -> tuple[int | None, ...]:
+    """matching.identity_of. Within a PFS the name 0 stands for its root, which has no identity."""
+    return _elements(s, {i for i in members if s.call != Call.PARENT or s.nodes[i].element != 0})
+
+
 def _climb(s: Situation, above: Roster) -> Result:
-    asked = {i for i, node in enumerate(s.nodes) if node.member.held}
-    climbed = {i for i in asked & _heard(s, True) if not s.nodes[i].fails}
-    directories = tuple(node.element for node in s.nodes)
+    asked = _asked(_members(s))
+    climbed = {i for i in _held(_members(s)) & _heard(s, True) if not s.nodes[i].fails}
     ballots = tuple(slot if s.call == Call.PARENT else slot._replace(tid=0) for slot in _answers(s, s.roster, climbed))
-    stops = is_decided(s.roster, ballots, directories, asked & _silent(s, True))
+    stops = is_decided(s.roster, ballots, _directories(s, climbed), asked & _silent(s, True))
     focus = s.focus if s.focus in _heard(s, True) else None
     voters = {i for i in climbed if s.nodes[i].error == 0}
-    won = winners(s.roster, voters, directories, focus)
-    result = _resolved(above, _answers(s, above, won | (climbed - voters)), focus, climbed, stops)
+    won = winners(s.roster, voters, _directories(s, voters), focus)
+    outvoted = voters - won if won else set()
+    result = _resolved(above, _answers(s, above, climbed - outvoted), focus, climbed, stops)
     return result if won else result._replace(end=End.REFUSED)
 
 
@@ -180,19 +231,20 @@ def write(s: Situation) -> Result:
     begun = _begun(cluster, s.flags, able, able, in_time)
     if s.call in (Call.RESIZE, Call.RENAME):
         begun = _begun(cluster, s.flags & s.other_flags, able, under, in_time)
-    return _ended(s, begun, able - under if s.call == Call.DELETE else set(), s.focus)
+    unable = set() if s.call == Call.MODIFY else (able - under) | _unusable(_others(s))
+    return _ended(s, begun, _members(s), unable, s.focus)
 
 
 def modsync(s: Situation) -> Result:
     """modifying.modsync."""
     cluster, focus = _given(s), s.focus
-    if s.lost_tid is not None:  # FrontEnd.known votes again
-        verdict = resolve(cluster.slots, s.roster.nmasters, None, 0, REPAIRED_2)
-        cluster, focus = cluster._replace(flags=verdict.flags & ACCESS), verdict.focus
+    if needs_a_new_vote(s):  # FrontEnd.known
+        verdict = _vote(s.roster, cluster.slots, s.flags)
+        cluster, focus = cluster._replace(flags=verdict.flags), verdict.focus
     able = usable_members(cluster, s.flags & CLUSTER_WROK)
     begun = _begun(cluster, s.flags & cluster.flags, able, able, is_known(cluster))
     source = {i for i, _ in enumerate(s.nodes) if i == s.focus}
-    result = _ended(s, begun._replace(sent=able - source), set(), focus)
+    result = _ended(s, begun._replace(sent=able - source), _members(s), _unusable(_members(s)), focus)
     connected = _heard(s, begun.in_time) | _silent(s, begun.in_time)
     return result._replace(used=result.used | (source & connected))
 
@@ -201,37 +253,52 @@ def create(s: Situation) -> Result:
     """topology.create, of a new element and of a supplied one."""
     parents, supplied = _given(s), _second(s, s.roster)
     able, under = usable_members(supplied, CLUSTER_WROK), writable_parents(parents)
-    new = View(s.roster, tuple(ABSENT for _ in s.nodes), set(), 0, None)
-    begun = _begun(new, s.flags, under, under, is_known(parents))
+    members = tuple(node.other if s.call == Call.ATTACH else Member(False, False, 0, 0) for node in s.nodes)
+    begun = _begun(_view(s.roster, members, ClusterFlag.LOCKED, None), s.flags, under, under, is_known(parents))
     if s.call == Call.ATTACH:
-        begun = _begun(supplied, s.flags & s.other_flags, able, under, is_known(parents) and is_known(supplied))
-    return _ended(s, begun, set(), s.focus)
+        begun = _begun(supplied, s.flags & s.other_flags, able, under, is_known(supplied) and is_known(parents))
+    return _ended(s, begun, members, _unusable(_members(s)), s.focus)
 
 
 def snapshot(s: Situation) -> Result:
     """snapshot.snapshot_on_every_node."""
     cluster = _given(s)
     able, under = usable_members(cluster, CLUSTER_WROK), writable_parents(_second(s, super_roots(s)))
-    return _ended(s, _begun(cluster, s.granted & s.flags, able, under, is_known(cluster)), set(), s.focus)
+    begun = _begun(cluster, s.granted & s.flags, able, under, is_known(cluster))
+    return _ended(s, begun, _members(s), _unusable(_members(s)) | _unusable(_others(s)), s.focus)
 
 
-def _ended(s: Situation, begun: Write, unable: set[int], wanted: int | None) -> Result:
+def has_enough_replies(roster: Roster, slots: tuple[Slot, ...], failed: set[int], late: set[int]) -> bool:
+    """Runner.quorum_of, while the members on which a write has failed are still in the cluster."""
+    marked = tuple(slot._replace(error=Error.IO) if i in failed else slot for i, slot in enumerate(slots))
+    return _stops(roster, marked, late)
+
+
+def _ended(s: Situation, begun: Write, members: tuple[Member, ...], unable: set[int], wanted: int | None) -> Result:
     """writes.write_members and writes.end_write. unable: the members whose step fails before it reaches the chain."""
     heard, silent = _heard(s, begun.in_time), _silent(s, begun.in_time)
-    cluster, tids = begun.cluster, written_tids(s)
-    busy = begun.sent | begun.left_out | cluster.late
-    written = {i for i in (begun.sent & heard) - unable if not s.nodes[i].fails}
-    caught_up = (cluster.late & heard) - begun.sent - begun.left_out
-    untouched = (heard | silent) - busy
-    slots = tuple(
-        Slot(True, s.roster.types[i], tids[i], s.nodes[i].error if i in written else 0)
-        if i in written or i in caught_up
-        else (slot if i in untouched else ABSENT)
-        for i, slot in enumerate(cluster.slots)
+    tids = written_tids(s)
+    stepped = {i for i in begun.sent & heard if members[i].held or s.call == Call.CREATE}
+    written = {i for i in stepped - unable if not s.nodes[i].fails}
+    used = {i for i in written if s.nodes[i].error == 0}
+    late = (begun.sent | begun.cluster.late) & silent
+    present = written | ((_held(members) & (heard | silent)) - late)
+    replies = tuple(
+        Slot(True, s.roster.types[i], tids[i], s.nodes[i].error if i in written else member.error)
+        if i in present
+        else ABSENT
+        for i, member in enumerate(members)
     )
-    stops = begun.in_time and _stops(s.roster, slots, busy & silent)
-    result = _resolved(s.roster, slots, wanted, {i for i in written if s.nodes[i].error == 0}, stops)
-    return result._replace(end=End.SERVED if write_error(result.flags, 0, begun.granted) == 0 else End.REFUSED)
+    removed = (stepped - written) | begun.left_out
+    failed = stepped - used if s.call == Call.MODIFY else removed
+    has_replies = not begun.sent & silent or has_enough_replies(s.roster, replies, failed, late)
+
+    slots = tuple(ABSENT if i in removed else slot for i, slot in enumerate(replies))
+    stops = _stops(s.roster, slots, late | (begun.left_out & silent)) and has_replies and begun.in_time
+    verdict = _vote(s.roster, slots, begun.cluster.flags)
+    error = write_error(verdict.flags, verdict.error, begun.granted)
+    result = _result(s.roster, slots, verdict, wanted)
+    return result._replace(end=End.SERVED if error == 0 else End.REFUSED, used=used, is_decided=stops)
 
 
 # ---- operations that call a single decision
@@ -239,20 +306,27 @@ def _ended(s: Situation, begun: Write, unable: set[int], wanted: int | None) -> 
 
 def load(s: Situation) -> Result:
     """data.load_async."""
-    valid = sources(_given(s), {i for i, node in enumerate(s.nodes) if node.modified}, REPAIRED_2)
-    return Result(End.SERVED if valid else End.REFUSED, _sound(given_slots(s)), s.focus, s.flags, valid, True)
+    modified = {i for i, slot in enumerate(given_slots(s)) if slot.present and s.nodes[i].modified}
+    valid = sources(_given(s), modified, REPAIRED_2)
+    return Result(End.SERVED if valid else End.REFUSED, _sound(given_slots(s)), s.focus, s.flags & ACCESS, valid, True)
 
 
 def compare(s: Situation) -> Result:
     """locking.resolve, and FrontEnd.decided."""
     cluster = _given(s)
-    result = _resolved(s.roster, cluster.slots, None, set(), True)
+    verdict = _vote(s.roster, cluster.slots, s.flags)
+    result = _result(s.roster, cluster.slots, verdict, None)
     if result.focus is None or result.end != End.SERVED:
         return result
-    view = cluster._replace(flags=result.flags, tid=cluster.slots[result.focus].tid)
-    states = tuple((node.element, node.modified) for node in s.nodes)
-    chains = tuple(Slot(True, s.roster.types[i], node.member.tid, node.error) for i, node in enumerate(s.nodes))
-    staying = {i for i in cluster.late & _heard(s, True) if is_in_sync(view, states, chains[i], states[i])}
+    view = cluster._replace(flags=verdict.flags, tid=cluster.slots[result.focus].tid)
+    states = tuple((node.element, ChainFlag.MODIFIED if node.modified else 0) for node in s.nodes)
+    peers = tuple(state if cluster.slots[i].present else None for i, state in enumerate(states))
+    replying = (cluster.late | _unusable(_members(s))) & _held(_members(s)) & _heard(s, True)
+    chains = tuple(
+        Slot(True, s.roster.types[i], node.member.tid, node.error) if i in cluster.late else cluster.slots[i]
+        for i, node in enumerate(s.nodes)
+    )
+    staying = {i for i in replying if is_in_sync(view, peers, chains[i], states[i])}
     return result._replace(used=staying)
 
 
@@ -261,9 +335,10 @@ def compare(s: Situation) -> Result:
 
 def narrowing(s: Situation) -> Result:
     """as_of.narrowed. It may wait longer than its lock, which the outline leaves out."""
-    locked = {i for i, node in enumerate(s.nodes) if node.member.held} & _heard(s, True)
+    vote = lock(s)
+    locked = vote.used
     slots = _answers(s, s.roster, locked)
-    vote = _resolved(s.roster, slots, None, set(), True)
+    vote = vote._replace(used=set(), is_decided=True)
     if vote.end != End.SERVED:
         return vote
     intact = {i for i in locked if not s.nodes[i].fails}
@@ -278,8 +353,8 @@ def cache(s: Situation) -> Result:
     searched = {i for i in caches if s.nodes[i].other.held and s.nodes[i].other.error == 0}
     found = {i for i in searched if not s.nodes[i].fails and s.nodes[i].element is not None}
     retained = {i for i in heard if i == s.focus}
-    elements = tuple(node.element for node in s.nodes)
-    modified = {i for i, node in enumerate(s.nodes) if node.modified}
+    elements = _elements(s, found | retained)
+    modified = {i for i in found | retained if s.nodes[i].modified}
     slots = _answers(s, s.roster, found | retained)
     staying = set() if s.focus is None else confirmed(slots, elements, modified, s.focus) & heard
     stops = s.focus not in _silent(s, True)

@@ -5,7 +5,7 @@ The operation's own contracts are off: a situation may break its preconditions, 
 
 from collections.abc import Callable, Sequence
 from inspect import iscoroutine, unwrap
-from typing import Any
+from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import as_of, data, locking, lookups, modifying, snapshot, topology
@@ -14,8 +14,11 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.votes.scripted import Chains, Client
 from hammer2_spec.original.decision.configuration import ABSENT
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
-from hammer2_spec.original.votes.terms import ACCESS
-from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, ChainFlag, ClusterFlag, PfsType
+from hammer2_spec.original.votes.terms import ACCESS, SEARCHES
+from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, ChainFlag, PfsType
+
+_WITH_ANOTHER_RESULT: Final = (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CREATE, Call.ATTACH)
+"""The calls whose result is not the given cluster."""
 
 
 def replay(situation: Situation) -> Result:
@@ -41,6 +44,8 @@ class _Replay:
         self._on = Client(self._chains)
         self._given = self._cluster([node.member for node in situation.nodes], situation.flags)
         self._second = self._cluster([node.other for node in situation.nodes], situation.other_flags)
+        self._given.error = situation.error
+        self._on.beside_the_result = self._given if situation.call in _WITH_ANOTHER_RESULT else self._second
         if situation.focus is not None:
             self._given.focus = self._given.array[situation.focus].chain
         if situation.lost_tid is not None:
@@ -49,12 +54,13 @@ class _Replay:
     def _cluster(self, members: Sequence[Member], flags: int) -> Cluster:
         cluster = self._chains.kmalloc()
         cluster.pmp, cluster.refs, cluster.nchains = self._chains.pfs, 1, len(members)
-        cluster.flags = flags | ClusterFlag.LOCKED
+        cluster.flags = flags
         for i, member in enumerate(members):
-            if member.held:
-                cluster.array[i].chain = self._chains.chain(i, member.tid, member.error)
+            cluster.array[i].chain = self._chains.chain(i, member.tid, member.error)
             if member.late:
                 self._on.send_behind(cluster, i, lambda _: None, cluster)
+            if not member.held:
+                cluster.array[i].chain = None
         return cluster
 
     def _held(self) -> list[tuple[int, Any]]:
@@ -111,8 +117,8 @@ class _Replay:
             found, _ = self._call(lookups.next, self._given, self._second, 0, 0, 0, 0)
         if found is not None:
             return self._read(found, found.error)
-        # After the search's vote has had a winner, the parent's own vote may still give the parent an error.
-        has_winner = not self._given.error or self._given in self._on.resolved
+        # After the search's vote has had a winner, the parent's own vote may still take its access.
+        has_winner = self._given.flags & ACCESS or self._given in self._on.resolved
         return self._read(self._given, error=1)._replace(end=End.NOTHING if has_winner else End.REFUSED)
 
     def _comparison(self) -> Result:
@@ -126,7 +132,7 @@ class _Replay:
             return self._observed(self._given, End.REFUSED, is_decided=True)
         result = self._observed(self._given, End.SERVED, is_decided=True)
         self._on.let_nodes_reply()
-        return result._replace(used={i for i, _ in self._given.members() if i in late})
+        return result._replace(used={i for i, chain in self._given.members() if i in late or chain.error})
 
     # ---- read-only locks
 
@@ -151,14 +157,14 @@ class _Replay:
 
     def _write(self) -> Result:
         error, cluster = self._written()
-        is_decided = self._on.is_in_time and cluster not in self._on.undecided
+        is_decided = self._on.is_in_time and not self._on.has_waited_for_answers and cluster not in self._on.undecided
         return self._observed(cluster, End.REFUSED if error else End.SERVED, is_decided=is_decided)
 
     def _written(self) -> tuple[int, Cluster]:
         """Return the error of the write, and the written cluster."""
         situation, given, second = self._situation, self._given, self._second
         for i, chain in self._held():
-            chain.data = bytearray(INODE_BYTES)
+            chain.data = None if chain.error else bytearray(INODE_BYTES)
             is_elsewhere = situation.call == Call.RESIZE and situation.nodes[i].fails
             chain.parent = None if is_elsewhere else second.array[i].chain
         match situation.call:

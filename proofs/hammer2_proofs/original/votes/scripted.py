@@ -81,7 +81,7 @@ class Chains:
         node = cast("int", directory.hmp)
         if self.situation.nodes[node].fails:
             directory.error = Error.IO
-        else:
+        if not directory.error:
             self.used.add(node)
         return self.element_of(node), 0
 
@@ -162,8 +162,14 @@ class Client(FrontEnd):
         self.resolved: list[Cluster] = []
         self.has_waited_for_answers = False
         self.undecided: list[Cluster] = []
-        """The clusters whose vote the call has waited for in vain."""
+        """The clusters whose vote the call has waited for in vain, after its step."""
         self.disconnected: set[int] = set()
+        self.beside_the_result: Cluster | None = None
+        """The parent of the result or, after ``parent``, its child."""
+
+    def is_rechecking(self, cluster: Cluster) -> bool:
+        """Return whether a vote on this cluster comes after the step, and is not about the result."""
+        return self._has_asked and cluster is self.beside_the_result
 
     def let_nodes_reply(self) -> None:
         """Run the steps of the nodes that arrive, from now on."""
@@ -205,7 +211,8 @@ class Client(FrontEnd):
     async def known(self, *clusters: Cluster) -> None:
         """See ``Runner.known``."""
         self._run_nodes()
-        self.undecided += [cluster for cluster in clusters if not is_quorum_known(self, cluster)]
+        if self._has_asked:
+            self.undecided += [cluster for cluster in clusters if not is_quorum_known(self, cluster)]
         await super().known(*clusters)
 
     def decided(self, cluster: Cluster) -> None:

@@ -7,8 +7,9 @@ its result ``u``. z3 proves them for all situations that meet ``terms.is_counted
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from hammer2_spec.original.votes.situation import Call, End, Result, Situation
+from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
 from hammer2_spec.original.votes.terms import (
+    ACCESS,
     ALONE,
     REPLICAS,
     SEARCHES,
@@ -18,6 +19,7 @@ from hammer2_spec.original.votes.terms import (
     another_view,
     given_slots,
     has_a_focus_that_decides_alone,
+    is_asked,
     is_majority,
     is_plain,
     precedes,
@@ -85,6 +87,14 @@ def the_members_are_one_element(s: Situation, r: Result) -> bool:
     return all(s.nodes[i].element == s.nodes[r.focus].element for i in sound(r.members))
 
 
+def every_agreeing_member_stays(s: Situation, r: Result) -> bool:
+    """Each node that answers with the element of the focus, and without an error, is a member of the result."""
+    if r.end != End.SERVED or r.focus is None:
+        return True
+    agreeing = {i for i in r.used if s.nodes[i].error == 0 and s.nodes[i].element == s.nodes[r.focus].element}
+    return agreeing <= sound(r.members)
+
+
 def the_answer_has_won_a_vote(s: Situation, r: Result) -> bool:
     """An element or an empty range is the answer of a majority, or of a given focus that decides alone."""
     if r.end == End.REFUSED:
@@ -125,7 +135,17 @@ def an_agreeing_majority_is_served(s: Situation, r: Result) -> bool:
     return r.end == End.SERVED or not (is_plain(s) and _has_an_agreeing_majority(s, r))
 
 
+def a_focus_that_decides_alone_is_served(s: Situation, r: Result) -> bool:
+    """If the given focus decides alone and answers, and no such member has an error, the call is not refused."""
+    has_an_error = any(s.roster.types[i] in ALONE and s.nodes[i].error != 0 for i in r.used)
+    return r.end != End.REFUSED or not has_a_focus_that_decides_alone(s) or s.focus not in r.used or has_an_error
+
+
 # ---- waiting
+
+
+def _silent(s: Situation) -> set[int]:
+    return {i for i, node in enumerate(s.nodes) if not (node.arrives or node.disconnects)}
 
 
 def an_agreeing_majority_ends_the_wait(s: Situation, r: Result) -> bool:
@@ -135,10 +155,23 @@ def an_agreeing_majority_ends_the_wait(s: Situation, r: Result) -> bool:
 
 def an_impossible_majority_ends_the_wait(s: Situation, r: Result) -> bool:
     """Unless a node decides alone, the wait ends once the missing replies cannot make a majority for any answer."""
-    missing = {i for i, node in enumerate(s.nodes) if node.member.held and not (node.arrives or node.disconnects)}
+    missing = {i for i, node in enumerate(s.nodes) if is_asked(node.member)} & _silent(s)
     voters = {i for i in r.used if s.nodes[i].error == 0}
     is_possible = is_majority(s.roster, missing) or bool(within_reach(s.roster, voters, _answers(s), missing))
     return r.is_decided or is_possible or not is_plain(s)
+
+
+def the_soft_members_end_the_wait(s: Situation, r: Result) -> bool:
+    """Without super-roots, the wait ends once a soft member has done its step, and no node as good as it is silent."""
+    types = s.roster.types
+    if r.is_decided or any(pfs_type == PfsType.SUPROOT for pfs_type in types):
+        return True
+    for soft in SOFT:
+        if any(types[i] == soft for i in _silent(s)):
+            return True
+        if any(types[i] == soft for i in _stepped(s, r)):
+            return False
+    return True
 
 
 def an_agreeing_majority_is_awaited(s: Situation, r: Result, t: Situation, u: Result) -> bool:
@@ -171,6 +204,38 @@ def waiting_longer_keeps_a_result(s: Situation, r: Result, _t: Situation, u: Res
 # ---- the members that are used
 
 
+def _stepped(s: Situation, r: Result) -> set[int]:
+    """Return the used nodes without the focus of modsync, which the caller has edited."""
+    return {i for i in r.used if s.call != Call.MODSYNC or i != s.focus}
+
+
+def _able(s: Situation) -> set[int]:
+    """Return the nodes that would do their step without an error. A late member must turn out to be sound."""
+    healthy = {i for i, node in enumerate(s.nodes) if not (node.disconnects or node.fails or node.error)}
+    return {i for i in healthy if s.nodes[i].arrives and s.nodes[i].member.held and s.nodes[i].member.error == 0}
+
+
+def _with_access(s: Situation) -> set[int]:
+    """Return the nodes for whose type the given cluster has the access that the call needs."""
+    needed = CLUSTER_RDOK if s.call in SEARCHES else CLUSTER_WROK
+    return {i for i, pfs_type in enumerate(s.roster.types) if access_through(pfs_type) & needed & s.flags}
+
+
+def a_member_is_used_only_under_its_own_access(s: Situation, r: Result) -> bool:
+    """A soft member is asked or written only under soft access, and any other member only under hard access."""
+    return _stepped(s, r) <= _with_access(s)
+
+
+def every_trusted_member_with_access_is_used(s: Situation, r: Result) -> bool:
+    """If no member is late, lookup and modify use each trusted member that has its type's access and does its step.
+
+    This includes slaves and soft members.
+    """
+    if s.call in WITH_TWO_CLUSTERS or any(node.member.late for node in s.nodes):
+        return True
+    return trusted(s.roster, given_slots(s)) & _with_access(s) & _able(s) <= r.used
+
+
 def only_trusted_members_are_used(s: Situation, r: Result) -> bool:
     """Each node that is asked or written has a trusted or late member. Only the edited focus of modsync need not."""
     allowed = trusted(s.roster, given_slots(s))
@@ -187,9 +252,8 @@ def every_trusted_master_is_used(s: Situation, r: Result) -> bool:
     believed = trusted(s.roster, given_slots(s))
     if not is_plain(s) or not believed or not s.flags & needed or s.call in WITH_TWO_CLUSTERS or s.lost_tid is not None:
         return True
-    able = {i for i, node in enumerate(s.nodes) if node.arrives and not (node.disconnects or node.fails or node.error)}
-    masters = {i for i in able if s.roster.types[i] == PfsType.MASTER and (i in believed or s.nodes[i].member.late)}
-    return masters <= r.used
+    masters = {i for i in _able(s) if s.roster.types[i] == PfsType.MASTER}
+    return {i for i in masters if i in believed or s.nodes[i].member.late} <= r.used
 
 
 # ---- writes
@@ -218,6 +282,12 @@ def a_write_on_a_majority_is_accepted(s: Situation, r: Result) -> bool:
     return r.end == End.SERVED or not (is_plain(s) and _is_on_a_majority(s, r))
 
 
+def a_write_on_a_soft_master_is_accepted(s: Situation, r: Result) -> bool:
+    """A write with soft access is accepted if a soft master has it."""
+    is_written = any(s.roster.types[i] == PfsType.SOFT_MASTER for i in r.used)
+    return r.end == End.SERVED or not (is_written and write_access(s) & ClusterFlag.WRSOFT != 0)
+
+
 def a_write_keeps_its_kind_of_access(s: Situation, r: Result) -> bool:
     """A write is accepted only under a kind of access, hard or soft, that its clusters had before and still have."""
     return r.end != End.SERVED or write_access(s) & r.flags != 0
@@ -225,7 +295,7 @@ def a_write_keeps_its_kind_of_access(s: Situation, r: Result) -> bool:
 
 def a_write_needs_writable_members(s: Situation, r: Result) -> bool:
     """No slave is written. Under a second cluster, a node is written only if its member there is trusted or late."""
-    written = {i for i in r.used if s.call != Call.MODSYNC or i != s.focus}
+    written = _stepped(s, r)
     if any(s.roster.types[i] not in (PfsType.MASTER, PfsType.SOFT_MASTER, PfsType.SUPROOT) for i in written):
         return False
     others = slots_of(s.roster, tuple(node.other for node in s.nodes))
@@ -272,7 +342,8 @@ def a_load_sees_the_last_write(s: Situation, r: Result) -> bool:
     if s.focus is None or s.focus not in believed:
         return True
     focus = slots[s.focus]
-    if s.flags != access_through(focus.type) or any(slot.present and precedes(slot.type, focus.type) for slot in slots):
+    is_outranked = any(slot.present and precedes(slot.type, focus.type) for slot in slots)
+    if is_outranked or s.flags & ACCESS != access_through(focus.type):
         return True
     is_written = any(s.nodes[i].modified for i in believed if slots[i] == focus)
     return bool(r.used) and (not is_written or all(s.nodes[i].modified for i in r.used))
@@ -292,14 +363,13 @@ def a_late_member_stays_exactly_if_it_is_in_sync(s: Situation, r: Result) -> boo
     tid = r.members[r.focus].tid
     peers = {i for i in sound(r.members) if r.members[i].type == PfsType.MASTER and r.members[i].tid == tid}
     states = tuple((node.element, node.modified) for node in s.nodes)
-    late = {i for i, node in enumerate(s.nodes) if node.member.late and node.arrives and node.error == 0}
+    replying = {i for i, node in enumerate(s.nodes) if node.member.late and node.arrives}
+    late = {i for i in replying if s.nodes[i].member.held and s.nodes[i].error == 0}
     free = {i for i in late if s.roster.types[i] not in REPLICAS or not r.flags & ClusterFlag.RDHARD}
     current = {i for i in late if s.nodes[i].member.tid == tid}
     alike = {i for i in current if s.roster.types[i] == PfsType.SLAVE or any(states[j] == states[i] for j in peers)}
     return r.used == free | alike
 
-
-# ---- the table
 
 # ---- read-only locks
 
@@ -313,6 +383,17 @@ def a_read_is_narrowed_to_a_complete_member(s: Situation, r: Result) -> bool:
     if r.end != End.SERVED:
         return not r.used
     return bool(r.used) and r.used <= _complete(s, r) and not any(s.roster.types[i] == PfsType.CACHE for i in r.used)
+
+
+def a_read_is_narrowed_if_a_member_is_complete(s: Situation, r: Result) -> bool:
+    """A read is narrowed if a trusted and intact member answers, unless a member that decides alone has an error."""
+    replies = tuple(
+        Member(node.member.held and not node.disconnects, not node.arrives, node.tid, node.error) for node in s.nodes
+    )
+    slots = slots_of(s.roster, replies)
+    if any(slot.present and slot.type in ALONE and slot.error != 0 for slot in slots):
+        return True
+    return r.end == End.SERVED or all(s.nodes[i].fails for i in trusted(s.roster, slots))
 
 
 def a_read_is_narrowed_to_the_preferred_member(s: Situation, r: Result) -> bool:
@@ -352,6 +433,8 @@ def the_complete_member_takes_over(s: Situation, r: Result) -> bool:
         return r.end == End.SERVED and r.focus == s.focus
     return r.end == End.REFUSED
 
+
+# ---- the table
 
 OPERATIONS: Final = {
     "lock": (Call.LOCK,),
@@ -393,20 +476,26 @@ PROPERTIES: Final = (
     Property(the_focus_is_the_best_member, (*READS, *WRITES)),
     Property(the_focus_follows, (SEARCH, PARENT, ROOT, *WRITES)),
     Property(the_members_are_one_element, (SEARCH, PARENT, ROOT)),
+    Property(every_agreeing_member_stays, (SEARCH, PARENT, ROOT)),
     Property(the_answer_has_won_a_vote, (SEARCH, PARENT, ROOT)),
     Property(two_clients_get_the_same_answer, (SEARCH, PARENT), another_view),
     Property(an_agreeing_majority_is_served, (*READS, ROOT)),
+    Property(a_focus_that_decides_alone_is_served, (SEARCH, PARENT, ROOT)),
     Property(an_agreeing_majority_ends_the_wait, (*READS, ROOT)),
     Property(an_impossible_majority_ends_the_wait, (LOCK, PARENT, ROOT)),
+    Property(the_soft_members_end_the_wait, (*READS, ROOT, *WRITES)),
     Property(an_agreeing_majority_is_awaited, (*READS, ROOT), with_more_replies),
     Property(a_majority_for_a_write_is_awaited, WRITES, with_more_replies),
     Property(a_member_that_decides_alone_is_awaited, (*READS, ROOT), with_more_replies),
     Property(waiting_longer_keeps_a_result, READS, with_more_replies),
+    Property(a_member_is_used_only_under_its_own_access, (SEARCH, *WRITES)),
+    Property(every_trusted_member_with_access_is_used, (SEARCH, WRITE)),
     Property(only_trusted_members_are_used, (SEARCH, *WRITES)),
     Property(every_trusted_master_is_used, (SEARCH, WRITE, MODSYNC, CREATE)),
     Property(an_accepted_write_is_on_a_majority, WRITES),
     Property(no_trusted_member_misses_an_accepted_write, WRITES),
     Property(a_write_on_a_majority_is_accepted, WRITES),
+    Property(a_write_on_a_soft_master_is_accepted, WRITES),
     Property(a_write_keeps_its_kind_of_access, WRITES),
     Property(a_write_needs_writable_members, WRITES),
     Property(a_load_is_from_the_quorum, (LOAD,)),
@@ -414,6 +503,7 @@ PROPERTIES: Final = (
     Property(a_load_sees_the_last_write, (LOAD,)),
     Property(a_late_member_stays_exactly_if_it_is_in_sync, (COMPARISON,)),
     Property(a_read_is_narrowed_to_a_complete_member, (NARROWING,)),
+    Property(a_read_is_narrowed_if_a_member_is_complete, (NARROWING,)),
     Property(a_read_is_narrowed_to_the_preferred_member, (NARROWING,)),
     Property(a_cache_is_the_focus_exactly_for_a_confirmed_copy, (CACHE,)),
     Property(the_complete_member_takes_over, (CACHE,)),

@@ -46,7 +46,7 @@ class Member(NamedTuple):
     """One slot of a cluster before the operation."""
 
     held: bool
-    """Whether the slot has a chain."""
+    """Whether the slot has a chain. For a late member, this and the tid and error show only with its reply."""
     late: bool
     """Whether its node still owes a reply."""
     tid: int
@@ -86,10 +86,13 @@ class Situation(NamedTuple):
     lost_tid: int | None
     """The tid of a focus that has disconnected since the last vote."""
     flags: int
+    """The whole word of flags."""
     other_flags: int
     """The flags of the second cluster."""
     granted: int
     """The write access that a snapshot had before it locked the super-roots."""
+    error: int = 0
+    """The error of the given cluster."""
 
 
 class End(IntEnum):

@@ -24,6 +24,8 @@ ALONE = (*SOFT, PfsType.SUPROOT)
 REPLICAS = (PfsType.MASTER, PfsType.SLAVE)
 SEARCHES = (Call.LOOKUP, Call.NEXT)
 WITH_TWO_CLUSTERS = (Call.NEXT, Call.RESIZE, Call.RENAME, Call.DELETE, Call.SNAPSHOT, Call.ATTACH, Call.CACHE)
+WITH_A_LOST_FOCUS = (Call.LOCK, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.MODSYNC, Call.LOAD, Call.COMPARE, Call.NARROW)
+"""A search or any other write first replaces a lost focus by a new vote. Its situation is the one after that vote."""
 
 
 # ---- the hypotheses
@@ -45,19 +47,11 @@ def _is_well_formed(s: Situation) -> bool:
         return False
     if s.focus is not None and not (given_slots(s)[s.focus].present and s.lost_tid is None):
         return False
-    if s.flags not in DECIDED or s.other_flags not in DECIDED or s.granted not in DECIDED:
-        return False
-    return all(_is_a_member(node.member) and _is_a_member(node.other) for node in s.nodes)
-
-
-def _is_a_member(member: Member) -> bool:
-    """The error of a late member shows only with its reply."""
-    return not member.late or (member.held and member.error == 0)
+    return s.flags & ACCESS in DECIDED and s.other_flags & ACCESS in DECIDED
 
 
 def _suits_its_call(s: Situation) -> bool:
-    # The other calls begin with a new vote if the focus has disconnected, which gives another situation.
-    if s.lost_tid is not None and s.call not in (Call.MODSYNC, Call.LOAD):
+    if needs_a_new_vote(s) and s.call not in WITH_A_LOST_FOCUS:
         return False
     if s.call == Call.CACHE:
         return _is_narrowed(s)
@@ -86,7 +80,7 @@ def _is_narrowed(s: Situation) -> bool:
     """The only member has the role of a soft slave, and holds the element that its node finds."""
     if s.focus is None or s.roster.types[s.focus] != PfsType.SOFT_SLAVE:
         return False
-    is_alone = all(i == s.focus or not node.member.held for i, node in enumerate(s.nodes))
+    is_alone = all(i == s.focus or not is_asked(node.member) for i, node in enumerate(s.nodes))
     return is_alone and s.nodes[s.focus].element is not None and not s.nodes[s.focus].fails
 
 
@@ -128,6 +122,11 @@ def with_the_majority(roster: Roster, voters: set[int], answers: tuple[Hashable,
 # ---- members
 
 
+def is_asked(member: Member) -> bool:
+    """Return whether a step for all members is sent to this slot. A late one may turn out to be empty."""
+    return member.held or member.late
+
+
 def slots_of(roster: Roster, members: tuple[Member, ...]) -> tuple[Slot, ...]:
     """Return the members as a vote sees them, for which a late one is absent."""
     return tuple(
@@ -160,6 +159,11 @@ def trusted(roster: Roster, slots: tuple[Slot, ...]) -> set[int]:
 def tid_of_the_focus(s: Situation) -> int | None:
     """Return the tid of the last vote's focus, even if it has disconnected since."""
     return s.lost_tid if s.focus is None else s.nodes[s.focus].member.tid
+
+
+def needs_a_new_vote(s: Situation) -> bool:
+    """Return whether the given cluster has lost its focus, and has no error. A failed vote is not repeated."""
+    return s.lost_tid is not None and s.error == 0
 
 
 def is_plain(s: Situation) -> bool:

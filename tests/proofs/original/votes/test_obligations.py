@@ -17,6 +17,7 @@ from tests.support.marks import first_in_ci
 
 BUGS = read_bugs(Path(__file__).with_name("property_bugs.toml"))
 LARGE_BUGS = read_bugs(Path(__file__).with_name("large_bugs.toml"))
+INPUT_BUGS = read_bugs(Path(__file__).with_name("input_bugs.toml"))
 BY_NAME = {prop.holds.__name__: prop for prop in PROPERTIES}
 VOTES = "hammer2_cluster.original.votes"
 FACTS = "hammer2_proofs.original.votes.facts"
@@ -54,6 +55,13 @@ def test_the_abstraction_proves_no_false_property(name, bug):
 def test_z3_refutes_a_bug_that_needs_a_large_cluster(name):
     with LARGE_BUGS[name].injected():
         assert discharge(named(LARGE_BUGS[name].check), timeout=5).status is Status.REFUTED
+
+
+@pytest.mark.parametrize("name", INPUT_BUGS)
+@pytest.mark.slow
+def test_z3_refutes_a_bug_that_needs_the_inputs_of_real_calls(name):
+    with INPUT_BUGS[name].injected():
+        assert discharge(named(INPUT_BUGS[name].check), timeout=5).status is Status.REFUTED
 
 
 VOTE = "agreeing(roster, voters, answers, set())"

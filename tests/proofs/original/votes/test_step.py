@@ -13,7 +13,7 @@ from hammer2_proofs.engines.mutation.mutants import mutate
 from hammer2_proofs.engines.mutation.score import Outcome
 from hammer2_proofs.engines.smt.obligations import Obligation
 from hammer2_proofs.original.votes import __main__ as step
-from hammer2_proofs.original.votes.comparison import OUTLINE, first_failure
+from hammer2_proofs.original.votes.comparison import ARGUMENTS, OUTLINE, first_failure
 from hammer2_proofs.original.votes.drawing import situations
 from hammer2_proofs.original.votes.mutation import result_of
 from hammer2_proofs.original.votes.replay import replay
@@ -44,6 +44,22 @@ def test_a_wrong_outline_is_found_with_few_nodes():
         failure = first_failure(step.RUNS, DEFAULT_SEED)
     assert failure.rule == OUTLINE
     assert failure.run.count("  node ") == 2
+
+
+@pytest.mark.parametrize(
+    ("outline", "old", "new", "decision"),
+    [
+        ("_ended", "verdict.error", "0", "write_error"),
+        ("_ended", "verdict.flags", "verdict.flags & ACCESS", "write_error"),
+        ("load", "_given(s)", "_given(s)._replace(flags=s.flags & ACCESS)", "sources"),
+    ],
+)
+@pytest.mark.slow
+def test_an_outline_with_the_right_result_and_other_arguments_is_found(outline, old, new, decision):
+    with injected(Edit(f"hammer2_proofs.original.votes.outlines:{outline}", old, new)):
+        failure = first_failure(step.RUNS, DEFAULT_SEED)
+    assert failure.rule == ARGUMENTS
+    assert decision in failure.run
 
 
 def test_giving_up_is_undecided(monkeypatch):
