@@ -16,6 +16,11 @@ def rule_broken_by(error: BaseException) -> str:
     return f"{NO_CRASH}: {type(error).__name__}: {headline}".removesuffix(": ")
 
 
+def note_crash(error: BaseException, run: str) -> None:
+    """Let the traceback of an error that no checker catches end with a report, which names the run."""
+    error.add_note(f"{BROKEN_RULE}{rule_broken_by(error)}\n{run}\n{first_frames(error)}")
+
+
 def first_frames(error: BaseException) -> str:
     """Return the innermost frames and the message of the first exception in an error's chain.
 

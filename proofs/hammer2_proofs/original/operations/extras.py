@@ -8,12 +8,13 @@ from functools import partial
 from itertools import product
 from typing import Final
 
-from hammer2_cluster.original import checked, life_cycle, locking, lookups
-from hammer2_cluster.original.as_of import focus_a_cache, narrowed
+from hammer2_cluster.original import as_of, checked, life_cycle, locking, lookups
+from hammer2_cluster.original.as_of import narrowed
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.store.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
+from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, World, cases, search
 from hammer2_spec.original.decision.configuration import Configuration
@@ -83,7 +84,7 @@ def read_through_a_cache(client: Client) -> None:
     if directory is not None:
         found, _ = client.do(lookups.lookup, directory, 0, 1, 1, Lookup.NODATA | Lookup.SHARED)
         if found is not None and not found.error:
-            client.do(focus_a_cache, top, found)
+            client.do(as_of.focus_a_cache, top, found)
             client.judge()
 
 
@@ -116,7 +117,8 @@ def counterexamples(coverage: Coverage) -> Iterator[Counterexample]:
             choice = f"narrow, preferring node {prefer}, with node {damaged} not intact"
             sequential.append(Case(choice, partial(narrow, prefer, damaged), name, world))
             without_faults.append(Case(choice, partial(narrow_with_a_slow_node, prefer, damaged), name, world))
-    yield from search(sequential, REPAIRED_2, 1, coverage)
-    yield from search(without_faults, REPAIRED_2, 0, coverage)
+    with asserting_hypotheses():  # the search for late nodes has no read-only lock
+        found = [*search(sequential, REPAIRED_2, 1, coverage), *search(without_faults, REPAIRED_2, 0, coverage)]
+    yield from found
     miscounted = {"two masters that count as one": World((NodeSpec(keys=(1,)), NodeSpec(keys=(2,))), 1)}
     yield from search(cases({"find one of two winners": find_one_of_two_winners}, miscounted), REPAIRED, 0, coverage)

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import cache, lru_cache
 from inspect import signature
+from textwrap import indent
 from typing import Any, Final, NamedTuple, Protocol, TypeGuard
 
 from icontract import ViolationError
@@ -28,6 +29,7 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.operations._released_methods import ReleasedMethods
 from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
 from hammer2_proofs.original.operations.frame_rules import Frame
+from hammer2_proofs.support.broken_rule import first_frames
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.decision import resolve as specification
 from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
@@ -41,13 +43,15 @@ CONTRACTS: Final = "Every contract is kept"
 class Violation(AssertionError):
     """A rule was violated. It names the rule and the operation."""
 
-    def __init__(self, rule: str, operation: str, detail: str = "") -> None:
+    def __init__(self, rule: str, operation: str, detail: str = "", crash: Exception | None = None) -> None:
         if rule == CONTRACTS:  # the detail is the contract, which says more
             super().__init__(f"{detail}; violated after {operation}")
         else:
             super().__init__(f"{rule}; violated after {operation}{': ' if detail else ''}{detail}")
         self.rule = rule
         self.operation = operation
+        self.frames = "" if crash is None else "\n" + indent(first_frames(crash), "  ")
+        """The lines that lead to an unexpected exception, to be appended to a report."""
 
 
 class Observer(Protocol):
@@ -246,7 +250,7 @@ class Judge(ReleasedMethods):
     def _failed(self, rule: str, end: Exception) -> Violation:
         self._broken = True
         self.observer.fails(end)
-        return Violation(rule, self.doing, str(end).splitlines()[0])
+        return Violation(rule, self.doing, str(end).splitlines()[0], crash=None if rule == CONTRACTS else end)
 
     def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
         """Run an operation's coroutine and return its result."""

@@ -13,6 +13,7 @@ from typing import NamedTuple, cast
 
 from hammer2_proofs.original.operations.chain_model import QUESTIONS, NodeSpec
 from hammer2_proofs.original.operations.client import Client, Violation
+from hammer2_proofs.support.broken_rule import note_crash
 from hammer2_spec.original.semantics import Semantics
 
 Program = Callable[[Client], None]
@@ -32,6 +33,11 @@ class Script:
         pick = self._picks[position] if position < len(self._picks) and self._picks[position] < len(answers) else 0
         self.trail.append((question, len(answers), pick))
         return answers[pick]
+
+    @property
+    def bad_answers(self) -> tuple[str, ...]:
+        """The bad answers so far, in words."""
+        return tuple(f"{question}: {QUESTIONS[question][pick]}" for question, _, pick in self.trail if pick)
 
 
 @dataclass(frozen=True)
@@ -56,10 +62,13 @@ class Counterexample:
     rule: str
     operation: str
     message: str
+    frames: str = field(default="", compare=False, repr=False)
+    """See ``Violation.frames``."""
 
     def __str__(self) -> str:
-        """Describe it in two lines."""
-        return f"{self.program} on {self.world}; below: {', '.join(self.answers) or 'all is well'}\n  {self.message}"
+        """Describe it in two lines, and add the frames of an unexpected exception."""
+        answers = ", ".join(self.answers) or "all is well"
+        return f"{self.program} on {self.world}; below: {answers}\n  {self.message}{self.frames}"
 
 
 @dataclass
@@ -103,6 +112,9 @@ class Case:
             self.program(client)
         except Violation as violation:
             return client, script, violation
+        except Exception as error:
+            note_crash(error, f"{self.program_name} on {self.world_name}; bad answers: {[*script.bad_answers]}")
+            raise
         return client, script, None
 
     def counterexample(self, script: Script, violation: Violation) -> Counterexample:
@@ -110,10 +122,12 @@ class Case:
         picks = [pick for _, _, pick in script.trail]
         while picks and picks[-1] == 0:
             picks.pop()
-        bad = tuple(f"{question}: {QUESTIONS[question][pick]}" for question, _, pick in script.trail if pick)
+        bad = script.bad_answers
         program = self.program_name
         world = self.world_name
-        return Counterexample(program, world, tuple(picks), bad, violation.rule, violation.operation, str(violation))
+        return Counterexample(
+            program, world, tuple(picks), bad, violation.rule, violation.operation, str(violation), violation.frames
+        )
 
 
 def cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> list[Case]:

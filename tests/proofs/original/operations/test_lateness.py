@@ -71,6 +71,10 @@ def test_the_programs_call_every_operation():
     assert set(OPERATIONS) - called == {"wdata"}  # the call ``edit`` makes it
 
 
+def test_every_node_may_fail_in_a_default_size():
+    assert any(size.faults >= len(size.world.specs) > 1 and size.kinds == Faults.OF_NODES for size in DEFAULT)
+
+
 def test_a_deep_search_includes_the_default_one():
     assert set(DEFAULT) < set(DEEP)
 

@@ -12,7 +12,9 @@ from typing import Final
 
 import click
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.program import python, quoted
+from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Result, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import Program
@@ -28,7 +30,7 @@ _KINDS: Final = {
 }
 _HEURISTICS: Final = {
     "shared_episodes": "a sequence of calls is varied in one program only",
-    "alike_faults": "the second fault repeats the first on another node",
+    "alike_faults": "a further fault repeats the first on another node",
     "only_masters": "only masters are slow or faulty",
     "whole_clusters": "only until the sequential run drops a node",
 }
@@ -50,10 +52,11 @@ def bounds_of(size: Size) -> str:
 def report(size: Size, result: Result, *, deep: bool) -> None:
     """Print a counterexample, and the command that finds it again."""
     options = [*["--deep"] * deep, "--world", size.name, "--program", result.program]
-    print(f"{result.violation}\n  {result.program} on {size.name} {result.story}")
+    print(f"{result.violation}\n  {result.program} on {size.name} {result.story}{deref(result.violation).frames}")
     print(f"Reproduce with: {' '.join(map(quoted, [python(), '-m', str(__package__), *options]))}")
 
 
+@asserting_hypotheses()
 def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool, keep_going: bool) -> ExitStatus:
     """Search the sizes in order, until a rule is violated."""
     began = time.process_time()

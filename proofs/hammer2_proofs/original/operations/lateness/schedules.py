@@ -16,7 +16,7 @@ from hammer2_proofs.original.operations.chain_model import Node
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.lateness.comparison import Comparison, SequentialRuns
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
-from hammer2_proofs.original.operations.lateness.sequential import Program, Record
+from hammer2_proofs.original.operations.lateness.sequential import NO_EXCEPTION, Program, Record
 from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.reading import EDITED
 from hammer2_proofs.original.operations.search import World
@@ -273,7 +273,7 @@ def run_once(sequential: SequentialRuns, schedule: PlannedSchedule) -> tuple[Vio
     except Violation as violation:
         return violation, " ".join(run.story)
     except Exception as error:  # noqa: BLE001 - a wrong operation may raise anything, also in the program
-        return Violation("No call or program raises an exception", run.doing, repr(error)), " ".join(run.story)
+        return Violation(NO_EXCEPTION, run.doing, repr(error), error), " ".join(run.story)
     finally:
         run.abandon()
     return None, ""

@@ -13,12 +13,14 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.original.snapshot import CLID, FSID
 from hammer2_proofs.original.operations.caller import Call, Caller
 from hammer2_proofs.original.operations.chain_model import WRITTEN_BY_OTHERS, Model, Node, inode_above
+from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.quorum_rules import trusted_slots
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
 Program = Callable[[Caller], None]
+NO_EXCEPTION: Final = "No call or program raises an exception"
 _FLAGS: Final = [(flag.name, int(flag)) for flag in ChainFlag]
 
 
@@ -100,7 +102,7 @@ class _NotingQuestions(Sequential):
 
 
 class SequentialRun(Caller):
-    """Runs a program at once. Raises Violation if it breaks a contract, leaks or panics."""
+    """Runs a program at once. Raises Violation if it breaks a contract, leaks or raises."""
 
     def __init__(self, program: Program, world: World, semantics: Semantics, answers: Collection[Answer] = ()) -> None:
         super().__init__(world.specs, world.nmasters, semantics, self)
@@ -111,7 +113,12 @@ class SequentialRun(Caller):
         self._in_sync = frozenset(range(len(world.specs)))
         self.first_facts: Final = self._facts()
         self.records: Final[list[Record]] = []
-        program(self)
+        try:
+            program(self)
+        except Violation:
+            raise
+        except Exception as error:
+            raise Violation(NO_EXCEPTION, self.doing, repr(error), error) from error
 
     @property
     def gave_every_answer(self) -> bool:

@@ -22,6 +22,7 @@ ONE_OF_EACH_KIND: Final = (
 DEFAULT: Final = (
     Size("three masters", calls=3, paces=tuple(Pace)),
     *(Size(name, calls=2) for name in ONE_OF_EACH_KIND),
+    Size("two masters", calls=1, faults=2, whole_clusters=True),  # every node may fail
     Size("three masters", calls=2, faults=1),
     Size("three masters", calls=1, faults=1, kinds=Faults.CANCELLATIONS, whole_clusters=True),
     Size("three masters of which none agree", calls=1, faults=1, kinds=Faults.DISCONNECTS),
@@ -44,6 +45,7 @@ DEEP: Final = (
     *(Size(name, calls=1, faults=1) for name in UNEVEN),
     Size("three masters", calls=3, faults=1, paces=tuple(Pace)),
     Size("three masters", calls=1, faults=2, alike_faults=False),
+    Size("three masters", calls=1, faults=3, whole_clusters=True),
     Size("three masters with block tables of three tids", calls=2, faults=1, kinds=Faults.CANCELLATIONS),
     Size("four masters", calls=2, faults=1),
     Size("five masters, the first is behind", calls=2, faults=1, kinds=Faults.DISCONNECTS, whole_clusters=True),

@@ -9,6 +9,7 @@ from hammer2_proofs.original.operations.search import World
 from hammer2_spec.vocabulary import BrefType
 
 EVEN: Final = {
+    "two masters": WORLDS["two masters"],
     "three masters": WORLDS["three masters"],
     "four masters": World((M,) * 4, 4),
     "five masters": World((M,) * 5, 5),
