@@ -1,14 +1,13 @@
 """Run the independent pieces of a long check in parallel, with the output of a run that takes them in order."""
 
 import signal
-import traceback
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, redirect_stderr, redirect_stdout
 from functools import partial
 from io import StringIO
 from typing import Final, TypeVar
 
-from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH, rule_broken_by
+from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH, first_frames, rule_broken_by
 from hammer2_proofs.support.isolation import Died
 from hammer2_proofs.support.jobs import announce_failure
 from hammer2_proofs.support.progress import progress_display
@@ -62,7 +61,7 @@ def _with_output(check: Callable[[Piece], Result], piece: Piece) -> tuple[str, R
     except NotPassed as failure:
         result = failure
     except BaseException as error:  # noqa: BLE001 - any crash is a failure, also one that cannot be pickled
-        result = NotPassed(f"{BROKEN_RULE}{rule_broken_by(error)}\n{traceback.format_exc().rstrip()}")
+        result = NotPassed(f"{BROKEN_RULE}{rule_broken_by(error)}\n{first_frames(error)}")
     if isinstance(result, NotPassed) and result.status is ExitStatus.DIFFER:
         announce_failure(str(result))
     return output.getvalue(), result

@@ -228,8 +228,10 @@ class Abstraction(UnboundedLifter):
         return provided
 
     def _resolve(self, slots: Value, pfs_nmasters: Value, prior: Value, flags: Value, semantics: Value) -> Provided:
-        if prior is not None or flags != 0:
-            raise Unliftable("resolve with a previous focus or flags")
+        """The lemmas hold for any flags, and say nothing of the verdict's flags besides its access."""
+        del flags
+        if prior is not None:
+            raise Unliftable("resolve with a previous focus")
         fits, otherwise, agreed = self._quorum(slots, pfs_nmasters, semantics)
         name = self._new_name()
         focus: Any = Optional(z3.Bool(f"{name}.none"), SLOT.named(f"{name}.slot"))
@@ -239,7 +241,16 @@ class Abstraction(UnboundedLifter):
 
 
 def _names_in(condition: Truth) -> tuple[str, ...]:
-    return () if isinstance(condition, bool) else tuple(dict.fromkeys(_NAME.findall(condition.sexpr())))
+    return () if isinstance(condition, bool) else tuple(dict.fromkeys(_NAME.findall(_plain_text(condition))))
+
+
+def _plain_text(term: z3.ExprRef) -> str:
+    """Print a term without a layout, on which z3's default printer spends most of its time."""
+    z3.Z3_set_ast_print_mode(term.ctx_ref(), z3.Z3_PRINT_LOW_LEVEL)
+    try:
+        return str(term.sexpr())
+    finally:
+        z3.Z3_set_ast_print_mode(term.ctx_ref(), z3.Z3_PRINT_SMTLIB2_COMPLIANT)
 
 
 def _key(value: Value) -> Hashable:

@@ -13,8 +13,10 @@ from typing import Final, NamedTuple
 
 import click
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.program import python, quoted
 from hammer2_proofs.engines.mutation.runner import cpu_seconds
+from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Result, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import Program
@@ -31,7 +33,7 @@ _KINDS: Final = {
 }
 _HEURISTICS: Final = {
     "shared_episodes": "a sequence of calls is varied in one program only",
-    "alike_faults": "the second fault repeats the first on another node",
+    "alike_faults": "a further fault repeats the first on another node",
     "only_masters": "only masters are slow or faulty",
     "whole_clusters": "only until the sequential run drops a node",
 }
@@ -54,7 +56,7 @@ def report(size: Size, result: Result, *, deep: bool) -> str:
     """Return a counterexample, and the command that finds it again."""
     options = [*["--deep"] * deep, "--world", size.name, "--program", result.program]
     return (
-        f"{result.violation}\n  {result.program} on {size.name} {result.story}\n"
+        f"{result.violation}\n  {result.program} on {size.name} {result.story}{deref(result.violation).frames}\n"
         f"Reproduce with: {' '.join(map(quoted, [python(), '-m', str(__package__), *options]))}"
     )
 
@@ -67,6 +69,7 @@ class Searched(NamedTuple):
     """The first counterexample for each rule and operation."""
 
 
+@asserting_hypotheses()
 def search_size(size: Size, programs: Mapping[str, Program], *, deep: bool, keep_going: bool) -> Searched:
     """Search one size. Without ``keep_going``, raise NotPassed at the first violation."""
     runs = 0
