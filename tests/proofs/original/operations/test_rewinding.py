@@ -59,13 +59,22 @@ def compare(monkeypatch):
 
 @pytest.mark.slow
 def test_rewound_runs_equal_runs_from_the_start(compare):
-    compare(SMALL, ["snapshot", "load"])
+    compare(SMALL, ["snapshot"])
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("size", [*DEFAULT, Size("three masters", calls=1, episodes=2)])
 def test_every_rewound_run_of_the_default_search_equals_its_run_from_the_start(compare, size):
     compare(size, PROGRAMS)
+
+
+@pytest.mark.slow
+def test_a_run_that_cannot_be_saved_is_made_from_the_start(compare):
+    unknown = Edit(
+        f"{LateRun.__module__}:LateRun.before_call", "self.awaited = set()", "self.awaited, self.new = set(), 1j"
+    )
+    with injected(unknown):
+        compare(SMALL, ["copy"])
 
 
 def test_the_comparison_notices_state_that_is_not_rewound(compare):

@@ -64,7 +64,7 @@ def test_an_outline_with_the_right_result_and_other_arguments_is_found(outline, 
 
 def test_giving_up_is_undecided(monkeypatch):
     hard = Obligation("lock: hard", (), goal=False, inconclusive="it has no first-order form")
-    monkeypatch.setattr(step, "obligations", lambda: [hard])
+    monkeypatch.setattr(step, "obligations", lambda wanted: iter([hard] if wanted(hard.name) else []))
     result = CliRunner().invoke(step.main, ["--runs", "1"])
     assert result.exit_code == 3
     assert "undecided: lock: hard" in result.stdout

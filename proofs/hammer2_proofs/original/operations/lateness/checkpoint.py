@@ -15,7 +15,7 @@ from functools import cache, partial
 from types import BuiltinMethodType, CellType, FunctionType, MethodType, ModuleType, NoneType
 from typing import Any, Final
 
-_IMMUTABLE: Final = (NoneType, int, str, bytes, range, Enum, type, ModuleType, nullcontext, weakref.ref)
+_IMMUTABLE: Final = (NoneType, int, float, str, bytes, range, Enum, type, ModuleType, nullcontext, weakref.ref)
 _EMPTY_BETWEEN_CALLS: Final = (Context, threading.local)
 _REFILL: Final[dict[type, Callable[[Any, Any], object]]] = {
     list: list.extend,

@@ -6,7 +6,9 @@ may read only its clusters, their chains, and the constants of the model.
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from enum import Enum, auto
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -18,6 +20,14 @@ from hammer2_proofs.original.operations.lateness.late_run import LateRun, Rules,
 from hammer2_proofs.original.operations.lateness.sequential import Program
 
 Returned = TypeVar("Returned")
+
+
+class _Recording(Enum):
+    UNDER_WAY = auto()
+    COMPLETE = auto()
+    """The first run has reached the start, and has ended."""
+    IMPOSSIBLE = auto()
+    """The run holds an object that no checkpoint can save, which is no fault of the operations."""
 
 
 class _PastCall(NamedTuple):
@@ -33,8 +43,7 @@ class _Past:
         self.calls: Final[list[_PastCall]] = []
         self.to_repeat: Final = deque[_PastCall]()
         self.start: Checkpoint | None = None
-        self.is_recorded = False
-        """Whether a run has reached the start, and has ended."""
+        self.recording = _Recording.UNDER_WAY
 
 
 class RewindingRun(LateRun):
@@ -46,21 +55,35 @@ class RewindingRun(LateRun):
         self._not_rewound: Final = (self._past, schedule, sequential, sequential.reference.records)
         super().__init__(sequential.world, sequential.semantics, schedule, rules)
 
+    @property
+    def can_rewind(self) -> bool:
+        """Whether the program may run again."""
+        return self._past.recording is _Recording.COMPLETE
+
     def run_program(self, program: Program) -> None:
         """See ``LateRun``."""
         past = self._past
-        if past.is_recorded:
+        if self.can_rewind:
             past.to_repeat.extend(past.calls)
             if not past.calls:
                 self._resume()
         try:
             super().run_program(program)
         finally:
-            past.is_recorded = past.start is not None
+            if past.start and past.recording is _Recording.UNDER_WAY:
+                past.recording = _Recording.COMPLETE
+
+    @contextmanager
+    def _saving(self) -> Iterator[None]:
+        try:
+            yield
+        except (TypeError, AttributeError, ValueError):  # an unknown type, an unset slot or an empty cell
+            self._past.recording = _Recording.IMPOSSIBLE
 
     def _begin_episode(self) -> None:
         if len(self.calls) == self._start and self._past.start is None:
-            self._past.start = Checkpoint(self, without=self._not_rewound)
+            with self._saving():
+                self._past.start = Checkpoint(self, without=self._not_rewound)
         super()._begin_episode()
 
     def _resume(self) -> None:
@@ -79,7 +102,8 @@ class RewindingRun(LateRun):
                 self._resume()
         elif past.start is None:
             result = call()
-            past.calls.append(_PastCall(result, Checkpoint(self.held, without=[self.on, self])))
+            with self._saving():
+                past.calls.append(_PastCall(result, Checkpoint(self.held, without=[self.on, self])))
         else:
             result = call()
         return result

@@ -329,12 +329,13 @@ def search(size: Size, programs: Mapping[str, Program]) -> Iterator[Result]:
         begun: dict[int, tuple[RewindingRun, PlannedSchedule]] = {}
         while plans:
             plan = plans.popleft()
-            if plan.choices:  # it extends a run that has reached the same start
+            if plan.start in begun:
                 run, schedule = begun[plan.start]
                 schedule.follow(plan)
             else:
                 schedule = PlannedSchedule(size, plan, seen)
                 run = RewindingRun(sequential, schedule, _SkippingReplays(sequential, schedule), plan.start)
-                begun[plan.start] = run, schedule
             yield Result(name, plan, *_outcome_of(run, program))
+            if run.can_rewind:
+                begun[plan.start] = run, schedule
             plans += schedule.extensions
