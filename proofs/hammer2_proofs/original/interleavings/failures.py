@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings.faults import simpler_faults
 from hammer2_proofs.original.interleavings.subject import Step
-from hammer2_proofs.support.broken_rule import BROKEN_RULE, rule_broken_by
+from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH, first_frames, rule_broken_by
 
 BLOCK_LENGTHS: Final = (64, 32, 16, 8)
 
@@ -24,7 +24,7 @@ class Failure(NamedTuple):
 
     def report(self, where: str) -> str:
         """Return the broken rule, the search that has found it, the details of the error, and the program."""
-        details = str(self.error).splitlines()[1:]
+        details = [*str(self.error).splitlines()[1:], *origin_of(self.error)]
         return "\n".join([f"{BROKEN_RULE}{rule_broken_by(self.error)}", *details, f"# {where}", self.program])
 
     def annotated(self, heading: str = "This program repeats the failure.") -> BaseException:
@@ -33,6 +33,13 @@ class Failure(NamedTuple):
         others = [note for note in getattr(self.error, "__notes__", ()) if not note.endswith(ending)]
         self.error.__notes__ = [*others, f"\n# {heading}{ending}"]
         return self.error
+
+
+def origin_of(error: BaseException) -> list[str]:
+    """Return comments with the frames of the first exception, unless a broken rule is the only one."""
+    if error.__context__ is None and not rule_broken_by(error).startswith(NO_CRASH):
+        return []
+    return [f"# {line}" for line in first_frames(error).splitlines()]
 
 
 def shortened(failure: Failure, replay: Callable[[Sequence[Step]], object]) -> Failure:

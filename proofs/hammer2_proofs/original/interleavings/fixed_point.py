@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings import invariants
 from hammer2_proofs.original.interleavings.expectations import Expectations
+from hammer2_proofs.original.interleavings.failures import origin_of
 from hammer2_proofs.original.interleavings.model.calls import Outcome
 from hammer2_proofs.original.interleavings.model.observer import Observer
 from hammer2_proofs.original.interleavings.model.renumbering import Point, renumbered, with_sorted_clients
@@ -41,13 +42,14 @@ class Counterexample(Exception):
         headline = str(error).partition("\n")[0]
         super().__init__(f"{type(error).__name__}: {headline}")
         self.rule: Final = rule_broken_by(error)
+        self._origin: Final = origin_of(error)
         self.world: Final = world
         self.trace: Final = trace
 
     def report(self) -> str:
         """Return the broken rule, and then the steps."""
         steps = [f"    {step}" for step in self.trace]
-        return "\n".join([f"{BROKEN_RULE}{self.rule}", f"model, {self.world}:", *steps])
+        return "\n".join([f"{BROKEN_RULE}{self.rule}", *self._origin, f"model, {self.world}:", *steps])
 
 
 def explore(world: World) -> FixedPoint:
@@ -115,10 +117,13 @@ class _Search:
                     self._sources_without_fault.append([])
                 if step.rule not in FAULTS and not outcome.faults:
                     self._sources_without_fault[successor].append(number)
-        except Counterexample:
-            trace, point = self._replay(number)
-            list(self._successors(point, trace))  # fails again, now with the whole trace
-            raise
+        except Counterexample as counterexample:
+            without_trace = counterexample
+        else:
+            return
+        trace, point = self._replay(number)  # outside the handler, whose exception would pass for the first one
+        list(self._successors(point, trace))  # fails again, now with the whole trace
+        raise without_trace
 
     def _successors(self, point: Point, trace: Sequence[str] = ()) -> Iterator[tuple[Step, Outcome, Point]]:
         before = self._situation_at(point)

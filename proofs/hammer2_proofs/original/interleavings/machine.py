@@ -7,7 +7,7 @@ import sys
 from abc import abstractmethod
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, contextmanager
 from hashlib import shake_128
 from typing import ClassVar, Final
 
@@ -276,7 +276,7 @@ class Machine(MachineThatMustRun):
         """Check recovery after a good run, and attach a program to the error of a bad one."""
         if not hasattr(self, "_subject"):
             return
-        with closing(self._subject):
+        with self._closing_the_subject():
             if (error := sys.exception()) is not None:
                 self._failure = Failure(error, tuple(self.steps), self.program())
             else:
@@ -290,6 +290,16 @@ class Machine(MachineThatMustRun):
         self._failure.annotated()
         if error is None:
             raise self._failure.error
+
+    @contextmanager
+    def _closing_the_subject(self) -> Iterator[None]:
+        """Closing a subject that has crashed may raise too, which must not hide the failure."""
+        try:
+            with closing(self._subject):
+                yield
+        except Exception:
+            if self._failure is None:
+                raise
 
     # ---- failures
 
@@ -305,8 +315,9 @@ class Machine(MachineThatMustRun):
 
         Returns the failure, or else the steps that could have come next.
         """
-        with closing(self._subject):
-            try:
+        failure: Failure | None = None
+        try:
+            with closing(self._subject):  # after a crash this may raise too, and its error then leads to the first one
                 self.check()
                 for step in prepared:
                     self.take(step)
@@ -315,11 +326,12 @@ class Machine(MachineThatMustRun):
                     if self._is_enabled(step):
                         self.take(step)
                         self.check()
-            except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
-                return Failure(error, tuple(self.steps), self.program())
-            following = list(self.enabled_steps())
-            failure = self._failure_of_recovery() if recovers else None
-            return failure or following
+                following = list(self.enabled_steps())
+                if recovers and (failure := self._failure_of_recovery()):
+                    return failure
+        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
+            return failure or Failure(error, tuple(self.steps), self.program())
+        return following
 
     def shortened_error(self) -> BaseException | None:
         """After a failed run, return the error of a similar run from which no step can be left out."""

@@ -7,6 +7,7 @@ than before is a *split*: it shows a difference that the key has left out.
 
 from collections import deque
 from collections.abc import Sequence
+from contextlib import closing
 from random import Random
 from typing import Final, NamedTuple
 
@@ -55,13 +56,14 @@ def search_classes(scope: Scope, seed: int) -> Counts | Failure:
     """Check the invariants after every move, and that every class can heal. A failure is shortened."""
     tour = _Tour(scope, seed)
     try:
-        tour.take_all_moves()
-        tour.require_healing()
+        with closing(tour):
+            tour.take_all_moves()
+            tour.require_healing()
     except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
-        return tour.run.failure_with(error)
-    finally:
-        tour.run.close()
-    return tour.counts()
+        found = error
+    else:
+        return tour.counts()
+    return tour.run.failure_with(found)  # outside the handler, or the short run's error would lead to the long one's
 
 
 class _Tour:
@@ -71,6 +73,9 @@ class _Tour:
         self._dice: Final = Random(seed)  # noqa: S311 - no secret
         self._classes: Final[dict[Key, _Class]] = {}
         self.run = Run(scope, seed)
+
+    def close(self) -> None:
+        self.run.close()
 
     def counts(self) -> Counts:
         results = [result for known in self._classes.values() for result in known.results.values()]
