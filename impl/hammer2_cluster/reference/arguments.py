@@ -119,7 +119,8 @@ def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None
         _check_new_parent(arguments["cparent"])
     attached = arguments["cluster"] if operation == "rename" else arguments.get("supplied")
     if attached is not None:
-        if all(chain.parent is not None for _, chain in attached.members()):
+        members = [chain for _, chain in attached.members()]
+        if members and all(chain.parent is not None for chain in members):
             raise ValueError(f"{operation} attaches a cluster that has no parent; call delete first")
         below = {inner for _, chain in attached.members() for inner in at_its_node(chain).subtree()}
         parents = () if arguments["cparent"] is None else arguments["cparent"].members()

@@ -542,8 +542,7 @@ class ReferenceCluster:
         transaction = new_transaction()
         self._engine.step()
         if transaction.state is LockState.WAITING and not queue:
-            cause = f"client {client} must wait for {self._obstacle()} (a lock can wait with queue=True)"
-            transaction.cancel(WouldBlockError(cause))
+            transaction.cancel(self._refusal_to_wait(client))
         transaction.raise_error()
         self._transactions[client] = transaction
         return transaction
@@ -572,6 +571,11 @@ class ReferenceCluster:
 
     def _idle_clients(self) -> list[int]:
         return [client for client in range(len(self._engine.clients)) if self._engine.runner.has_ended(client)]
+
+    def _refusal_to_wait(self, client: int) -> Exception:
+        if self._engine.control.queue.first == client and not self._engine.has_quorum():
+            return NoQuorumError("too few masters are connected")  # they have failed while its session was opening
+        return WouldBlockError(f"client {client} must wait for {self._obstacle()} (a lock can wait with queue=True)")
 
     def _obstacle(self) -> str:
         if self.locks:

@@ -130,6 +130,8 @@ def snapshots_in(image: Image) -> Mapping[bytes, Mapping[bytes, bytes]]:
     tree, roots = _mounted(image)
     snapshots: dict[bytes, Mapping[bytes, bytes]] = {}
     for key in sorted(roots.keys() - {dirhash(LABEL)}):
+        if roots[key][0].type != BrefType.INODE:
+            continue
         label = listed_name(key, at_once(tree.inode(roots[key])))
         snapshots[b"%#x" % key if label in snapshots else label] = _entries_in(image, key)
     return snapshots

@@ -1,6 +1,7 @@
 """The parts of a reference cluster that its checkers see, but its users do not."""
 
 from collections.abc import Hashable, Sequence
+from typing import Any
 
 from hammer2_cluster.reference.cluster import ReferenceCluster
 from hammer2_cluster.reference.contents import elements_in, miscounts_in
@@ -9,13 +10,13 @@ from hammer2_cluster.reference.stepping import SteppedEngine
 
 
 class ClusterOnImages(ReferenceCluster):
-    """One client, and masters that start from the images of an earlier cluster."""
+    """Nodes that start from the images of an earlier cluster with the same types."""
 
     _first_snapshot_id = 1 << 64  # beyond those in the images
 
-    def __init__(self, images: Sequence[Image]) -> None:
+    def __init__(self, images: Sequence[Image], **options: Any) -> None:  # noqa: ANN401 - passed on unchanged
         self._images = images
-        super().__init__(len(images), clients=1)
+        super().__init__(**options)
 
     def _new_disks(self) -> list[Disk]:
         return [Disk(image) for image in self._images]

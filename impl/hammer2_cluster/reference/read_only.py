@@ -2,21 +2,20 @@
 
 from typing import Final
 
-from hammer2_cluster.core.errors import NoQuorumError, NotFoundError, QuorumLostError
+from hammer2_cluster.core.errors import NoQuorumError, QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.as_of import focus_a_cache, narrowed
-from hammer2_cluster.original.data import rdata
-from hammer2_cluster.original.locking import resolve, type_of, unlock
-from hammer2_cluster.original.lookups import lookup, lookup_done, lookup_init
+from hammer2_cluster.original.locking import resolve, type_of
+from hammer2_cluster.original.lookups import lookup_done, lookup_init
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.file import LockedFile
-from hammer2_cluster.reference.filesystem import name_of, ranges_of
 from hammer2_cluster.reference.status import Decision
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
-from hammer2_cluster.store.files.directory import lock_again, must_have_answered, shown, trusted
+from hammer2_cluster.store.files.directory import lock_again
 from hammer2_spec.original.cluster_rules import is_locked
-from hammer2_spec.vocabulary import BrefType, Lookup, PfsType
+from hammer2_spec.store.protocol.state import syncing
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, Lookup, PfsType
 
 
 def retained_in(cluster: Cluster) -> int | None:
@@ -42,45 +41,33 @@ class ReadOnlyTransaction(Transaction):
             if view is None:
                 raise QuorumLostError("no quorum confirms a complete member")
             try:
-                return await self._lock_entry(root, view)
+                directory = await lock_again(self.on, view, Lookup.SHARED)
+                return await self._lock_entry(root, directory, self._name, Lookup.NODATA | Lookup.SHARED)
             except QuorumLostError:
                 failed.add(deref(view.pmp).pfs_types.index(PfsType.SOFT_SLAVE))
                 self.on.release_since(held_before)
 
-    async def _lock_entry(self, root: Cluster, view: Cluster) -> Cluster:
-        directory = await lock_again(self.on, view, Lookup.SHARED)
-        for first, last in ranges_of(self._name):
-            if (entry := await self._search(root, directory, first, last)) is not None:
-                await lookup_done(self.on, directory)
-                return entry
-        raise NotFoundError(f"there is no {shown(self._name)}")
-
-    async def _search(self, root: Cluster, directory: Cluster, key: int, last: int) -> Cluster | None:
-        while key <= last:
-            entry, _ = await lookup(self.on, directory, 0, key, last, Lookup.NODATA | Lookup.SHARED)
-            if entry is None:
-                break
-            bref = deref(trusted(entry).focus).bref
-            await focus_a_cache(self.on, root, entry)
-            await self._attend_to(entry)
-            if bref.type == BrefType.INODE and name_of(rdata(trusted(entry))) == self._name:
-                return entry
-            key = bref.key + (1 << bref.keybits)
-            await unlock(self.on, entry)
-        must_have_answered(directory)
-        return None
+    async def _load(self, root: Cluster, entry: Cluster) -> None:
+        await focus_a_cache(self.on, root, entry)
+        await self._attend_to(entry)
 
     def _intact_nodes(self, failed: set[int]) -> set[int]:
         """Return the nodes whose tree is whole, without those at which the lock would wait if others are left.
 
-        A master that no session has admitted is whole too, and the vote decides whether it is current.
+        A master that no session has admitted is whole too until its copy begins. The vote says if it is current.
         """
         engine = self.engine
-        masters = range(engine.control.setup.masters)
-        intact = {node for node in masters if engine.resyncs[node].request is Request.NONE}
+        masters = (node for node in engine.roots() if node < engine.control.setup.masters)
+        intact = {node for node in masters if not self._has_part_of_a_copy(node)}
         intact.update(node for node in engine.roots() if engine.is_in_sync(node) and node not in engine.caches)
-        intact = intact.intersection(engine.roots()) - failed
+        intact -= failed
         return {node for node in intact if not engine.would_hold_up_a_reader(node, self.client)} or intact
+
+    def _has_part_of_a_copy(self, node: int) -> bool:
+        """A pass that was interrupted leaves its changes in memory, under the old tid."""
+        engine = self.engine
+        has_begun = syncing(engine.control.state.nodes[node]) or engine.failures.root(node).flags & CHAIN_FLUSH_MASK
+        return engine.resyncs[node].request is not Request.NONE and bool(has_begun)
 
     def _rank(self, node: int) -> tuple[bool, bool, int]:
         """A slave comes first, because no write waits for it."""

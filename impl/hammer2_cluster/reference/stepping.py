@@ -197,6 +197,12 @@ class SteppedEngine(Engine[Inline]):
         if in_sync < majority(self.control.setup) and self.has_quorum() and self.control.queue.first is None:
             self.open_session(client)
 
+    def is_in_sync(self, n: int) -> bool:
+        """See ``Engine``. A session that fails to open can leave a node that only follows ahead of every quorum."""
+        setup, nodes = self.control.setup, self.control.state.nodes
+        as_far = sum(master.durable_tid >= nodes[n].durable_tid for master in nodes[: setup.masters])
+        return super().is_in_sync(n) and (n < setup.masters or as_far >= majority(setup))
+
     def roots(self) -> dict[int, StoredChain]:
         """Return the directory in the memory of each mounted node."""
         return {node: self.failures.root(node) for node in range(len(self.disks)) if self.failures.is_mounted(node)}

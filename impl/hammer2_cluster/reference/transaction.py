@@ -13,19 +13,20 @@ from hammer2_cluster.core.errors import NoSpaceError, UnavailableError
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.outcomes import Fatal, deref
 from hammer2_cluster.core.retry import FAIL, Cancelled
+from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.contents import FILE_NAME
 from hammer2_cluster.reference.edits import Edits
+from hammer2_cluster.reference.filesystem import name_of, ranges_of
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.store.device.device import FullError
-from hammer2_cluster.store.files.directory import lock_again, must_have_answered, trusted
+from hammer2_cluster.store.files.directory import lock_again, must_have_answered, shown, trusted
 from hammer2_cluster.store.replication.session.sessions import LOST, Unwritten
-from hammer2_cluster.store.tree.chains import dirhash
 from hammer2_spec.store.protocol.state import majority
-from hammer2_spec.vocabulary import BrefType, Lookup
+from hammer2_spec.vocabulary import Lookup
 
 Result = TypeVar("Result")
 Command = Callable[[], Awaitable[Result]]
@@ -241,10 +242,25 @@ class Transaction:
         directory = await lock_again(self.on, root, self.lookup_flags)
         if self.target is Target.DIRECTORY:
             return directory
-        key = dirhash(FILE_NAME)
-        file, _ = await lookup(self.on, directory, 0, key, key, self.lookup_flags)
-        if file is None or deref(trusted(file).focus).bref.type != BrefType.INODE:
+        return await self._lock_entry(root, directory, FILE_NAME, self.lookup_flags)
+
+    async def _lock_entry(self, root: Cluster, directory: Cluster, name: bytes, flags: int) -> Cluster:
+        """Lock the entry that is listed by a name, and release the directory. Others may have its first keys."""
+        for first, last in ranges_of(name):
+            key = first
+            while key <= last:
+                entry, _ = await lookup(self.on, directory, 0, key, last, flags)
+                if entry is None:
+                    break
+                bref = deref(trusted(entry).focus).bref
+                await self._load(root, entry)
+                if name_of(rdata(trusted(entry))) == name:
+                    await lookup_done(self.on, directory)
+                    return entry
+                key = bref.key + (1 << bref.keybits)
+                await unlock(self.on, entry)
             must_have_answered(directory)
-            raise NotFoundError("the file was deleted or renamed; use lock_directory")
-        await lookup_done(self.on, directory)
-        return trusted(file)
+        raise NotFoundError(f"there is no {shown(name)}; if it was deleted or renamed, use lock_directory")
+
+    async def _load(self, _root: Cluster, _entry: Cluster, /) -> None:
+        """Give an entry a focus with data, if its lookup has not."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
@@ -14,7 +14,7 @@ from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, Resolve
 
 
 class LinkedChains:
-    """One client's chain layer. Calls on other chains, and those that concern no node, go to its local layer."""
+    """One client's chain layer. References to other chains, and calls without a node, go to its local layer."""
 
     def __init__(self, local: ChainLayer, new_id: Callable[[int, int], bytes]) -> None:
         """new_id: returns a unique id for a node and the offset of a field."""
@@ -41,9 +41,7 @@ class LinkedChains:
     async def _call(self, name: str, *arguments: object) -> object:
         first = next(argument for argument in arguments if isinstance(argument, Chain | ClusterItem))
         chain = first.chain if isinstance(first, ClusterItem) else first
-        if not isinstance(chain, Mirror):
-            return await getattr(self._local, name)(*arguments)
-        results = await chain.link.call(name, *arguments)
+        results = await cast("Mirror", chain).link.call(name, *arguments)
         return results[0] if len(results) == 1 else tuple(results)
 
     async def root(self, node: int) -> Chain:

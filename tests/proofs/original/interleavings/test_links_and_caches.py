@@ -51,7 +51,7 @@ def failure_of(steps):
             "a_read_only_lock_prefers_a_cache_and_a_slave",
         ),
         (
-            Edit(f"{READ_ONLY}:ReadOnlyTransaction._search", "await focus_a_cache(self.on, root, entry)", "pass"),
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._load", "await focus_a_cache(self.on, root, entry)", "pass"),
             READ,
             "a_read_only_lock_prefers_a_cache_and_a_slave",
         ),
@@ -61,8 +61,9 @@ def failure_of(steps):
             "a_read_only_lock_retains_a_complete_member",
         ),
         (
-            Edit(f"{READ_ONLY}:ReadOnlyTransaction._search", "await focus_a_cache(self.on, root, entry)", (
-                "await focus_a_cache(self.on, root, entry)\nif entry.slot_of(entry.focus) != 2:\n    break"
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._load", "await focus_a_cache(self.on, root, entry)", (
+                "await focus_a_cache(self.on, root, entry)\nif entry.slot_of(entry.focus) != 2:\n"
+                "    from hammer2_cluster.reference import NotFoundError\n    raise NotFoundError"
             )),
             [*CREATE, Step.of("read_entries", client=0)],
             "a_miss_never_means_absence",

@@ -17,7 +17,15 @@ from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.invariants import HEALING, violation
 from hammer2_proofs.original.interleavings.trees.calls import EQUALS_THE_MODEL, make
 from hammer2_proofs.original.interleavings.trees.choices import LABELS, SMALL_TREES, SPECIAL_KEYS, changes_of
-from hammer2_proofs.original.interleavings.trees.model import ROOT, Change, Draft, Element, differences, first_version
+from hammer2_proofs.original.interleavings.trees.model import (
+    ROOT,
+    Change,
+    Draft,
+    Element,
+    differences,
+    first_version,
+    is_within,
+)
 from hammer2_proofs.original.interleavings.trees.reading import trees_in
 
 ABSENT: Final = 0
@@ -47,6 +55,10 @@ STARTS: Final = {
     "a deep snapshot": Start([_plant("three levels"), _SNAPSHOTS[0]]),
     "two snapshots": Start([_plant("one file"), *_SNAPSHOTS]),
 }
+_NESTED_STARTS: Final = ("twin directories", "an indirect block", "a deep snapshot")
+_AFFECTING_A_SUBTREE: Final = ("snapshot", "rename", "delete", "method")
+_EDITS: Final = ("edit", "retype", "convert")
+"""These verbs call the same operations."""
 
 
 class Case(NamedTuple):
@@ -60,6 +72,7 @@ class Case(NamedTuple):
     missed: Sequence[Commit] = ()
     after: Sequence[Commit] = ()
     """These follow the resync."""
+    links: bool = False
 
     def __repr__(self) -> str:
         stages = [f"{stage}={commits!r}" for stage, commits in self._asdict().items() if commits]
@@ -68,7 +81,7 @@ class Case(NamedTuple):
     def run(self) -> None:
         """Raise AssertionError if the cluster differs from the model."""
         images, trees = _built(self.start)
-        with ClusterOnImages(images) as cluster:
+        with ClusterOnImages(images, masters=len(MASTERS), clients=1, links=self.links) as cluster:
             run = _Run(cluster, trees, count(_SERIALS_OF_A_START))
             for changes in self.before:
                 run.commit(changes, MASTERS)
@@ -184,6 +197,48 @@ def sampled_pairs(seed: int) -> Iterator[Case]:
             for timing, second, case in _pairs_with(name, draft, first):
                 alike.setdefault((timing, first.verb, second.verb), []).append(case)
         yield from map(dice.choice, alike.values())
+
+
+def related_pairs(seed: int) -> Iterator[Case]:
+    """Yield one case for each two kinds of change under one lock, and each relation between their elements.
+
+    A snapshot also meets each kind in another commit. Every third case has links.
+    """
+    dice = Random(seed)  # noqa: S311 - as above
+    alike: dict[object, list[Case]] = {}
+    for name in _NESTED_STARTS:
+        draft = _draft_of(name)
+        firsts = list(changes_of(draft))
+        dice.shuffle(firsts)
+        for first in {(change.verb, change.path): change for change in firsts}.values():
+            for timing, second, case in _pairs_with(name, draft, first):
+                if (relation := _relation(first, second)) is None:
+                    continue
+                kinds = tuple("edit" if change.verb in _EDITS else change.verb for change in (first, second))
+                if timing == "missed together":
+                    alike.setdefault((kinds, relation), []).append(case)
+                elif timing in ("both missed", "lost and missed") and "snapshot" in kinds:
+                    alike.setdefault(kinds, []).append(case)
+    for number, cases in enumerate(alike.values()):
+        yield dice.choice(cases)._replace(links=number % 3 == 0)
+
+
+def outlived_elements() -> Iterator[Case]:
+    """Yield a case for each small tree: a master misses it, its snapshot, and the deletion of its first element."""
+    for name, sketch in SMALL_TREES.items():
+        yield Case("special keys", missed=[[_plant(name)], [_SNAPSHOTS[0], Change("delete", (ROOT, min(sketch)), 0)]])
+
+
+def _relation(first: Change, second: Change) -> str | None:
+    """Return where the second change lies as seen from the first, unless they are independent."""
+    place = first.argument if first.verb in ("rename", "attach") else first.path
+    if second.path == place:
+        return "at"
+    if is_within(second.path, place) and first.verb in _AFFECTING_A_SUBTREE:
+        return "below"
+    if is_within(place, second.path) and second.verb in _AFFECTING_A_SUBTREE:
+        return "above"
+    return None
 
 
 def _pairs_with(start: str, draft: Draft, first: Change) -> Iterator[tuple[str, Change, Case]]:
