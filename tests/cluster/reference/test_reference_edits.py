@@ -9,7 +9,8 @@ from icontract import ViolationError
 from hammer2_cluster.reference import ReferenceCluster
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.store.tree.inode_data import OP_FLAGS_AT, REGULAR_FILE
-from tests.support.reference_kit import FILE, assert_healthy, bring_back, edit, find, make_block, make_inode
+from hammer2_proofs.original.interleavings.interface.elements import FILE, edit, find, make_block, make_inode, writable
+from tests.support.reference_kit import assert_healthy, bring_back
 
 pytestmark = pytest.mark.slow
 TEXT = slice(512, 515)
@@ -21,11 +22,6 @@ def cluster(request):
         with made.lock() as file:
             file.modify(b"old")
         yield made
-
-
-def writable(lock, cluster):
-    lock.call(op.modify, cluster, 0)
-    return lock.call(op.wdata, cluster).data
 
 
 def assert_refused(cluster, lock, mistake, *calls):

@@ -8,14 +8,18 @@ import pytest
 from hammer2_cluster.reference import ExistsError, NoSpaceError, NotFoundError, ReferenceCluster, WouldBlockError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE
-from tests.support.reference_kit import FILE, assert_healthy, bring_back, edit, find, make_block, make_inode
+from hammer2_proofs.original.interleavings.interface.elements import (
+    FILE,
+    edit,
+    find,
+    make_block,
+    make_inode,
+    super_root,
+)
+from tests.support.reference_kit import assert_healthy, bring_back
 
 pytestmark = pytest.mark.slow
 LARGE = 1 << 16
-
-
-def super_root(lock):
-    return lock.call(op.parent, lock.cluster)
 
 
 def changed_super_root(lock):

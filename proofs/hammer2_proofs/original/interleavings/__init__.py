@@ -5,6 +5,7 @@ Read ``subject``, ``rules`` and ``invariants`` first. Three subjects share them:
 - ``model``: the real operations over plain values, which ``fixed_point`` explores completely.
 - ``reference_subject``: the real engine, in random runs (``reference_machine``), short sequences (``exhaustive``),
   the ``absences`` of a node, changes of small ``trees``, and a search of its ``classes`` of states.
+  The runs that are derived from its ``interface`` need no machine.
 - ``implementation_subject``: another implementation, in random runs (``implementation``, ``rounds``).
   If it asks for ``faults`` inside its calls, ``storms`` draws them, and the ``injector`` applies them.
 """

@@ -11,15 +11,32 @@ import click
 
 from hammer2_cluster.reference import Phase
 from hammer2_proofs.original.interleavings import coverage, repairs
-from hammer2_proofs.original.interleavings.absences import SHAPES, THREE_MASTERS, Coverage, absences_of
+from hammer2_proofs.original.interleavings.absences import SHAPES, THREE_MASTERS, WITH_A_READER, Coverage, absences_of
 from hammer2_proofs.original.interleavings.classes.moves import Scope
 from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
+from hammer2_proofs.original.interleavings.interface.losses import losses
+from hammer2_proofs.original.interleavings.interface.outcomes import Outcome
+from hammer2_proofs.original.interleavings.interface.statements import documented_outcomes
 from hammer2_proofs.original.interleavings.model.values import World
-from hammer2_proofs.original.interleavings.prepared import BASIC, OF_HARD_WRITES, OF_SOFT_WRITES, PREPARED, Prepared
-from hammer2_proofs.original.interleavings.trees.search import STARTS, sampled_pairs, single_changes
+from hammer2_proofs.original.interleavings.prepared import (
+    BASIC,
+    OF_HARD_WRITES,
+    OF_SOFT_WRITES,
+    OF_THE_OTHER_RULES,
+    PREPARED,
+    Prepared,
+)
+from hammer2_proofs.original.interleavings.trees.search import (
+    STARTS,
+    Case,
+    outlived_elements,
+    related_pairs,
+    sampled_pairs,
+    single_changes,
+)
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.progress import progress_display
@@ -102,6 +119,36 @@ class Trees(Enum):
         print(f"{where}: {self.value}, {len(cases):,} runs", flush=True)
 
 
+class Interface(Enum):
+    """Runs that are derived from the interface of the reference cluster, and require its documented results."""
+
+    OUTCOMES = "the documented outcomes"
+    OTHER_OUTCOMES = "the documented outcomes, with the opposite choice of links"
+    LOSSES = f"each kind of lock loses each node, seed {DEFAULT_SEED}"
+    ALL_LOSSES = "each kind of lock loses each node at every moment"
+    CHANGES = f"two related changes of a tree, seed {DEFAULT_SEED}"
+
+    def cases(self) -> Sequence[Outcome | Case]:
+        """Return the runs, which are independent."""
+        if self is Interface.CHANGES:
+            return [*related_pairs(DEFAULT_SEED), *outlived_elements()]
+        if self in (Interface.LOSSES, Interface.ALL_LOSSES):
+            return list(losses(DEFAULT_SEED, deep=self is Interface.ALL_LOSSES))
+        return list(documented_outcomes(deep=self is Interface.OTHER_OUTCOMES))
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        where = f"real cluster, {self.value}"
+        cases = self.cases()
+        with progress_display(self.value, len(cases)) as update:
+            for case in cases:
+                if failure := case.failure():
+                    raise Refuted(failure.report(where))
+                update(1)
+        totals["interface"] += len(cases)
+        print(f"{where}: {len(cases):,} cases", flush=True)
+
+
 class Classes(NamedTuple):
     """Every move of the reference cluster, from every class of states."""
 
@@ -149,7 +196,7 @@ class RemoveRepairs:
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-OnCluster = Replay | Absences | Trees | Classes
+OnCluster = Replay | Absences | Trees | Interface | Classes
 Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
 _OTHER_SHAPES: Final = [shape for shape in SHAPES if shape != THREE_MASTERS]
 
@@ -171,6 +218,11 @@ STANDARD: Final[Sequence[Part]] = (
     *(Absences(shape, Coverage.PARTS) for shape in _OTHER_SHAPES),
     Classes(Scope(clients=1), pinned=Counts(359, 2660, 3)),
     Trees.SINGLE,
+    Interface.OUTCOMES,
+    Interface.LOSSES,
+    Interface.CHANGES,
+    *(Absences(shape, Coverage.ONCE) for shape in WITH_A_READER),
+    Replay(OF_THE_OTHER_RULES, depth=0),
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -187,6 +239,9 @@ DEEP: Final[Sequence[Part]] = (
     Classes(Scope(clients=2), pinned=Counts(578, 4834, 8)),
     Classes(Scope(1, (COMMIT_PHASES, (Phase.PROMISE,), (Phase.READ,))), pinned=Counts(370, 4534, 4)),
     Trees.PAIRS,
+    Interface.OTHER_OUTCOMES,
+    Interface.ALL_LOSSES,
+    *(Absences(shape, Coverage.PAIRS) for shape in WITH_A_READER),
 )
 
 
@@ -214,6 +269,8 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"{totals['absences']:,} absences of a node")
     if totals["trees"]:
         results.append(f"{totals['trees']:,} resyncs of changed trees")
+    if totals["interface"]:
+        results.append(f"{totals['interface']:,} cases from the interface")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
     results += [

@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import Phase
 from hammer2_cluster.store.replication.resynchronization.resync_worker import ATTEMPTS
-from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, MAX_STEPS, Bounds
+from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, MAX_STEPS, NARROWING, WITH_CUTS, Bounds
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.reference_machine import InterleavingMachine
-from hammer2_proofs.original.interleavings.subject import Step
+from hammer2_proofs.original.interleavings.subject import Feature, Step
 
 Steps = tuple[Step, ...]
 
@@ -28,6 +28,8 @@ class Shape(NamedTuple):
     node: int = 0
     companions: tuple[int, ...] = ()
     """The masters that are down from the start, and return together with the node."""
+    extras: tuple[str, ...] = ()
+    """With cuts, a link is lost in place of each crash between steps. With read-only locks, a reader comes and goes."""
 
     @property
     def others(self) -> list[int]:
@@ -42,6 +44,11 @@ SHAPES: Final = {
     "two of five masters": Shape(5, node=1, companions=(0,)),
     "the slave of three masters": Shape(3, slaves=1, node=3),
 }
+WITH_A_READER: Final = {
+    "one of three masters beside a reader": Shape(3, extras=(str(Feature.READ_ONLY),)),
+    "a linked slave beside a cache and a reader": Shape(1, slaves=1, node=1, extras=(*NARROWING, *WITH_CUTS)),
+}
+_ALL_SHAPES: Final = SHAPES | WITH_A_READER
 
 
 def _client(rule: str, **options: object) -> Steps:
@@ -50,6 +57,12 @@ def _client(rule: str, **options: object) -> Steps:
 
 def _fail(*nodes: int, during: Phase | None = None) -> Steps:
     return tuple(Step.of("fail", node=node, during=during and str(during)) for node in nodes)
+
+
+def _as_a_cut(step: Step) -> Step:
+    arguments = dict(step.arguments)
+    is_between_steps = step.rule == "fail" and arguments["during"] is None
+    return Step.of("cut", node=arguments["node"], after=None) if is_between_steps else step
 
 
 def _reconnect(*nodes: int) -> Steps:
@@ -148,15 +161,23 @@ class Absence(NamedTuple):
 
     def steps(self) -> Steps:
         """Return the steps. If they change entries, all nodes first get at least two, from one commit."""
-        shape = SHAPES[self.shape]
+        shape = _ALL_SHAPES[self.shape]
+        has_reader = Feature.READ_ONLY in shape.extras
+        read_only = (Step.of("lock_read_only", client=_READER),) if has_reader else ()
+        read_entries = (Step.of("read_entries", client=0),) if has_reader else ()
         steps = (
             *_fail(*shape.companions),
+            *read_only,
             *ways_of_leaving(shape)[self.leaving],
             *events(shape)[self.meanwhile],
             *_reconnect(shape.node, *shape.companions),
             Step.of("unlock", client=_READER),
             *ways_of_returning(shape)[self.returning],
+            *read_entries,
+            *read_only,
         )
+        if Feature.CUTS in shape.extras:
+            steps = tuple(map(_as_a_cut, steps))
         needed = [dict(step.arguments).get("entries", 0) for step in steps if step.rule in ("delete", "rename", "move")]
         if not needed:
             return steps
@@ -164,9 +185,9 @@ class Absence(NamedTuple):
 
     def new_machine(self, seed: int) -> InterleavingMachine:
         """Return a machine on a new cluster of this shape."""
-        shape = SHAPES[self.shape]
-        has_reader = Step.of("lock", client=_READER, shared=True) in self.steps()
-        limits = Bounds(writes=MAX_STEPS, faults=MAX_STEPS, extras=ALL_EXTRAS, crash_seed=seed)
+        shape = _ALL_SHAPES[self.shape]
+        has_reader = any(("client", _READER) in step.arguments for step in self.steps() if step.rule != "unlock")
+        limits = Bounds(writes=MAX_STEPS, faults=MAX_STEPS, extras=(*ALL_EXTRAS, *shape.extras), crash_seed=seed)
         machine = InterleavingMachine()
         machine.start(limits._replace(masters=shape.masters, slaves=shape.slaves, clients=2 if has_reader else 1))
         return machine
@@ -184,6 +205,7 @@ class Absence(NamedTuple):
 class Coverage(Enum):
     """How many of the combinations are taken."""
 
+    ONCE = "each part once"
     PARTS = "each part twice"
     PAIRS = "each pair of parts"
     ALL = "each combination"
@@ -195,10 +217,13 @@ def absences_of(name: str, coverage: Coverage) -> Iterator[Absence]:
     A table has a row for each way of leaving, and a column for each event. The ways of returning are fewer than either,
     and rotate along both. So the cells of the table have every pair of parts.
     """
-    shape = SHAPES[name]
+    shape = _ALL_SHAPES[name]
     rows, columns, returns = list(ways_of_leaving(shape)), list(events(shape)), list(ways_of_returning(shape))
     for (row, leaving), (column, meanwhile) in product(enumerate(rows), enumerate(columns)):
         if coverage is Coverage.ALL:
             yield from (Absence(name, leaving, meanwhile, returning) for returning in returns)
+        elif coverage is Coverage.ONCE:
+            if column == (row + 2) % len(columns):
+                yield Absence(name, leaving, meanwhile, returns[row % len(returns)])
         elif coverage is Coverage.PAIRS or (column - row) % len(columns) in (2, 7):  # two diagonals
             yield Absence(name, leaving, meanwhile, returns[(row + column) % len(returns)])

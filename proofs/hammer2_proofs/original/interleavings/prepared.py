@@ -8,6 +8,7 @@ from hammer2_proofs.original.interleavings.classes.moves import is_basic
 from hammer2_proofs.original.interleavings.exhaustive import Ended, take_sequences
 from hammer2_proofs.original.interleavings.rules import FAULTS, WRITES
 from hammer2_proofs.original.interleavings.subject import Step
+from hammer2_proofs.original.interleavings.trees.model import ROOT
 
 Steps = tuple[Step, ...]
 
@@ -96,3 +97,14 @@ OF_SOFT_WRITES: Final = (
     Prepared("a soft write after a merge that reached only a minority", _FAILED_MERGE + _SOFT_WRITE, _LAPTOP),
 )
 PREPARED: Final = (*OF_HARD_WRITES, *OF_SOFT_WRITES)
+_NEW_TREES: Final = (
+    _client("lock_directory")
+    + _client("change", change=("plant", (ROOT,), "three levels"))
+    + _client("unlock", "lock_directory")
+    + _client("change", change=("snapshot", (ROOT,), "low"))
+)
+OF_THE_OTHER_RULES: Final = (
+    Prepared("a master with stale trees", _missed_by_master_0(_NEW_TREES), Bounds(clients=1, extras=("trees",))),
+    *OF_SOFT_WRITES,
+)
+"""Their own steps have the rules that no absence has."""

@@ -31,8 +31,8 @@ def test_the_standard_absences_have_every_pair_of_parts_and_every_part_for_each_
     for one, other in combinations(range(len(TABLES)), 2):
         found = {(absence[1 + one], absence[1 + other]) for absence in pairs}
         assert len(found) == len(TABLES[one]) * len(TABLES[other])
-    for shape in SHAPES:
-        _, *parts = zip(*absences_of(shape, Coverage.PARTS), strict=True)
+    for shape in (*SHAPES, *absences.WITH_A_READER):
+        _, *parts = zip(*absences_of(shape, Coverage.PARTS if shape in SHAPES else Coverage.ONCE), strict=True)
         assert [*map(set, parts)] == [*map(set, TABLES)]
 
 
