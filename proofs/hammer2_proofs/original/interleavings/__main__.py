@@ -11,7 +11,14 @@ import click
 
 from hammer2_cluster.reference import Phase
 from hammer2_proofs.original.interleavings import coverage, repairs
-from hammer2_proofs.original.interleavings.absences import SHAPES, THREE_MASTERS, WITH_A_READER, Coverage, absences_of
+from hammer2_proofs.original.interleavings.absences import (
+    BESIDE_A_READER,
+    SHAPES,
+    THREE_MASTERS,
+    WITH_A_READER,
+    Coverage,
+    absences_of,
+)
 from hammer2_proofs.original.interleavings.classes.moves import Scope
 from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
@@ -221,7 +228,7 @@ STANDARD: Final[Sequence[Part]] = (
     Interface.OUTCOMES,
     Interface.LOSSES,
     Interface.CHANGES,
-    *(Absences(shape, Coverage.ONCE) for shape in WITH_A_READER),
+    Absences(BESIDE_A_READER, Coverage.ONCE),
     Replay(OF_THE_OTHER_RULES, depth=0),
 )
 DEEP: Final[Sequence[Part]] = (

@@ -44,8 +44,9 @@ SHAPES: Final = {
     "two of five masters": Shape(5, node=1, companions=(0,)),
     "the slave of three masters": Shape(3, slaves=1, node=3),
 }
+BESIDE_A_READER: Final = "one of three masters beside a cache and a reader"
 WITH_A_READER: Final = {
-    "one of three masters beside a reader": Shape(3, extras=(str(Feature.READ_ONLY),)),
+    BESIDE_A_READER: Shape(3, extras=NARROWING),
     "a linked slave beside a cache and a reader": Shape(1, slaves=1, node=1, extras=(*NARROWING, *WITH_CUTS)),
 }
 _ALL_SHAPES: Final = SHAPES | WITH_A_READER

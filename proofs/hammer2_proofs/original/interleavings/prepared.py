@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from hammer2_proofs.original.interleavings.bounds import Bounds
+from hammer2_proofs.original.interleavings.bounds import WITH_CUTS, Bounds
 from hammer2_proofs.original.interleavings.classes.moves import is_basic
 from hammer2_proofs.original.interleavings.exhaustive import Ended, take_sequences
 from hammer2_proofs.original.interleavings.rules import FAULTS, WRITES
@@ -104,7 +104,9 @@ _NEW_TREES: Final = (
     + _client("change", change=("snapshot", (ROOT,), "low"))
 )
 OF_THE_OTHER_RULES: Final = (
-    Prepared("a master with stale trees", _missed_by_master_0(_NEW_TREES), Bounds(clients=1, extras=("trees",))),
+    Prepared(
+        "new trees behind a lost link", _nodes("cut", 0) + _NEW_TREES, Bounds(clients=1, extras=("trees", *WITH_CUTS))
+    ),
     *OF_SOFT_WRITES,
 )
-"""Their own steps have the rules that no absence has."""
+"""Their own steps have the rules that no absence of the standard run has."""

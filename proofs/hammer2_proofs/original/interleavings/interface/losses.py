@@ -47,6 +47,8 @@ BETWEEN: Final = "between calls"
 TIMINGS: Final = (AT_ITS_DISK, ON_ITS_LINK, BETWEEN)
 _SPARE_MASTER: Final = 2
 _DRAWS: Final = 10_000
+_AT_EVERY_MOMENT: Final = (("shared directory", [_SPARE_MASTER, 0]), ("read-only slave and caches", [1]))
+"""A reader loses a node that it needs. No commit follows that would show if it took the loss for an absent entry."""
 
 
 class Moment(NamedTuple):
@@ -265,7 +267,11 @@ def losses(seed: int, *, deep: bool) -> Iterator[Outcome]:
             lost_nodes.append([_SPARE_MASTER, 0])
         for (row, nodes), (column, size) in product(enumerate(lost_nodes), enumerate(SIZES)):
             inside = ON_ITS_LINK if (row + column) % 2 else AT_ITS_DISK
-            for timing in TIMINGS if deep else (BETWEEN, inside):
-                draw = None if deep else dice.randrange(_DRAWS)
+            draws: dict[str, int | None] = {timing: dice.randrange(_DRAWS) for timing in (BETWEEN, inside)}
+            if deep:
+                draws = dict.fromkeys(TIMINGS)
+            elif size == "small" and (name, nodes) in _AT_EVERY_MOMENT:
+                draws.update(dict.fromkeys([AT_ITS_DISK, ON_ITS_LINK]))
+            for timing, draw in draws.items():
                 arguments = {"kind": name, "size": size, "nodes": nodes, "timing": timing, "draw": draw}
                 yield Outcome(a_lock_serves_while_it_has_its_nodes, arguments)

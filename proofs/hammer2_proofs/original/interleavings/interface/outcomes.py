@@ -52,7 +52,7 @@ class Statements:
         self._choices: Final[dict[Callable[..., None], dict[str, list[object]]]] = {}
 
     def __call__(self, **choices: Iterable[object]) -> Callable[[Callable[..., None]], Callable[..., None]]:
-        """Return a decorator that adds a statement, with the values of each argument but ``links``."""
+        """Return a decorator that adds a statement, with the values of each argument. ``links`` needs none."""
 
         def add(check: Callable[..., None]) -> Callable[..., None]:
             self._choices[check] = {name: list(values) for name, values in choices.items()}
@@ -65,7 +65,7 @@ class Statements:
         for check, choices in self._choices.items():
             for positions in product(*(range(len(values)) for values in choices.values())):
                 arguments = {name: choices[name][position] for name, position in zip(choices, positions, strict=True)}
-                if "links" in signature(check).parameters:
+                if "links" in signature(check).parameters and "links" not in choices:
                     yield Outcome(check, {**arguments, "links": sum(positions) % 2 == deep})
                 elif not deep:
                     yield Outcome(check, arguments)

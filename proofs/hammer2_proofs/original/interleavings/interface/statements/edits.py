@@ -134,6 +134,14 @@ def _overwritten_and_reverted(lock: LockedDirectory, file: op.Cluster) -> None:
         writable(lock, file)[TEXT] = data
 
 
+def _across_a_change_of_the_table(lock: LockedDirectory, _file: op.Cluster) -> None:
+    data = writable(lock, lock.cluster)
+    lock.delete(FILE_NAME)
+    lock.create(FILE_NAME, NEW)
+    data[TIME_AT] = 1
+    lock.call(op.modsync, lock.cluster)
+
+
 def _deleted(lock: LockedDirectory, file: op.Cluster) -> None:
     writable(lock, file)[TEXT] = b"one"
     lock.delete(FILE_NAME)
@@ -159,13 +167,14 @@ _ORDERS: Final[Mapping[str, _Calls]] = {
     "calls between": _with_calls_between,
     "every member": _of_every_member,
     "overwritten and reverted": _overwritten_and_reverted,
+    "across a change of the table": _across_a_change_of_the_table,
     "deleted": _deleted,
     "truncated": _truncated,
     "assigned": _assigned,
 }
 
 
-@statement(order=_ORDERS)
+@statement(order=_ORDERS, links=[False, True])
 def the_order_of_the_calls_is_free(order: str, links: bool) -> None:
     """Only the result counts."""
     with cluster_of(links, clients=1, masters=2) as cluster:

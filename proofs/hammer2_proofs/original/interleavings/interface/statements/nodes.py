@@ -17,6 +17,7 @@ from hammer2_cluster.reference import (
     UnknownOutcomeError,
 )
 from hammer2_cluster.reference import operations as op
+from hammer2_cluster.reference.cluster import MAX_MESSAGES
 from hammer2_cluster.reference.inspection import disks_of, engine_of
 from hammer2_cluster.store.runners.node import QUEUE_LIMIT
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE
@@ -29,7 +30,14 @@ from hammer2_proofs.original.interleavings.interface.elements import (
     writable,
 )
 from hammer2_proofs.original.interleavings.interface.kinds import KINDS, NEW, OLD, SIZES, cluster_of, modify, write
-from hammer2_proofs.original.interleavings.interface.outcomes import Statements, expect, expect_health, heal, raising
+from hammer2_proofs.original.interleavings.interface.outcomes import (
+    Statements,
+    expect,
+    expect_health,
+    heal,
+    nodes_in,
+    raising,
+)
 from hammer2_spec.vocabulary import SET_COUNT, PfsType
 
 statement: Final = Statements()
@@ -257,3 +265,17 @@ def a_copy_takes_effect_as_a_whole(phase: str) -> None:
                 break
             cluster.reconnect(1)
         expect_health(cluster)
+
+
+@statement()
+def a_link_carries_exactly_its_planned_messages() -> None:
+    """All masters get the same number in a write. One has just enough, and one lacks the last."""
+    with cluster_of(True, clients=1, masters=3) as cluster:
+        cluster.cut(0, after=MAX_MESSAGES)
+        write(cluster)
+        messages = MAX_MESSAGES - cluster.planned_cuts[0]
+    with cluster_of(True, clients=1, masters=3) as cluster:
+        cluster.cut(0, after=messages)
+        cluster.cut(1, after=messages - 1)
+        write(cluster)
+        expect((cluster.planned_cuts, nodes_in(cluster, NodeState.FAILED)), ({0: 0}, [1]))

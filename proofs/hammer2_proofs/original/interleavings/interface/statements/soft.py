@@ -21,7 +21,7 @@ statement: Final = Statements()
 
 def _write_softly(cluster: ReferenceCluster, data: bytes, base: bytes | None = None) -> None:
     with cluster.lock(soft=SOFT_MEMBER) as file:
-        expect((file.node, "WRSOFT" in file.flags), (SOFT_MEMBER, True))
+        expect((file.node, file.focus, "WRSOFT" in file.flags), (SOFT_MEMBER, SOFT_MEMBER, True))
         file.modify(data, base=base)
 
 
