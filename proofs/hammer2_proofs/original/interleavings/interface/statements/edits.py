@@ -62,7 +62,7 @@ def _before_a_snapshot(lock: Lock, _file: op.Cluster) -> None:
 
 
 def _of_the_length_of_a_source(lock: Lock, _file: op.Cluster) -> None:
-    writable(lock, lock.cluster).clear()
+    writable(lock, lock.cluster).pop()
     lock.call(op.snapshot, lock.cluster, "flushed")
 
 
