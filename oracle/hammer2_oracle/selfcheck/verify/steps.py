@@ -219,7 +219,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "late-nodes",
         _module("original.operations.lateness"),
-        100,
+        70,
         about="Repaired operations cope with late nodes; a heuristic search",
         subject=Subject.ORIGINAL,
         stage=Stage.SMALL,
@@ -262,7 +262,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "real-cluster",
         _module("original.interleavings", "--on", "cluster"),
-        95,
+        180,
         about="The real commit and resync keep invariants; a systematic test",
         subject=Subject.ORIGINAL,
         stage=Stage.SMALL,
@@ -357,7 +357,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         ),
     )._replace(about="Contracts hold on all paths of 2 nodes; of resolve and lock, 3"),
     _extended("interleavings", 450, _module("original.interleavings", "--on", "model", "--deep")),
-    _extended("real-cluster", 750, _module("original.interleavings", "--on", "cluster", "--deep")),
+    _extended("real-cluster", 1200, _module("original.interleavings", "--on", "cluster", "--deep")),
     _larger("collect-interleavings", 200, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("upstream.sync", "explore", "--deep")),
     Step(
@@ -374,7 +374,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     _larger("operations", 140, _module("original.operations"))._replace(
         kind=Kind.EXPLORED, about="Repaired operations keep their contracts under any one fault"
     ),
-    _larger("late-nodes", 900, _module("original.operations.lateness", "--deep")),
+    _larger("late-nodes", 600, _module("original.operations.lateness", "--deep")),
     Step(
         "original-advice",
         _module("original.operations.advice", "--slots", "6"),

@@ -33,7 +33,7 @@ SHARES: Final = {
     ("contracts", Subject.STORE): Share(("store",), 20, "Contracts of the store's small functions hold on all paths"),
     ("interleavings", Subject.ORIGINAL): Share(("--subject", "original"), 50),
     ("interleavings", Subject.STORE): Share(("--subject", "store"), 15, "Fixed points of a model of soft merges"),
-    ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 75, second_opinion="longer sequences"),
+    ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 160, second_opinion="longer sequences"),
     ("real-cluster", Subject.STORE): Share(("--subject", "store"), 10, "Short runs of real soft writes and merges"),
 }
 SECOND_OPINIONS: Final = ("every-small-configuration", "findings")

@@ -4,8 +4,7 @@ import gc
 import sys
 from collections import Counter
 from collections.abc import Sequence
-from enum import Enum
-from typing import Final, NamedTuple
+from typing import Final
 
 import click
 
@@ -17,197 +16,42 @@ from hammer2_proofs.original.interleavings.absences import (
     THREE_MASTERS,
     WITH_A_READER,
     Coverage,
-    absences_of,
 )
 from hammer2_proofs.original.interleavings.classes.moves import Scope
-from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
+from hammer2_proofs.original.interleavings.classes.tour import Counts
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
-from hammer2_proofs.original.interleavings.failures import Failure
-from hammer2_proofs.original.interleavings.fixed_point import Counterexample, compare_without_renumbering, explore
-from hammer2_proofs.original.interleavings.interface.losses import losses
-from hammer2_proofs.original.interleavings.interface.outcomes import Outcome
-from hammer2_proofs.original.interleavings.interface.statements import documented_outcomes
+from hammer2_proofs.original.interleavings.fixed_point import Counterexample
 from hammer2_proofs.original.interleavings.model.values import World
+from hammer2_proofs.original.interleavings.parts import (
+    Absences,
+    Classes,
+    CompareRenumbering,
+    Explore,
+    Interface,
+    OnCluster,
+    Part,
+    Piece,
+    Refuted,
+    RemoveRepairs,
+    Replay,
+    Trees,
+    pieces_of,
+)
 from hammer2_proofs.original.interleavings.prepared import (
     BASIC,
     OF_HARD_WRITES,
     OF_SOFT_WRITES,
     OF_THE_OTHER_RULES,
     PREPARED,
-    Prepared,
 )
-from hammer2_proofs.original.interleavings.trees.search import (
-    STARTS,
-    Case,
-    outlived_elements,
-    related_pairs,
-    sampled_pairs,
-    single_changes,
-)
-from hammer2_proofs.support.broken_rule import BROKEN_RULE
-from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 
 COMMAND: Final = "python -m hammer2_proofs.original.interleavings"
 
 
-class Refuted(Exception):
-    """A part has failed. The message is its report."""
-
-
-class Explore(NamedTuple):
-    """The fixed point of a world."""
-
-    world: World
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the result, and add it to the totals."""
-        called: set[str] = set()
-        with coverage.recording(called):
-            result = explore(self.world)
-        is_unlimited = self.world.writes is None and self.world.faults is None
-        totals.update(f"{'unlimited' if is_unlimited else 'bounded'} {name}" for name in called)
-        totals["states"] += len(result.points)
-        print(f"model, {self.world}: {result}; {len(called)} operations", flush=True)
-
-
-class Replay(NamedTuple):
-    """Every sequence on the reference cluster, from each prepared state."""
-
-    states: Sequence[Prepared]
-    depth: int
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the results, and add them to the totals."""
-        for prepared in self.states:
-            where = f"real cluster, from {prepared.name}"
-            ended = prepared.search(self.depth)
-            if ended.failure:
-                raise Refuted(ended.failure.report(where))
-            totals["sequences"] += ended.runs
-            print(f"{where}: sequences to depth {ended.depth}, {ended.runs:,} runs", flush=True)
-
-
-class Absences(NamedTuple):
-    """The ways in which a node leaves the reference cluster, misses something, and returns."""
-
-    shape: str
-    coverage: Coverage
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the result, and add it to the totals."""
-        absences = list(absences_of(self.shape, self.coverage))
-        with progress_display(f"absences of {self.shape}", len(absences)) as update:
-            for absence in absences:
-                if failure := absence.failure(DEFAULT_SEED):
-                    raise Refuted(failure.report(f"real cluster, shortened from this run: {absence}"))
-                update(1)
-        totals["absences"] += len(absences)
-        print(f"real cluster, absences of {self.shape}: {self.coverage.value}, {len(absences):,} runs", flush=True)
-
-
-class Trees(Enum):
-    """Changes of small trees on the reference cluster, which one node misses or alone has."""
-
-    SINGLE = "every single change"
-    PAIRS = f"a sample of pairs of changes, seed {DEFAULT_SEED}"
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the result, and add it to the totals."""
-        where = f"real cluster, {len(STARTS)} small trees"
-        cases = list(single_changes() if self is Trees.SINGLE else sampled_pairs(DEFAULT_SEED))
-        with progress_display("changes of small trees", len(cases)) as update:
-            for case in cases:
-                if failure := case.failure():
-                    raise Refuted(failure.report(where))
-                update(1)
-        totals["trees"] += len(cases)
-        print(f"{where}: {self.value}, {len(cases):,} runs", flush=True)
-
-
-class Interface(Enum):
-    """Runs that are derived from the interface of the reference cluster, and require its documented results."""
-
-    OUTCOMES = "the documented outcomes"
-    OTHER_OUTCOMES = "the documented outcomes, with the opposite choice of links"
-    LOSSES = f"each kind of lock loses each node, seed {DEFAULT_SEED}"
-    ALL_LOSSES = "each kind of lock loses each node at every moment"
-    CHANGES = f"two related changes of a tree, seed {DEFAULT_SEED}"
-
-    def cases(self) -> Sequence[Outcome | Case]:
-        """Return the runs, which are independent."""
-        if self is Interface.CHANGES:
-            return [*related_pairs(DEFAULT_SEED), *outlived_elements()]
-        if self in (Interface.LOSSES, Interface.ALL_LOSSES):
-            return list(losses(DEFAULT_SEED, deep=self is Interface.ALL_LOSSES))
-        return list(documented_outcomes(deep=self is Interface.OTHER_OUTCOMES))
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the result, and add it to the totals."""
-        where = f"real cluster, {self.value}"
-        cases = self.cases()
-        with progress_display(self.value, len(cases)) as update:
-            for case in cases:
-                if failure := case.failure():
-                    raise Refuted(failure.report(where))
-                update(1)
-        totals["interface"] += len(cases)
-        print(f"{where}: {len(cases):,} cases", flush=True)
-
-
-class Classes(NamedTuple):
-    """Every move of the reference cluster, from every class of states."""
-
-    scope: Scope
-    pinned: Counts
-    """A fault that breaks no invariant often changes these."""
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the result, and add it to the totals."""
-        where = f"real cluster, {self.scope}, seed {DEFAULT_SEED}"
-        result = search_classes(self.scope, DEFAULT_SEED)
-        if isinstance(result, Failure):
-            raise Refuted(result.report(where))
-        if result != self.pinned:
-            raise Refuted(
-                f"{BROKEN_RULE}the search of the real cluster keeps its pinned counts\n"
-                f"{where}: {result}, expected {self.pinned}\n"
-                f"No invariant is violated. If the change of behaviour is intended, pin {result!r} in {__file__}."
-            )
-        totals.update(classes=result.classes, moves=result.moves, splits=result.splits)
-        print(f"{where}: no new class after {result}", flush=True)
-
-
-class CompareRenumbering(NamedTuple):
-    """The same world with and without renumbering."""
-
-    world: World
-
-    def run(self, _totals: Counter[str]) -> None:
-        """Print the result."""
-        print(f"model, {self.world}: {compare_without_renumbering(self.world)}", flush=True)
-
-
-class RemoveRepairs:
-    """The traces in the manual's table of repairs."""
-
-    def run(self, _totals: Counter[str]) -> None:
-        """Print the result."""
-        if outdated := repairs.outdated():
-            raise Refuted(
-                f"{BROKEN_RULE}the stored traces are current\n"
-                f"the traces without {', '.join(outdated)} have changed; store them with --write-repairs"
-            )
-        detections = repairs.stored().values()
-        print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
-
-
-OnCluster = Replay | Absences | Trees | Interface | Classes
-Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
 _OTHER_SHAPES: Final = [shape for shape in SHAPES if shape != THREE_MASTERS]
 
-# The cheap parts come first, so that most bugs show within seconds.
 STANDARD: Final[Sequence[Part]] = (
     Explore(World("MM")),
     Replay(OF_HARD_WRITES, depth=1),
@@ -264,6 +108,18 @@ def subject_of(part: Part) -> str | None:
     return "original"
 
 
+def is_small(part: Part) -> bool:
+    """Return whether a part takes only seconds. These show most bugs."""
+    match part:
+        case Explore(world):
+            return world in (World("MM"), *repairs.SMALL_WORLDS.values())
+        case Replay(_, depth):
+            return depth <= 1
+        case Absences(_, taken):
+            return taken in (Coverage.ONCE, Coverage.PARTS)
+    return part in (Interface.OUTCOMES, Interface.LOSSES)
+
+
 def summary(totals: Counter[str]) -> str:
     """Return the last line of a run that has passed."""
     results = []
@@ -293,24 +149,36 @@ def _called(totals: Counter[str]) -> dict[str, list[str]]:
     return {kind: names for kind, names in called.items() if names}
 
 
+def _totals_of(number: int, piece: Piece, *, deep: bool) -> Counter[str]:
+    """Run a piece of the part with this number. Raises NotPassed."""
+    totals = Counter[str]()
+    try:
+        piece.run(totals)
+    except (Counterexample, Refuted) as failure:
+        report = failure.report() if isinstance(failure, Counterexample) else failure
+        raise NotPassed(f"{report}\nReproduce with: {COMMAND}{' --deep' if deep else ''} --part {number}") from failure
+    return totals
+
+
 def verify(*, deep: bool, only: int | None, subject: str | None = None, on: str | None = None) -> ExitStatus:
-    """Run the parts in order, until one fails."""
+    """Run the pieces of the parts, the small ones first, until one fails."""
     parts = dict(enumerate(DEEP if deep else STANDARD, start=1))
     if only is not None and only not in parts:
         raise click.BadParameter(f"the parts are 1 to {len(parts)}", param_hint="--part")
-    totals = Counter[str]()
     chosen = [
         number
         for number, part in parts.items()
         if subject in (None, subject_of(part)) and on in (None, "cluster" if isinstance(part, OnCluster) else "model")
     ]
-    for number in chosen if only is None else [only]:
-        try:
-            parts[number].run(totals)
-        except (Counterexample, Refuted) as failure:
-            print(failure.report() if isinstance(failure, Counterexample) else failure)
-            print(f"Reproduce with: {COMMAND}{' --deep' if deep else ''} --part {number}")
-            return ExitStatus.DIFFER
+    # A tour is one long piece, so it starts before the other large ones.
+    chosen.sort(key=lambda number: (not is_small(parts[number]), not isinstance(parts[number], Classes)))
+    pieces = [(number, piece) for number in (chosen if only is None else [only]) for piece in pieces_of(parts[number])]
+    small = sum(is_small(parts[number]) for number, _ in pieces)
+    try:
+        totals = sum(results_of(lambda numbered: _totals_of(*numbered, deep=deep), pieces, small), Counter[str]())
+    except NotPassed as failure:
+        print(failure)
+        return failure.status
     for kind, called in _called(totals).items():
         print(f"model: {kind} searches call {coverage.described(called)}")
     print(summary(totals))

@@ -11,11 +11,12 @@ from tests.support.paths import ROOT
 
 STEP = """
 from collections import Counter
-from hammer2_proofs.original.interleavings.__main__ import STANDARD, OnCluster, subject_of
+from hammer2_proofs.original.interleavings.__main__ import STANDARD, OnCluster, pieces_of, subject_of
 
 for part in STANDARD:
     if isinstance(part, OnCluster) and subject_of(part) == "original":
-        part.run(Counter())
+        for piece in pieces_of(part):
+            piece.run(Counter())
 """
 FOLDERS = ("reference", "store/runners", "store/replication")
 

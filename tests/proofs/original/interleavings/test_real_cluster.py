@@ -8,12 +8,13 @@ from click.testing import CliRunner
 from hammer2_cluster.reference import NodeState
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import __main__ as command
-from hammer2_proofs.original.interleavings import absences
+from hammer2_proofs.original.interleavings import absences, parts
 from hammer2_proofs.original.interleavings.absences import SHAPES, THREE_MASTERS, Absence, Coverage, absences_of
 from hammer2_proofs.original.interleavings.classes import moves
 from hammer2_proofs.original.interleavings.classes.moves import Scope
 from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
 from hammer2_proofs.original.interleavings.prepared import BASIC
+from hammer2_proofs.support.options import DEFAULT_SEED
 from tests.support.bug_kit import with_each_of_its_bugs
 
 SEED = 1
@@ -90,7 +91,7 @@ def test_other_counts_than_the_pinned_ones_fail_the_command(monkeypatch):
         monkeypatch.setattr(command, "STANDARD", [command.Classes(Scope(clients=1, crash_kinds=()), pinned)])
         return CliRunner().invoke(command.main)
 
-    counts = search_classes(Scope(clients=1, crash_kinds=()), command.DEFAULT_SEED)
+    counts = search_classes(Scope(clients=1, crash_kinds=()), DEFAULT_SEED)
     assert counts == Counts(classes=32, moves=129, splits=0)
     assert run(counts).exit_code == 0
     failed = run(counts._replace(splits=counts.splits + 1))
@@ -121,3 +122,9 @@ def test_only_the_sequences_of_basic_steps_are_left_to_the_search_of_the_classes
     lost_write = BASIC[2]
     # The empty sequence, a shared lock and a half-done copy; and then also a lock, a whole copy and three crashes.
     assert (lost_write.search(1).runs, lost_write._replace(name="another").search(1).runs) == (3, 8)
+
+
+@pytest.mark.parametrize("count", [1, 100, 101, 250])
+def test_the_pieces_of_a_part_have_each_run_once(monkeypatch, count):
+    monkeypatch.setattr(parts.Trees, "runs", lambda _: parts.Runs("", "trees", range(count)))
+    assert [run for piece in parts.pieces_of(parts.Trees.SINGLE) for run in piece.runs] == [*range(count)]

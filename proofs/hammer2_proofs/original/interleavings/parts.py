@@ -1,0 +1,213 @@
+"""The kinds of part that the command runs. A part has one or more independent *pieces*, which can run in parallel."""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from enum import Enum
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hammer2_proofs.original.interleavings import coverage, repairs
+from hammer2_proofs.original.interleavings.absences import (
+    Coverage,
+    absences_of,
+)
+from hammer2_proofs.original.interleavings.classes.moves import Scope
+from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
+from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.fixed_point import compare_without_renumbering, explore
+from hammer2_proofs.original.interleavings.interface.losses import losses
+from hammer2_proofs.original.interleavings.interface.outcomes import Outcome
+from hammer2_proofs.original.interleavings.interface.statements import documented_outcomes
+from hammer2_proofs.original.interleavings.model.values import World
+from hammer2_proofs.original.interleavings.prepared import (
+    Prepared,
+)
+from hammer2_proofs.original.interleavings.trees.search import (
+    STARTS,
+    Case,
+    outlived_elements,
+    related_pairs,
+    sampled_pairs,
+    single_changes,
+)
+from hammer2_proofs.support.broken_rule import BROKEN_RULE
+from hammer2_proofs.support.options import DEFAULT_SEED
+
+RUNS_OF_A_PIECE: Final = 100
+
+
+class Refuted(Exception):
+    """A part has failed. The message is its report."""
+
+
+class Explore(NamedTuple):
+    """The fixed point of a world."""
+
+    world: World
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        called: set[str] = set()
+        with coverage.recording(called):
+            result = explore(self.world)
+        is_unlimited = self.world.writes is None and self.world.faults is None
+        totals.update(f"{'unlimited' if is_unlimited else 'bounded'} {name}" for name in called)
+        totals["states"] += len(result.points)
+        print(f"model, {self.world}: {result}; {len(called)} operations", flush=True)
+
+
+class Replay(NamedTuple):
+    """Every sequence on the reference cluster, from each prepared state."""
+
+    states: Sequence[Prepared]
+    depth: int
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the results, and add them to the totals."""
+        for prepared in self.states:
+            where = f"real cluster, from {prepared.name}"
+            ended = prepared.search(self.depth)
+            if ended.failure:
+                raise Refuted(ended.failure.report(where))
+            totals["sequences"] += ended.runs
+            print(f"{where}: sequences to depth {ended.depth}, {ended.runs:,} runs", flush=True)
+
+
+class Runs(NamedTuple):
+    """Independent runs on the reference cluster. Each returns the report of its failure, or the empty string."""
+
+    title: str
+    total: str
+    """The key under which they are counted."""
+    runs: Sequence[Callable[[], str]]
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        for run in self.runs:
+            if report := run():
+                raise Refuted(report)
+        totals[self.total] += len(self.runs)
+        print(f"real cluster, {self.title}", flush=True)
+
+
+def _report(run: Callable[[], Failure | None], where: str) -> str:
+    failure = run()
+    return failure.report(f"real cluster, {where}") if failure else ""
+
+
+class Absences(NamedTuple):
+    """The ways in which a node leaves the reference cluster, misses something, and returns."""
+
+    shape: str
+    coverage: Coverage
+
+    def runs(self) -> Runs:
+        """Return a run for each absence."""
+        runs = [
+            partial(_report, partial(absence.failure, DEFAULT_SEED), f"shortened from this run: {absence}")
+            for absence in absences_of(self.shape, self.coverage)
+        ]
+        return Runs(f"absences of {self.shape}: {self.coverage.value}", "absences", runs)
+
+
+class Trees(Enum):
+    """Changes of small trees on the reference cluster, which one node misses or alone has."""
+
+    SINGLE = "every single change"
+    PAIRS = f"a sample of pairs of changes, seed {DEFAULT_SEED}"
+
+    def runs(self) -> Runs:
+        """Return a run for each case."""
+        where = f"{len(STARTS)} small trees"
+        cases = single_changes() if self is Trees.SINGLE else sampled_pairs(DEFAULT_SEED)
+        return Runs(f"{where}: {self.value}", "trees", [partial(_report, case.failure, where) for case in cases])
+
+
+class Interface(Enum):
+    """Runs that are derived from the interface of the reference cluster, and require its documented results."""
+
+    OUTCOMES = "the documented outcomes"
+    OTHER_OUTCOMES = "the documented outcomes, with the opposite choice of links"
+    LOSSES = f"each kind of lock loses each node, seed {DEFAULT_SEED}"
+    ALL_LOSSES = "each kind of lock loses each node at every moment"
+    CHANGES = f"two related changes of a tree, seed {DEFAULT_SEED}"
+
+    def cases(self) -> Sequence[Outcome | Case]:
+        """Return the cases, which are independent."""
+        if self is Interface.CHANGES:
+            return [*related_pairs(DEFAULT_SEED), *outlived_elements()]
+        if self in (Interface.LOSSES, Interface.ALL_LOSSES):
+            return list(losses(DEFAULT_SEED, deep=self is Interface.ALL_LOSSES))
+        return list(documented_outcomes(deep=self is Interface.OTHER_OUTCOMES))
+
+    def runs(self) -> Runs:
+        """Return a run for each case."""
+        return Runs(self.value, "interface", [partial(_report, case.failure, self.value) for case in self.cases()])
+
+
+class Classes(NamedTuple):
+    """Every move of the reference cluster, from every class of states."""
+
+    scope: Scope
+    pinned: Counts
+    """A fault that breaks no invariant often changes these."""
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        where = f"real cluster, {self.scope}, seed {DEFAULT_SEED}"
+        result = search_classes(self.scope, DEFAULT_SEED)
+        if isinstance(result, Failure):
+            raise Refuted(result.report(where))
+        if result != self.pinned:
+            raise Refuted(
+                f"{BROKEN_RULE}the search of the real cluster keeps its pinned counts\n"
+                f"{where}: {result}, expected {self.pinned}\n"
+                f"No invariant is violated. If the change of behaviour is intended, pin {result!r} in "
+                f"{Path(__file__).with_name('__main__.py')}."
+            )
+        totals.update(classes=result.classes, moves=result.moves, splits=result.splits)
+        print(f"{where}: no new class after {result}", flush=True)
+
+
+class CompareRenumbering(NamedTuple):
+    """The same world with and without renumbering."""
+
+    world: World
+
+    def run(self, _totals: Counter[str]) -> None:
+        """Print the result."""
+        print(f"model, {self.world}: {compare_without_renumbering(self.world)}", flush=True)
+
+
+class RemoveRepairs:
+    """The traces in the manual's table of repairs."""
+
+    def run(self, _totals: Counter[str]) -> None:
+        """Print the result."""
+        if outdated := repairs.outdated():
+            raise Refuted(
+                f"{BROKEN_RULE}the stored traces are current\n"
+                f"the traces without {', '.join(outdated)} have changed; store them with --write-repairs"
+            )
+        detections = repairs.stored().values()
+        print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
+
+
+OnCluster = Replay | Absences | Trees | Interface | Classes
+Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
+Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes
+
+
+def pieces_of(part: Part) -> list[Piece]:
+    """Split a part. A fixed point and a tour of the classes are one search each."""
+    if isinstance(part, Replay) and part.depth > 1:
+        return [Replay([prepared], part.depth) for prepared in part.states]
+    if not isinstance(part, Absences | Trees | Interface):
+        return [part]
+    title, total, runs = part.runs()
+    pieces: list[Piece] = []
+    for start in range(0, len(runs), RUNS_OF_A_PIECE):
+        end = min(start + RUNS_OF_A_PIECE, len(runs))
+        pieces.append(Runs(f"{title}, runs {start + 1:,} to {end:,} of {len(runs):,}", total, runs[start:end]))
+    return pieces
