@@ -46,7 +46,7 @@ def branches_in(files, folder):
 def test_the_manual_states_the_share_of_the_branches_that_are_reached(tmp_path):
     manual = (ROOT / "docs/explanation/interleavings.md").read_text()
     stated = {
-        folder: int(share) for folder, share in re.findall(r"^\| `([\w/]+)` \|.* (\d+)% \|", manual, re.MULTILINE)
+        folder: int(share) for folder, share in re.findall(r"^\| `([\w/]+)/` \|.* (\d+)% \|", manual, re.MULTILINE)
     }
     files = measured_files(tmp_path)
     counts = {folder: branches_in(files, folder) for folder in FOLDERS}
