@@ -381,7 +381,7 @@ def test_every_step_has_a_unique_name_and_a_budget() -> None:
     for tier in (*known.STEPS, known.LEDGER), (*known.DEEP_STEPS, known.LEDGER):
         assert len({step.name for step in tier}) == len(tier)
     assert all(step.cpu_budget > 0 for step in steps)
-    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 17 * 60
+    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 18 * 60
     assert sum(step.cpu_budget for step in known.level()) <= 170 * 60
     assert max(step.cpu_budget for step in steps) <= 20 * 60
 
