@@ -1,5 +1,6 @@
 """A read-only lock: it is validated by a quorum once, and then narrowed to one complete member (L333-342)."""
 
+from contextlib import suppress
 from typing import Final
 
 from hammer2_cluster.core.errors import NoQuorumError, QuorumLostError
@@ -37,15 +38,19 @@ class ReadOnlyTransaction(Transaction):
         while True:
             held_before = self.on.held()
             intact = self._intact_nodes(failed)
-            view = await narrowed(self.on, root, intact.__contains__, min(intact, key=self._rank, default=None))
-            if view is None:
+            preferred = min(intact, key=self._rank, default=None)
+            view = await narrowed(self.on, root, intact.__contains__, preferred)
+            if view is None or preferred is None:
                 raise QuorumLostError("no quorum confirms a complete member")
-            try:
-                directory = await lock_again(self.on, view, Lookup.SHARED)
-                return await self._lock_entry(root, directory, self._name, Lookup.NODATA | Lookup.SHARED)
-            except QuorumLostError:
-                failed.add(deref(view.pmp).pfs_types.index(PfsType.SOFT_SLAVE))
-                self.on.release_since(held_before)
+            retained = deref(view.pmp).pfs_types.index(PfsType.SOFT_SLAVE)
+            if not self._is_slave(retained) and any(map(self._is_slave, intact - {preferred})):
+                failed.add(preferred)  # that slave has failed in the vote, but another is left
+            else:
+                with suppress(QuorumLostError):
+                    directory = await lock_again(self.on, view, Lookup.SHARED)
+                    return await self._lock_entry(root, directory, self._name, Lookup.NODATA | Lookup.SHARED)
+                failed.add(retained)
+            self.on.release_since(held_before)
 
     async def _load(self, root: Cluster, entry: Cluster) -> None:
         await focus_a_cache(self.on, root, entry)
@@ -71,9 +76,11 @@ class ReadOnlyTransaction(Transaction):
 
     def _rank(self, node: int) -> tuple[bool, bool, int]:
         """A slave comes first, because no write waits for it."""
-        engine = self.engine
-        is_slave = node >= engine.control.setup.masters and node not in engine.soft_types
-        return not is_slave, not engine.is_in_sync(node), node
+        return not self._is_slave(node), not self.engine.is_in_sync(node), node
+
+    def _is_slave(self, node: int) -> bool:
+        """Call this for an intact node, which is no cache."""
+        return node >= self.engine.control.setup.masters and node not in self.engine.soft_types
 
     def _needs_attention(self, cluster: Cluster) -> bool:
         """Return whether the retained member must take over, or has failed while a cache is the focus."""

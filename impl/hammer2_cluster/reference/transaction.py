@@ -190,7 +190,9 @@ class Transaction:
         """Return the error of the API that stands for one of the session. Only a release commits any change."""
         if isinstance(error, Unwritten) and self.state is LockState.RELEASED:
             return UnknownOutcomeError(*error.args)
-        if isinstance(error, Unwritten | UnavailableError):
+        if isinstance(error, Unwritten):  # only the empty version after another error is in doubt
+            return NoQuorumError("too few masters are connected, and the lock has changed nothing")
+        if isinstance(error, UnavailableError):
             return NoQuorumError(*error.args)
         if isinstance(error, Fatal):
             error.add_note("In a kernel, the original would crash here.")

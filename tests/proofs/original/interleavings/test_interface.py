@@ -142,6 +142,7 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
             "True",
         ),
         (OUTCOMES, "resyncs that wait", "read_only:ReadOnlyTransaction._has_part_of_a_copy", "bool(has_begun)", "True"),
+        (OUTCOMES, "second_slave", "read_only:ReadOnlyTransaction._lock_target", "intact - {preferred}", "()"),
         (OUTCOMES, "whole_super_root", "contents:snapshots_in", "roots[key][0].type != BrefType.INODE", "False"),
         (
             CHANGES,
@@ -151,7 +152,17 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
             "pass",
         ),
     ],
-    ids=["takeover", "soft crash", "name", "slave ahead", "refusal", "waiting resync", "data block", "changed table"],
+    ids=[
+        "takeover",
+        "soft crash",
+        "name",
+        "slave ahead",
+        "refusal",
+        "waiting resync",
+        "second slave",
+        "data block",
+        "changed table",
+    ],
 )
 def test_a_bug_gives_a_program_that_fails_only_with_it(part, selection, function, old, new):
     cases = [case for case in part.cases() if selection in repr(case)]

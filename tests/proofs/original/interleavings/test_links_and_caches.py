@@ -46,7 +46,7 @@ def failure_of(steps):
             "links_change_no_answer_and_no_disk",
         ),
         (
-            Edit(f"{READ_ONLY}:ReadOnlyTransaction._rank", "not is_slave", "is_slave"),
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._rank", "not self._is_slave(node)", "self._is_slave(node)"),
             READ,
             "a_read_only_lock_prefers_a_cache_and_a_slave",
         ),

@@ -238,3 +238,17 @@ def a_late_node_gets_an_edit_only_by_modsync(is_synced: bool, links: bool) -> No
                 file.call(op.modsync, file.cluster)
         heal(cluster)
         expect(cluster.nodes[0].data, NEW if is_synced else OLD)
+
+
+@statement()
+def a_reference_outlasts_its_focus_and_its_data(links: bool) -> None:
+    """The other members unload their data, while the lost focus still has a copy."""
+    with cluster_of(links, clients=1, masters=3) as cluster:
+        with cluster.lock_directory() as directory:
+            locked, referenced = file_in(directory), file_in(directory, op.Lookup.NOLOCK)
+            cluster.fail(0)
+            directory.call(op.unlock, locked)
+            expect(directory.call(op.lock, referenced, op.Resolve.ALWAYS), 0)
+            edit(directory, referenced, TABLE_AT, NEW)
+        heal(cluster)
+        expect(cluster.nodes[0].data, NEW)

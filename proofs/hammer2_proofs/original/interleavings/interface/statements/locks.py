@@ -10,6 +10,7 @@ from hammer2_cluster.reference import (
     LockState,
     NodeState,
     NoQuorumError,
+    NotFoundError,
     Phase,
     ReferenceCluster,
     RestartedError,
@@ -222,3 +223,15 @@ def a_reader_waits_behind_a_resync(kind: str, queue: bool) -> None:
         for lock in cluster.locks:
             lock.unlock()
         heal(cluster)
+
+
+@statement(loses_its_quorum=[False, True])
+def a_lock_of_a_missing_file_changes_no_entry(loses_its_quorum: bool, links: bool) -> None:
+    """Its empty version may fail to commit."""
+    with cluster_of(links, "empty", masters=2) as cluster:
+        if loses_its_quorum:
+            cluster.fail(0, during=Phase.HEADER)
+        with raising(NoQuorumError, "changed nothing") if loses_its_quorum else raising(NotFoundError):
+            cluster.lock()
+        heal(cluster)
+        expect(cluster.entries(0), {})

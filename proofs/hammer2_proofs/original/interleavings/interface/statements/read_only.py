@@ -196,3 +196,16 @@ def a_half_copied_master_is_not_read(target: int, links: bool) -> None:
         with cluster.lock_read_only() as lock:
             expect(lock.data, OLD)
         heal(cluster)
+
+
+@statement(message=[None, *range(4)])
+def a_second_slave_takes_the_place_of_the_first(message: int | None) -> None:
+    """The first one is lost in the vote, at its disk or at a message."""
+    with cluster_of(message is not None, masters=1, slaves=2) as cluster:
+        if message is None:
+            cluster.fail(1, during=Phase.READ)
+        else:
+            cluster.cut(1, after=message)
+        with cluster.lock_read_only(1) as lock:
+            expect((lock.retained, lock.data), (2, OLD))
+        heal(cluster)
