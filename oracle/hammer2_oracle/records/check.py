@@ -96,7 +96,7 @@ class Tally:
 
     def expect(self, records: int | None, files: Sequence[str], others: int = 0) -> None:
         """Note a wrong number of records, if one is required. ``others`` were counted elsewhere."""
-        if records is not None and (count := self.records + others) != records:
+        if records is not None and not self.interrupted and (count := self.records + others) != records:
             self.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
 
     def note(self, unreadable: Unreadable) -> None:

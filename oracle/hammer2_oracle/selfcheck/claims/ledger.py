@@ -147,6 +147,7 @@ def _decision_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         yield prop.claims, _check(prop.name, prop.sentence, "properties")
     of_resolve = tuple(dict.fromkeys(claim for prop in PROPERTIES for claim in prop.claims))
     yield of_resolve, _check("equivalence", "The code of resolve equals its specification.", "proofs")
+    yield ("C34",), _check("quorum", "The count of votes meets its specification.", "quorum")
     for function in (prop.holds for prop in vote_properties.PROPERTIES):
         yield _claims_cited_by(function), _check(function.__name__, _statement_of(function), "votes")
 

@@ -18,7 +18,7 @@ from functools import cache
 from hashlib import sha256
 from importlib.metadata import distributions
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -93,9 +93,10 @@ def read(directory: Path, step: str = "*") -> Iterator[Record]:
     """Yield the records in a directory, or that of one step. A damaged record counts as missing."""
     for path in sorted((ROOT / directory).glob(f"{step}.json")):
         try:
-            record = Record(**json.loads(path.read_text(encoding="utf-8")))
-        except (OSError, ValueError, TypeError) as error:
-            print(f"{path} is ignored, until its step runs again: {error}", file=sys.stderr)
+            fields = msgspec.convert(json.loads(path.read_bytes()), dict[str, Any])
+            record = msgspec.convert([*Record(**fields)], Record)
+        except (OSError, ValueError, TypeError, RecursionError, msgspec.ValidationError) as error:
+            print(f"{path} is no record, and was ignored: {error}", file=sys.stderr)
         else:
             yield record
 

@@ -78,6 +78,11 @@ class JobQueue:
         """The steps that have a job."""
         return [step for step, account in self._accounts.items() if account.held]
 
+    @property
+    def started(self) -> int:
+        """The number of pieces that have got a job. The start of a step is one."""
+        return sum(account.granted for account in self._accounts.values())
+
     @contextmanager
     def turn_of(self, step: Step) -> Iterator[None]:
         """Wait for a step's first job, and free its jobs at the end."""

@@ -30,7 +30,7 @@ from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.dask_cluster import DaskCluster
-from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.progress import REDRAW_SECONDS, progress_display
 
 PROGRESS_SECONDS = 20
 NOT_KEPT: Final = "its pass was not stored, because its inputs were edited or the run was interrupted; run it again"
@@ -140,9 +140,12 @@ def run_steps(
                 perform(step)
 
     def show_progress() -> None:
-        ended = f"{len(done) - reused} of {len(runnable)} steps have ended after {time.monotonic() - started:.0f} s"
+        running = f"piece {queue.started}; running: {', '.join(step.name for step in queue.busy)}"
         with announcing:
-            click.echo(f"verify: {ended}; running: {', '.join(step.name for step in queue.busy)}", err=True)
+            update(0, running)
+            if not sys.stderr.isatty():
+                ended = f"{len(done) - reused} of {len(runnable)} steps have ended"
+                click.echo(f"verify: {ended} after {time.monotonic() - started:.0f} s; {running}", err=True)
 
     click.echo(f"verify: running {len(runnable)} of {len(steps)} steps with {counted(jobs, 'job')}", err=True)
     threads = ThreadPoolExecutor(len(runnable) or 1)
@@ -159,10 +162,8 @@ def show_failure(step: Step, rule: str) -> None:
 
 
 def _await(futures: Sequence[Future[None]], show_progress: Callable[[], object]) -> None:
-    """A terminal has a progress bar instead of these lines."""
-    while wait(futures, PROGRESS_SECONDS).not_done:
-        if not sys.stderr.isatty():
-            show_progress()
+    while wait(futures, REDRAW_SECONDS if sys.stderr.isatty() else PROGRESS_SECONDS).not_done:
+        show_progress()
     for future in futures:
         future.result()
 

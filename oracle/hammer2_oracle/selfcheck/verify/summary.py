@@ -97,7 +97,7 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
     for result in ([result for result in failed if _refutation(result)] or failed)[:1]:
         if refutation := _refutation(result):
             yield f"{BROKEN_RULE}{refutation.rule}", "bold"
-        else:
+        elif result.output:
             yield f"End of the output of {result.step.name}", "bold"
         yield from ((line, "") for line in _evidence(result))
     if verbose and not failed:

@@ -81,7 +81,7 @@ def the_focus_follows(s: Situation, r: Result) -> bool:
 
 
 def the_members_are_one_element(s: Situation, r: Result) -> bool:
-    """All sound members of a result are the element of its focus."""
+    """All sound members of a result are the element of its focus (C63)."""
     if r.end != End.SERVED or r.focus is None:
         return True
     return all(s.nodes[i].element == s.nodes[r.focus].element for i in sound(r.members))
@@ -307,7 +307,7 @@ def a_write_needs_writable_members(s: Situation, r: Result) -> bool:
 
 
 def a_load_is_from_the_quorum(s: Situation, r: Result) -> bool:
-    """A load uses trusted members or, if late masters can restore a lost quorum, the rest of that quorum."""
+    """A load uses trusted members or, if late masters can restore a lost quorum, the rest of that quorum (C70)."""
     slots = given_slots(s)
     believed = trusted(s.roster, slots)
     rest = {i for i in sound(slots) if slots[i].type in REPLICAS and slots[i].tid == tid_of_the_focus(s)}

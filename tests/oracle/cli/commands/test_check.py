@@ -250,8 +250,9 @@ def test_interrupt_reports_the_records_read_so_far(tmp_path: Path, monkeypatch: 
         raise KeyboardInterrupt
 
     monkeypatch.setattr(Lines, "__iter__", stopped)
-    summary = json_report(path, GOLDEN)
+    summary = json_report("--records=99", path, GOLDEN)
     assert (summary["records"], summary["agreed"], summary["diverged"]) == (10, 9, 1)
+    assert not summary["unreadable"]
     assert summary["interrupted"]
     assert summary["status"] == Status.DIFFER
 

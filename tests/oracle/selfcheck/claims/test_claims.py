@@ -444,7 +444,7 @@ def release(monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("release")
-@pytest.mark.parametrize("step", ["proofs", "interleavings", "real-cluster", "late-nodes", "state-machine"])
+@pytest.mark.parametrize("step", ["quorum", "proofs", "interleavings", "real-cluster", "late-nodes", "state-machine"])
 def test_the_verdict_follows_each_main_checker(step):
     assert run().exit_code == Status.AGREE
     store_step_result(step, sources="others")

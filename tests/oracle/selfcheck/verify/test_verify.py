@@ -661,4 +661,13 @@ def test_a_damaged_record_is_named_and_replaced(damage, capsys):
     evidence.LAST.mkdir()
     (evidence.LAST / "holds.json").write_bytes(damage)
     assert [runner.run_steps([HOLDS], changed=True).results[0].word for _ in range(2)] == ["passed", "reused"]
-    assert "holds.json is ignored" in capsys.readouterr().err
+    assert "holds.json is no record" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("change", [{}, {"noticed": [1]}, {"said": None}, {"date": 3}, {"command": 1}], ids=str)
+def test_a_record_is_read_as_an_editor_saves_it_unless_a_field_has_a_wrong_type(change):
+    record = evidence.Record("holds", [], "", "", "passed", "", 1, {})
+    evidence.LAST.mkdir()
+    text = json.dumps(record._asdict() | change, indent=1)
+    (evidence.LAST / "holds.json").write_text(text, encoding="utf-8-sig", newline="\r\n")
+    assert [*evidence.read(evidence.LAST)] == ([] if change else [record])
