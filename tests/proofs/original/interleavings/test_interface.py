@@ -143,6 +143,13 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
         ),
         (OUTCOMES, "resyncs that wait", "read_only:ReadOnlyTransaction._has_part_of_a_copy", "bool(has_begun)", "True"),
         (OUTCOMES, "second_slave", "read_only:ReadOnlyTransaction._lock_target", "intact - {preferred}", "()"),
+        (
+            OUTCOMES,
+            "has_returned",
+            "links.engine:LinkedEngine._connect",
+            'cast("LocalWire", links[node].wire).end.root is not root',
+            "links[node].wire.end.root.bref != root.bref",
+        ),
         (OUTCOMES, "whole_super_root", "contents:snapshots_in", "roots[key][0].type != BrefType.INODE", "False"),
         (
             CHANGES,
@@ -160,6 +167,7 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
         "refusal",
         "waiting resync",
         "second slave",
+        "old link",
         "data block",
         "changed table",
     ],

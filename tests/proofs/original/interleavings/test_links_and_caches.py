@@ -46,7 +46,7 @@ def failure_of(steps):
             "links_change_no_answer_and_no_disk",
         ),
         (
-            Edit(f"{READ_ONLY}:ReadOnlyTransaction._rank", "not self._is_slave(node)", "self._is_slave(node)"),
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._is_slave", "node not in self.engine.soft_types", "False"),
             READ,
             "a_read_only_lock_prefers_a_cache_and_a_slave",
         ),

@@ -29,7 +29,17 @@ from hammer2_proofs.original.interleavings.interface.elements import (
     make_inode,
     writable,
 )
-from hammer2_proofs.original.interleavings.interface.kinds import KINDS, NEW, OLD, SIZES, cluster_of, modify, write
+from hammer2_proofs.original.interleavings.interface.kinds import (
+    KINDS,
+    NEW,
+    OLD,
+    ON_MASTERS,
+    SIZES,
+    cluster_of,
+    modify,
+    read,
+    write,
+)
 from hammer2_proofs.original.interleavings.interface.outcomes import (
     Statements,
     expect,
@@ -279,3 +289,22 @@ def a_link_carries_exactly_its_planned_messages() -> None:
         cluster.cut(1, after=messages - 1)
         write(cluster)
         expect((cluster.planned_cuts, nodes_in(cluster, NodeState.FAILED)), ({0: 0}, [1]))
+
+
+@statement(loss=["a crash", "a lost message"], meanwhile=["a read", "a write"], kind=ON_MASTERS)
+def a_master_that_has_returned_completes_a_quorum(loss: str, meanwhile: str, kind: str) -> None:
+    """The client has had a link to it before, and now cannot do without a new one."""
+    with cluster_of(True, clients=1, masters=3) as cluster:
+        write(cluster)
+        if loss == "a crash":
+            cluster.fail(0)
+        else:
+            cluster.cut(0, after=0)
+        cluster.lock(shared=meanwhile == "a read").unlock()
+        cluster.reconnect(0)
+        if meanwhile == "a write" or kind.startswith("exclusive"):  # it takes no write before its resync (C83)
+            cluster.resync(0)
+        cluster.fail(1)
+        with ON_MASTERS[kind].take(cluster) as lock:
+            expect((read(lock), cluster.late_nodes), (NEW, []))
+        heal(cluster)
