@@ -11,6 +11,7 @@ which counts as a failure. A model is reported as a counterexample only after CP
 cvc5 gets the SMT-LIB text that ``script`` writes. z3 gets the same formulas directly.
 """
 
+import os
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -33,6 +34,8 @@ TIMEOUT_SECONDS: Final = 900.0
 
 WORKER: Final = ThreadPoolExecutor(max_workers=1)
 """Solvers run in this thread, so that the main thread can respond to Ctrl-C."""
+# A fork does not inherit that thread, and would wait for it forever.
+os.register_at_fork(after_in_child=lambda: ThreadPoolExecutor.__init__(WORKER, max_workers=1))
 # The garbage collector may free a term in the main thread while the worker solves, which z3 must be told.
 z3.Z3_enable_concurrent_dec_ref(z3.main_ctx().ref())
 

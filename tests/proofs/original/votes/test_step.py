@@ -64,6 +64,7 @@ def test_an_outline_with_the_right_result_and_other_arguments_is_found(outline, 
 
 def test_giving_up_is_undecided(monkeypatch):
     hard = Obligation("lock: hard", (), goal=False, inconclusive="it has no first-order form")
+    step.discharge(hard)  # a piece must be able to solve although its parent has
     monkeypatch.setattr(step, "obligations", lambda wanted: iter([hard] if wanted(hard.name) else []))
     result = CliRunner().invoke(step.main, ["--runs", "1"])
     assert result.exit_code == 3
