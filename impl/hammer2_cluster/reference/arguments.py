@@ -122,7 +122,7 @@ def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None
         members = [chain for _, chain in attached.members()]
         if members and all(chain.parent is not None for chain in members):
             raise ValueError(f"{operation} attaches a cluster that has no parent; call delete first")
-        below = {inner for _, chain in attached.members() for inner in at_its_node(chain).subtree()}
+        below = {inner for chain in members for inner in at_its_node(chain).subtree()}
         parents = () if arguments["cparent"] is None else arguments["cparent"].members()
         if any(at_its_node(chain) in below for _, chain in parents):
             raise ValueError(f"{operation} cannot attach a cluster below itself")

@@ -22,7 +22,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from hammer2_oracle.selfcheck.verify.sources import BUILT_HASHES, RESULTS, current_sources, version_of
+from hammer2_oracle.selfcheck.verify.sources import BUILT_HASHES, RESULTS, Sources, current_sources, version_of
 from hammer2_oracle.selfcheck.verify.sources import THEN as THEN  # noqa: PLC0414 - released here
 from hammer2_oracle.selfcheck.verify.sources import digest as digest  # noqa: PLC0414 - released here
 from hammer2_oracle.selfcheck.verify.sources import parts_of as parts_of  # noqa: PLC0414 - released here
@@ -187,7 +187,8 @@ def _cached(file: Path, text: str) -> dict[str, str]:
 
 def text_of(command: Sequence[str]) -> str:
     """Hash the names and bytes of the files that a command may read."""
-    return current_sources(ROOT).text_hash({str(path.relative_to(ROOT)): path for path in _read_by(command)})
+    sources = current_sources(ROOT)
+    return sources.text_hash({str(path.relative_to(ROOT)): path for path in _read_by(command, sources)})
 
 
 def file_versions() -> dict[Path, object]:
@@ -201,19 +202,20 @@ def was_edited(command: Sequence[str], before: Mapping[Path, object]) -> bool:
     now = file_versions()
     if now == before:
         return False
-    return not before.keys() <= now.keys() or any(now.get(file) != before.get(file) for file in _read_by(command))
+    if not before.keys() <= now.keys():
+        return True
+    return any(now.get(file) != before.get(file) for file in _read_by(command, current_sources(ROOT)))
 
 
 def _read_only_by_tests() -> list[Path]:
     return [file for pattern in READ_BY_TESTS for file in ROOT.glob(pattern) if file.is_file()]
 
 
-def _read_by(command: Sequence[str]) -> list[Path]:
+def _read_by(command: Sequence[str], sources: Sources) -> list[Path]:
     """Return the files that a command may read.
 
     A path can be computed at run time, so this includes all data files outside tests/, not only the named ones.
     """
-    sources = current_sources(ROOT)
     every = sources.files
     inputs = sources.inputs_of(command)
     if inputs == every:  # it runs tests, which also read the pages and pytest's settings

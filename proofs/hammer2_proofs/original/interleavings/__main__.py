@@ -31,7 +31,6 @@ from hammer2_proofs.original.interleavings.parts import (
     OnCluster,
     Part,
     Piece,
-    Refuted,
     RemoveRepairs,
     Replay,
     Trees,
@@ -154,7 +153,7 @@ def _totals_of(number: int, piece: Piece, *, deep: bool) -> Counter[str]:
     totals = Counter[str]()
     try:
         piece.run(totals)
-    except (Counterexample, Refuted) as failure:
+    except (Counterexample, NotPassed) as failure:
         report = failure.report() if isinstance(failure, Counterexample) else failure
         raise NotPassed(f"{report}\nReproduce with: {COMMAND}{' --deep' if deep else ''} --part {number}") from failure
     return totals

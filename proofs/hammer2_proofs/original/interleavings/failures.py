@@ -35,6 +35,15 @@ class Failure(NamedTuple):
         return self.error
 
 
+def failure_of(run: Callable[[], object], program: str) -> Failure | None:
+    """Make a run that has no steps of the machine, and return its failure, if any. The program repeats it."""
+    try:
+        run()
+    except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
+        return Failure(error, (), program)
+    return None
+
+
 def origin_of(error: BaseException) -> list[str]:
     """Return comments with the frames of the first exception, unless a broken rule is the only one."""
     if error.__context__ is None and not rule_broken_by(error).startswith(NO_CRASH):

@@ -8,10 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings import coverage, repairs
-from hammer2_proofs.original.interleavings.absences import (
-    Coverage,
-    absences_of,
-)
+from hammer2_proofs.original.interleavings.absences import Coverage, absences_of
 from hammer2_proofs.original.interleavings.classes.moves import Scope
 from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
 from hammer2_proofs.original.interleavings.failures import Failure
@@ -20,9 +17,7 @@ from hammer2_proofs.original.interleavings.interface.losses import losses
 from hammer2_proofs.original.interleavings.interface.outcomes import Outcome
 from hammer2_proofs.original.interleavings.interface.statements import documented_outcomes
 from hammer2_proofs.original.interleavings.model.values import World
-from hammer2_proofs.original.interleavings.prepared import (
-    Prepared,
-)
+from hammer2_proofs.original.interleavings.prepared import Prepared
 from hammer2_proofs.original.interleavings.trees.search import (
     STARTS,
     Case,
@@ -33,12 +28,9 @@ from hammer2_proofs.original.interleavings.trees.search import (
 )
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_proofs.support.pieces import NotPassed
 
 RUNS_OF_A_PIECE: Final = 100
-
-
-class Refuted(Exception):
-    """A part has failed. The message is its report."""
 
 
 class Explore(NamedTuple):
@@ -69,7 +61,7 @@ class Replay(NamedTuple):
             where = f"real cluster, from {prepared.name}"
             ended = prepared.search(self.depth)
             if ended.failure:
-                raise Refuted(ended.failure.report(where))
+                raise NotPassed(ended.failure.report(where))
             totals["sequences"] += ended.runs
             print(f"{where}: sequences to depth {ended.depth}, {ended.runs:,} runs", flush=True)
 
@@ -86,7 +78,7 @@ class Runs(NamedTuple):
         """Print the result, and add it to the totals."""
         for run in self.runs:
             if report := run():
-                raise Refuted(report)
+                raise NotPassed(report)
         totals[self.total] += len(self.runs)
         print(f"real cluster, {self.title}", flush=True)
 
@@ -158,9 +150,9 @@ class Classes(NamedTuple):
         where = f"real cluster, {self.scope}, seed {DEFAULT_SEED}"
         result = search_classes(self.scope, DEFAULT_SEED)
         if isinstance(result, Failure):
-            raise Refuted(result.report(where))
+            raise NotPassed(result.report(where))
         if result != self.pinned:
-            raise Refuted(
+            raise NotPassed(
                 f"{BROKEN_RULE}the search of the real cluster keeps its pinned counts\n"
                 f"{where}: {result}, expected {self.pinned}\n"
                 f"No invariant is violated. If the change of behaviour is intended, pin {result!r} in "
@@ -186,7 +178,7 @@ class RemoveRepairs:
     def run(self, _totals: Counter[str]) -> None:
         """Print the result."""
         if outdated := repairs.outdated():
-            raise Refuted(
+            raise NotPassed(
                 f"{BROKEN_RULE}the stored traces are current\n"
                 f"the traces without {', '.join(outdated)} have changed; store them with --write-repairs"
             )

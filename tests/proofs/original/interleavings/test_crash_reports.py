@@ -38,7 +38,7 @@ def crashing_commit(monkeypatch):
 @pytest.mark.parametrize("kind", [command.Replay, command.Absences, command.Classes, command.Trees, command.Interface])
 def test_a_part_on_the_real_cluster(kind):
     pieces = command.pieces_of(next(part for part in command.STANDARD if isinstance(part, kind)))
-    with pytest.raises(command.Refuted) as refuted:
+    with pytest.raises(command.NotPassed) as refuted:
         pieces[0].run(Counter())
     assert "in first_fault" in str(refuted.value)
     assert "in later_fault" not in str(refuted.value)

@@ -178,4 +178,4 @@ def test_a_bug_gives_a_program_that_fails_only_with_it(part, selection, function
         failure = next(filter(None, (case.failure() for case in cases)))
         with pytest.raises(type(failure.error)):
             exec(failure.program, {})  # noqa: S102 - our own output
-    exec(failure.program, {})  # noqa: S102 - as above
+    exec(failure.program, {})  # noqa: S102 - our own output

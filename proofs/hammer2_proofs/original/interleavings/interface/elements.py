@@ -56,7 +56,7 @@ def make_block(
     return new
 
 
-def make_inode(lock: Lock, above: op.Cluster, key: int, **fields: Any) -> op.Cluster:  # noqa: ANN401 - of InodeData
+def make_inode(lock: Lock, above: op.Cluster, key: int, **fields: Any) -> op.Cluster:  # noqa: ANN401 - passed on to InodeData
     """Create an inode, which is a directory by default."""
     new = make_block(lock, above, key, 0, block_type=op.BrefType.INODE)
     data = bytearray(TABLE_AT)

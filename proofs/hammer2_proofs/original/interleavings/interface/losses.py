@@ -260,7 +260,7 @@ def _call_with_a_loss(cluster: ReferenceCluster, call: Callable[[], None], node:
 
 def losses(seed: int, *, deep: bool) -> Iterator[Outcome]:
     """Yield a loss between calls and one inside a call for each kind, node and size. A deep run has every moment."""
-    dice = Random(seed)  # noqa: S311 - as above
+    dice = Random(seed)  # noqa: S311 - a test must repeat its draws
     for name, kind in KINDS.items():
         lost_nodes = [[node] for node in range(sum(kind.nodes.values()))]
         if kind.nodes["masters"] > _SPARE_MASTER:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import NodeState, ReferenceCluster
 from hammer2_cluster.reference.inspection import miscounts_of, trees_of
-from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.support.cpu_timer import cpu_limit
 
@@ -31,11 +31,7 @@ class Outcome(NamedTuple):
 
     def failure(self) -> Failure | None:
         """Run the statement, and return its failure, if any."""
-        try:
-            self._run()
-        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
-            return Failure(error, (), f"from {self.check.__module__} import {self.check.__name__}\n{self!r}")
-        return None
+        return failure_of(self._run, f"from {self.check.__module__} import {self.check.__name__}\n{self!r}")
 
     def _run(self) -> None:
         try:

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.reference import FILE_NAME, NodeState, Phase, ReferenceCluster, UnknownOutcomeError
 from hammer2_cluster.reference.disk import Image
 from hammer2_cluster.reference.inspection import ClusterOnImages, disks_of, miscounts_of, trees_of
-from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 from hammer2_proofs.original.interleavings.invariants import HEALING, violation
 from hammer2_proofs.original.interleavings.trees.calls import EQUALS_THE_MODEL, make
 from hammer2_proofs.original.interleavings.trees.choices import LABELS, SMALL_TREES, SPECIAL_KEYS, changes_of
@@ -100,11 +100,7 @@ class Case(NamedTuple):
 
     def failure(self) -> Failure | None:
         """Run the case, and return its failure, if any."""
-        try:
-            self.run()
-        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
-            return Failure(error, (), f"from {__name__} import Case\n{self!r}.run()")
-        return None
+        return failure_of(self.run, f"from {__name__} import Case\n{self!r}.run()")
 
 
 class _Run:
@@ -204,7 +200,7 @@ def related_pairs(seed: int) -> Iterator[Case]:
 
     A snapshot also meets each kind in another commit. Every third case has links.
     """
-    dice = Random(seed)  # noqa: S311 - as above
+    dice = Random(seed)  # noqa: S311 - a test must repeat its draws
     alike: dict[object, list[Case]] = {}
     for name in _NESTED_STARTS:
         draft = _draft_of(name)

@@ -302,7 +302,7 @@ def a_master_that_has_returned_completes_a_quorum(loss: str, meanwhile: str, kin
             cluster.cut(0, after=0)
         cluster.lock(shared=meanwhile == "a read").unlock()
         cluster.reconnect(0)
-        if meanwhile == "a write" or kind.startswith("exclusive"):  # it takes no write before its resync (C83)
+        if meanwhile == "a write" or ON_MASTERS[kind].is_exclusive:  # it takes no write before its resync (C83)
             cluster.resync(0)
         cluster.fail(1)
         with ON_MASTERS[kind].take(cluster) as lock:
