@@ -24,6 +24,7 @@ from hammer2_cluster.reference.status import Decision, Node, NodeState, decision
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, RestartedError, Target, Transaction, WouldBlockError
 from hammer2_cluster.store.replication.outbox.marks import Conflict
+from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_spec.original.semantics import Semantics, semantics_of
 from hammer2_spec.store.protocol.state import syncing
@@ -580,9 +581,9 @@ class ReferenceCluster:
     def _obstacle(self) -> str:
         if self.locks:
             return f"the lock of client {self.locks[0].client}; unlock that"
-        lagging = (NodeState.OUT_OF_SYNC, NodeState.RESYNCING)
-        masters = range(self._engine.control.setup.masters)
-        nodes = [str(node) for node in masters if self._state_of(node) in lagging]
+        control = self._engine.control
+        running = [node for node in range(control.setup.masters) if self._disks[node].has_power]
+        nodes = [str(node) for node in running if is_out_of_sync(control, node)]  # one that is ahead needs no copy
         return f"a copy of the last version; resync node {' or '.join(nodes)}"
 
     def _lacks_a_source(self, node: int) -> bool:

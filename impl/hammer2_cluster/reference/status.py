@@ -19,9 +19,12 @@ class NodeState(StrEnum):
     """A node's part in replication."""
 
     IN_SYNC = "in sync"
-    """It has the last version, or will take it as soon as a lock is released."""
+    """A session has admitted it, and it has the newest version that a majority of the masters has reached.
+
+    A late node takes that version as soon as a lock is released.
+    """
     OUT_OF_SYNC = "out of sync"
-    """It is connected, but takes no writes until a resync or a new session admits it."""
+    """It is connected, but is behind or ahead of that version, or waits for a resync or a new session to admit it."""
     RESYNCING = "resyncing"
     """Its resync was requested, and has not ended."""
     FAILED = "failed"

@@ -198,10 +198,10 @@ class SteppedEngine(Engine[Inline]):
             self.open_session(client)
 
     def is_in_sync(self, n: int) -> bool:
-        """See ``Engine``. A session that fails to open can leave a node that only follows ahead of every quorum."""
+        """See ``Engine``. A failed session or commit can leave a node ahead, with a version that may never count."""
         setup, nodes = self.control.setup, self.control.state.nodes
         as_far = sum(master.durable_tid >= nodes[n].durable_tid for master in nodes[: setup.masters])
-        return super().is_in_sync(n) and (n < setup.masters or as_far >= majority(setup))
+        return super().is_in_sync(n) and as_far >= majority(setup)
 
     def roots(self) -> dict[int, StoredChain]:
         """Return the directory in the memory of each mounted node."""

@@ -12,7 +12,7 @@ from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerVi
 from hammer2_spec.original.decision import properties
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
     CLUSTER_WROK,
@@ -85,13 +85,18 @@ def _a_plain_majority_is_enough(configuration: Configuration, verdict: Verdict) 
 
 
 def is_resolved(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> bool:
-    """The focus, the error and the flags are those that the specification of resolve gives, with all repairs.
+    """The focus, the error and the flags are those that the specification of resolve gives, with all repairs."""
+    _, *specified = specified_verdict(on, cluster, follows)
+    return [_focus_of(cluster), cluster.error, cluster.flags & CLUSTER_ZFLAGS] == specified
+
+
+def specified_verdict(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> Verdict:
+    """Return the verdict of the specification of resolve on a cluster's members.
 
     The focus is in the slot ``follows`` instead, if that member is trusted, and has the same type and tid. The tids of
     super-roots belong to different devices, and do not count.
     """
-    specified = _specified(_members_of(on, cluster), _masters_of(on, cluster), follows)
-    return (_focus_of(cluster), cluster.error, cluster.flags & CLUSTER_ZFLAGS) == specified
+    return _specified(_members_of(on, cluster), _masters_of(on, cluster), follows)
 
 
 # ---- the members that count
@@ -109,8 +114,8 @@ def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
 
 def slots_at_the_tid_of(on: RunnerView, cluster: ClusterView, focus: ChainView) -> list[int]:
     """Return the error-free members that vote with the tid of this chain."""
-    tid = _tid_of_table(on, focus)
-    return [slot for slot, chain in members_of(cluster).items() if not chain.error and _tid_of_table(on, chain) == tid]
+    tid = voting_tid(on, focus)
+    return [slot for slot, chain in members_of(cluster).items() if not chain.error and voting_tid(on, chain) == tid]
 
 
 def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
@@ -129,15 +134,15 @@ def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
 
 def readable_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
     """Return the trusted members that the cluster's flags allow to be read."""
-    return _slots_with(on, cluster, cluster.flags & CLUSTER_RDOK)
+    return slots_with(on, cluster, cluster.flags & CLUSTER_RDOK)
 
 
 def writable_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
     """Return the trusted members that the cluster's flags allow to be written."""
-    return _slots_with(on, cluster, cluster.flags & CLUSTER_WROK)
+    return slots_with(on, cluster, cluster.flags & CLUSTER_WROK)
 
 
-def _slots_with(on: RunnerView, cluster: ClusterView, access: int) -> list[int]:
+def slots_with(on: RunnerView, cluster: ClusterView, access: int) -> list[int]:
     """Return the trusted members that are used under any of these access flags."""
     return [slot for slot in trusted_slots(on, cluster) if access & _GRANTS[type_in(cluster, slot)]]
 
@@ -181,7 +186,7 @@ def only_accepted_members_are_written(cluster: ClusterView, OLD: Rejected) -> bo
 
 
 def _rejected_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
-    accepted = _slots_with(on, cluster, CLUSTER_WROK)
+    accepted = slots_with(on, cluster, CLUSTER_WROK)
     items = cluster.array[: cluster.nchains]
     if not accepted and any(item.owes for item in items):
         return []  # the pending replies may still complete a quorum
@@ -235,14 +240,14 @@ def _trusted_slots(members: _Members, masters: int | None) -> tuple[int, ...]:
 
 
 @lru_cache(maxsize=4096)
-def _specified(members: _Members, masters: int | None, follows: int | None) -> tuple[int | None, int, int]:
+def _specified(members: _Members, masters: int | None, follows: int | None) -> Verdict:
     configuration = _configuration(members, masters)
-    _, focus, error, flags = resolve(*configuration, REPAIRED_2)
+    outcome, focus, error, flags = resolve(*configuration, REPAIRED)  # ``_masters_of`` has counted the masters
     slots = configuration.slots
     if focus is not None and follows in _trusted_slots(members, masters) and slots[follows].type == slots[focus].type:
         is_as_good = slots[follows].type == PfsType.SUPROOT or slots[follows].tid == slots[focus].tid
         focus = follows if is_as_good else focus
-    return focus, error, flags
+    return Verdict(outcome, focus, error, flags)
 
 
 def _configuration(members: _Members, masters: int | None) -> Configuration:
@@ -260,7 +265,7 @@ def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
         if chain is None or item.owes:
             members.append(None)
             continue
-        tid = _tid_of_table(on, chain) if chain.bref.type == _INDIRECT else chain.bref.mirror_tid
+        tid = voting_tid(on, chain) if chain.bref.type == _INDIRECT else chain.bref.mirror_tid
         if first_tid is None:
             first_tid = tid
         pfs_type = PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
@@ -277,8 +282,8 @@ def _focus_of(cluster: ClusterView) -> int | None:
     return FOREIGN
 
 
-def _tid_of_table(on: RunnerView, chain: ChainView) -> int:
-    """Return the tid that a block table votes with. With inode_tids, it is that of its inode."""
+def voting_tid(on: RunnerView, chain: ChainView) -> int:
+    """Return the tid that a chain votes with. With inode_tids, that of a block table is that of its inode."""
     depth = 0
     while on.semantics.inode_tids and chain.bref.type == _INDIRECT and chain.parent and depth < _MAX_DEPTH:
         chain = chain.parent

@@ -323,6 +323,15 @@ def each_block_counts_its_references(now: Situation) -> Iterator[str]:
             yield f"node {number}, {miscount}"
 
 
+def a_node_in_sync_is_at_the_quorums_tid(now: Situation) -> Iterator[str]:
+    """While the masters have a quorum, a node in sync has its tid, unless a lock keeps it behind."""
+    for master in quorum_of(now.seen.root_votes[0])[:1]:
+        for number in now.seen.nodes_in(NodeState.IN_SYNC):
+            node = now.seen.nodes[number]
+            if node.tid > master.tid or (node.tid < master.tid and not node.may_lag):
+                yield f"node {number} counts as in sync at tid {node.tid:#x}, but the quorum is at {master.tid:#x}"
+
+
 def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:
     """Every copy keeps the contents from the time of the call. After the commit, a majority of the masters has one."""
     on_disks = [dict(node.snapshots) for node in now.seen.nodes]

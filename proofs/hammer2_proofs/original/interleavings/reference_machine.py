@@ -6,7 +6,7 @@ from typing import Final
 from hypothesis.stateful import initialize
 
 from hammer2_cluster.reference import ReferenceCluster
-from hammer2_proofs.original.interleavings import coverage
+from hammer2_proofs.original.interleavings import coverage, invariants
 from hammer2_proofs.original.interleavings._released import ReleasedMachine
 from hammer2_proofs.original.interleavings.bounds import CACHE, LINKS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.drawing import drawn_bounds
@@ -62,6 +62,10 @@ class InterleavingMachine(ReleasedMachine):
             super().take(step)
         for name in self._called:
             self.counts[coverage.CALLERS + name] = 1
+
+    def _check_situation(self, now: invariants.Situation) -> None:
+        super()._check_situation(now)
+        invariants.require(invariants.a_node_in_sync_is_at_the_quorums_tid, now)
 
     def _restarted(self) -> "InterleavingMachine":
         machine = InterleavingMachine(self.semantics)

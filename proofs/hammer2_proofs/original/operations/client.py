@@ -15,6 +15,7 @@ from hammer2_proofs.original.operations.chain_model import NEW_DIRECTORY
 from hammer2_proofs.original.operations.judge import ALONE, Violation, Write
 from hammer2_proofs.original.operations.reading import Reader
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.vocabulary import (
     CLUSTER_WROK,
     INODE_BYTES,
@@ -101,7 +102,7 @@ class Client(Reader):
             self.demand(
                 not self.noted("repoint") and not self.noted("dirty"), "A failed modify_ip does not dirty the inode"
             )
-            self.check_refused(cluster, cluster.error or Error.INCOMPLETE, write)
+            self.check_refused(cluster, error_of_a_refusal(cluster), write)
             return False
         self.demand(self.noted("repoint") == [(inode, cluster)], "modify_ip repoints the inode to the cluster")
         dirty = [(inode,)] if inode.vp else []

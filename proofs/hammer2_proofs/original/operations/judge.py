@@ -2,15 +2,14 @@
 
 ``Judge`` is the base of the checking clients: ``Reader`` adds the operations that read, and ``Client`` those that
 write. Between operations, each chain's references and locks must equal the sum over the clusters that hold it, so a
-leak is reported at the operation that causes it. Expected verdicts come from the specification of resolve, applied to
-the model's state.
+leak is reported at the operation that causes it. The expected verdicts, trusted members and winners of a vote come from
+the functions in ``spec/`` that the contracts use. The judge applies them to the model's trees, and under any semantics.
 
 The *deciding* members are those whose answer settles an operation: a quorum of masters, or one member of a type in
 ``ALONE``. A *bad answer* is a fault or another unusual result that the model's chain layer gives.
 """
 
-from collections import Counter
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from functools import cache, lru_cache
 from inspect import signature
 from textwrap import indent
@@ -19,10 +18,9 @@ from typing import Any, Final, NamedTuple, Protocol, TypeGuard
 from icontract import ViolationError
 
 from hammer2_cluster.core.outcomes import Fatal, deref
-from hammer2_cluster.original import lookups, matching
+from hammer2_cluster.original import lookups
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.membership import SOFT_AND_SUPROOT, SOFT_TYPES
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
@@ -31,11 +29,14 @@ from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, M
 from hammer2_proofs.original.operations.frame_rules import Frame
 from hammer2_proofs.support.broken_rule import first_frames
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
+from hammer2_spec.original.decision.configuration import Slot, Verdict
 from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.semantics import REPAIRED, VERSION_2_REPAIRS, Semantics
-from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType
+from hammer2_spec.original.effects.lookups import asked_slots, identity_of, winning_slots
+from hammer2_spec.original.effects.writing import error_of_a_refusal
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, VERSION_2_REPAIRS, Semantics
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType
 
 CONTRACTS: Final = "Every contract is kept"
 
@@ -91,7 +92,7 @@ def parameters(operation: Callable[..., Any]) -> list[str]:
     return list(signature(operation).parameters)
 
 
-ALONE: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
+ALONE: Final = quorum_rules.DECIDING_ALONE
 """The types that decide without a quorum (C37-C39), in order of precedence."""
 
 
@@ -123,6 +124,12 @@ def specified(slots: tuple[Slot, ...], nmasters: int | None) -> Verdict:
     return specification.resolve(slots, nmasters, None, 0, REPAIRED)
 
 
+class _Ideal(NamedTuple):
+    """Stands for a runner in the rules of the specification, which must not inherit the defects of the real one."""
+
+    semantics: Semantics
+
+
 class LoggingRunner(Sequential):
     """A sequential runner that logs the members that leave a cluster."""
 
@@ -146,6 +153,7 @@ class Judge(ReleasedMethods):
             nmasters = self.model.nmasters = max(nmasters, sum(spec.type == PfsType.MASTER for spec in specs))
         self.nmasters = nmasters
         self.on: Runner = LoggingRunner(CallLog(self.model), semantics, self.model.notes)
+        self.ideal: Final = _Ideal(REPAIRED_2 if self.checks_version_2 else REPAIRED)
         self.observer: Observer = NullObserver()
         self.doing = "nothing"
         self._broken = False
@@ -307,14 +315,11 @@ class Judge(ReleasedMethods):
 
     def type_in(self, cluster: Cluster, i: int) -> int:
         """Return a member's PfsType, which is SUPROOT without a PFS."""
-        return PfsType.SUPROOT if cluster.pmp is None else self.model.types[i]
+        return quorum_rules.type_in(cluster, i)
 
     def verdict_on(self, cluster: Cluster) -> Verdict:
         """Return the specified verdict on the members, using their inodes' tids."""
-        slots = [ABSENT] * cluster.nchains
-        for i, chain in cluster.members():
-            slots[i] = Slot(True, self.type_in(cluster, i), self.tid(chain), chain.error)
-        return specified(tuple(slots), None if cluster.pmp is None else self.nmasters)
+        return quorum_rules.specified_verdict(self.ideal, cluster)
 
     def deciding_type(self, cluster: Cluster) -> int:
         """Return the deciding PfsType: soft master, soft slave, super-root or master, in that order."""
@@ -328,18 +333,12 @@ class Judge(ReleasedMethods):
     def deciding(self, cluster: Cluster, pfs_type: int | None = None) -> list[tuple[Node, Chain]]:
         """Return the error-free members of the deciding type. Masters must be at the quorum's tid."""
         wanted = self.deciding_type(cluster) if pfs_type is None else pfs_type
-        nodes = self.model.nodes
-        types = self.model.types
-        sound = [(nodes[i], member) for i, member in cluster.members() if types[i] == wanted and not member.error]
-        if wanted != PfsType.MASTER:
-            return sound
-        tids = Counter(self.tid(chain) for _, chain in sound)
-        agreed = max((tid for tid, count in tids.items() if count >= self.needed()), default=None)
-        return [(node, chain) for node, chain in sound if self.tid(chain) == agreed]
+        trusted = quorum_rules.trusted_slots(self.ideal, cluster)
+        return [(self.model.nodes[i], deref(cluster.array[i].chain)) for i in trusted if self.model.types[i] == wanted]
 
     def tid(self, chain: Chain) -> int:
         """Return the tid of a chain or, for a block table, of its inode."""
-        return self.inode_of(chain).bref.mirror_tid
+        return quorum_rules.voting_tid(self.ideal, chain)
 
     def is_out_of_the_pfs(self, chain: Chain | None) -> bool:
         """Return whether a chain belongs to the super-root topology above the world's PFS."""
@@ -361,43 +360,32 @@ class Judge(ReleasedMethods):
 
     def may_be_read(self, cluster: Cluster) -> list[int]:
         """Return the members that the specified verdict allows to be read."""
-        flags = self.verdict_on(cluster).flags
-        types = self.model.types
-        hard = (PfsType.MASTER, PfsType.SLAVE, PfsType.SUPROOT) if flags & ClusterFlag.RDHARD else ()
-        soft = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE) if flags & ClusterFlag.RDSOFT else ()
-        return [i for i, member in cluster.members() if types[i] in (*hard, *soft) and self.is_trusted(cluster, member)]
+        return quorum_rules.slots_with(self.ideal, cluster, self.verdict_on(cluster).flags & CLUSTER_RDOK)
 
     def may_be_written(self, cluster: Cluster) -> list[Chain]:
         """Return the members that the specified verdict allows to be written."""
-        flags = self.verdict_on(cluster).flags
-        types: set[int] = {PfsType.MASTER, PfsType.SUPROOT} if flags & ClusterFlag.WRHARD else set()
-        if flags & ClusterFlag.WRSOFT:
-            types.add(PfsType.SOFT_MASTER)
-        return [chain for pfs_type in sorted(types) for _, chain in self.deciding(cluster, pfs_type)]
+        slots = quorum_rules.slots_with(self.ideal, cluster, self.verdict_on(cluster).flags & CLUSTER_WROK)
+        return [deref(cluster.array[i].chain) for i in slots]
 
     def is_trusted(self, cluster: Cluster, chain: Chain) -> bool:
         """Return whether a member is trustworthy: error-free, and soft or at the tid of an error-free majority."""
-        pfs_type = self.type_in(cluster, self.model.node_of(chain).number)
-        if chain.error or pfs_type in SOFT_AND_SUPROOT:
-            return not chain.error
-        masters = self.deciding(cluster, PfsType.MASTER)
-        tids = {self.tid(master) for _, master in masters}
-        return pfs_type in (PfsType.MASTER, PfsType.SLAVE) and len(masters) >= self.needed() and self.tid(chain) in tids
+        return cluster.slot_of(chain) in quorum_rules.trusted_slots(self.ideal, cluster)
 
-    def first_of_quorum(self, cluster: Cluster, beg: int, end: int) -> tuple[bool, Chain | None]:
+    def first_elements(
+        self, cluster: Cluster, beg: int, end: int, scanning: Collection[int] | None = None
+    ) -> dict[int, Chain | None]:
+        """Return the first element of a range in each slot that a search asks. scanning: the slots of a scan."""
+        asked = asked_slots(self.may_be_read(cluster), scanning)
+        return {i: self.first_of(self.model.nodes[i], deref(cluster.array[i].chain), beg, end) for i in asked}
+
+    def first_of_quorum(
+        self, cluster: Cluster, beg: int, end: int, scanning: Collection[int] | None = None
+    ) -> tuple[bool, Chain | None]:
         """Return whether the deciding members agree on the first element of a range, and that element."""
-        answers: Counter[object] = Counter()
-        found: dict[object, Chain | None] = {}
-        decides = self.deciding_type(cluster)
-        for node, chain in self.deciding(cluster):
-            if not self.answer_counts(cluster, chain):
-                continue
-            first = self.first_of(node, chain, beg, end)
-            element = None if first is None else matching.element(first)
-            answers[element] += 1
-            found[element] = first
-        agreed = [element for element, count in answers.items() if count >= self.needed(decides)]
-        return bool(agreed), found[agreed[0]] if agreed else None
+        firsts = self.first_elements(cluster, beg, end, scanning)
+        votes = {i: identity_of(first) for i, first in firsts.items()}
+        winners = winning_slots(self.ideal, cluster, cluster.slot_of(cluster.focus), votes)
+        return bool(winners), firsts[winners[0]] if winners else None
 
     def first_of(self, node: Node, parent: Chain, beg: int, end: int) -> Chain | None:
         """Return a node's first element in a range. A file with embedded data is its own element."""
@@ -434,7 +422,7 @@ class Judge(ReleasedMethods):
         follows: the slot that must be the focus if it is as good as the one that resolve chooses.
         """
         self.obeys(rules.what_is_locked_holds_its_chains_locked, cluster)
-        verdict = self.verdict_on(cluster)
+        verdict = quorum_rules.specified_verdict(self.ideal, cluster, follows)
         self.demand(
             cluster.error == verdict.error,
             "A cluster has an error exactly if its members cannot serve it",
@@ -448,19 +436,10 @@ class Judge(ReleasedMethods):
         if not cluster.error:
             self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
             slot = cluster.slot_of(cluster.focus)
-            chosen = verdict.focus
-            assert chosen is not None  # noqa: S101 - without an error there is a focus
-            if follows is not None and self.type_in(cluster, follows) == self.type_in(cluster, chosen):
-                candidate = cluster.array[follows].chain
-                fit = candidate is not None and candidate.error == 0 and self.is_trusted(cluster, candidate)
-                if fit and self.type_in(cluster, follows) in SOFT_TYPES:
-                    fit = self.tid(deref(candidate)) == self.tid(deref(cluster.array[chosen].chain))
-                if fit:
-                    chosen = follows
             self.demand(
-                slot == chosen,
+                slot == verdict.focus,
                 "The focus is the member that resolve chooses, or follows another cluster's",
-                f"member {slot}, expected {chosen}",
+                f"member {slot}, expected {verdict.focus}",
             )
 
     def check_unservable(self, cluster: Cluster) -> None:
@@ -491,7 +470,7 @@ class Judge(ReleasedMethods):
         fit = write.able - self.bad >= self.needed(write.decides)
         self.demand(not fit, "A write succeeds where a quorum of nodes is fit for it", f"{write.able} are")
         self.demand(not cluster.flags & write.granted, "A write fails only where a quorum cannot be written")
-        self.demand(error == (cluster.error or Error.INCOMPLETE), "A write that fails says why", f"error {error}")
+        self.demand(error == error_of_a_refusal(cluster), "A write that fails says why", f"error {error}")
 
     def flags_are_kept(self, before: int, cluster: Cluster, *, locked: bool) -> None:
         """Check that LOCKED is as expected, and that no other flag outside the verdict has changed."""

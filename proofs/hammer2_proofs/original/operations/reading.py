@@ -10,18 +10,19 @@ A *search* is a lookup or a next. It *ascends* when its parent is an indirect bl
 range. ``noted`` returns the model's log entries of one kind for the last operation.
 """
 
-from collections import Counter
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, matching
-from hammer2_cluster.original.membership import SOFT_TYPES
+from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
-from hammer2_proofs.original.operations.chain_model import inode_above
-from hammer2_proofs.original.operations.judge import ALONE, Judge
+from hammer2_proofs.original.operations.judge import Judge
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.effects.data import sources
+from hammer2_spec.original.effects.lookups import identity_of, votes_on_the_directory, winning_slots
+from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
     CLUSTER_WROK,
@@ -31,7 +32,6 @@ from hammer2_spec.vocabulary import (
     ClusterFlag,
     Error,
     Lookup,
-    PfsType,
     Resolve,
 )
 
@@ -53,10 +53,12 @@ class Before(NamedTuple):
     """The parent's members, by slot."""
     unread: frozenset[int]
     """The slots with an error."""
-    there: Mapping[int, matching.Element | None]
+    there: Mapping[int, Hashable]
     """The first element in the range on each member that is asked."""
     is_above: bool
     """Whether no member needs to ascend, because each is a directory or covers the whole range."""
+    scanning: Collection[int] | None = None
+    """For next: the slots that hold the current element."""
 
 
 class Reader(Judge):
@@ -199,24 +201,24 @@ class Reader(Judge):
         self.demand(is_agreed and expected is not None, "A lookup returns the quorum's element")
         assert expected is not None  # noqa: S101 - just demanded
         for _, chain in found.members():
-            same = matching.element(chain) == matching.element(expected)
+            same = identity_of(chain) == identity_of(expected)
             where = f"key {chain.bref.key}, expected {expected.bref.key}"
             self.demand(same, "A lookup returns the quorum's element", where)
 
-    def _before(self, parent: Cluster, beg: int, end: int, found: Cluster | None = None) -> Before:
-        """Record the state before a search. For next, only members that hold the current element are asked."""
-        asked = [i for i in self.may_be_read(parent) if found is None or found.array[i].chain is not None]
-        firsts = {i: self.first_of(self.model.nodes[i], deref(parent.array[i].chain), beg, end) for i in asked}
+    def _before(self, parent: Cluster, beg: int, end: int, scanning: Collection[int] | None = None) -> Before:
+        """Record the state before a search."""
+        firsts = self.first_elements(parent, beg, end, scanning)
         return Before(
             follows=parent.slot_of(parent.focus),
             members=tuple(item.chain for item in parent.array),
             unread=frozenset(i for i, chain in parent.members() if chain.error),
-            there={i: None if first is None else matching.element(first) for i, first in firsts.items()},
+            there={i: identity_of(first) for i, first in firsts.items()},
             is_above=all(
                 chain.bref.type != BrefType.INDIRECT
                 or chain.bref.key <= beg <= end < chain.bref.key + 2**chain.bref.keybits
                 for _, chain in parent.members()
             ),
+            scanning=scanning,
         )
 
     def _changed_meanwhile(self, parent: Cluster, before: Before, beg: int, end: int) -> Before | None:
@@ -226,7 +228,7 @@ class Reader(Judge):
         first_elements = dict(before.there)
         for i in first_elements:
             first = self.first_of(self.model.nodes[i], parent.array[i].chain or deref(before.members[i]), beg, end)
-            first_elements[i] = None if first is None else matching.element(first)
+            first_elements[i] = identity_of(first)
         return None if first_elements == before.there else before._replace(there=first_elements)
 
     def _check_departures(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
@@ -239,7 +241,7 @@ class Reader(Judge):
             focus_slot is None or parent.array[focus_slot].chain is None or parent.slot_of(parent.focus) == focus_slot,
             "The parent's focus stays where it is while that member stays",
         )
-        found_elements = [None] if found is None else [matching.element(chain) for _, chain in found.members()]
+        found_elements = [None] if found is None else [identity_of(chain) for _, chain in found.members()]
         for i, old_chain in enumerate(before.members):
             new_chain = parent.array[i].chain
             if old_chain is not None and i not in first_elements:
@@ -298,7 +300,7 @@ class Reader(Judge):
         ]
         if parent.error or all(stayed):
             return agreed
-        return self.first_of_quorum(parent, beg, end)
+        return self.first_of_quorum(parent, beg, end, before.scanning)
 
     def _check_ascent(self, parent: Cluster, found: Cluster | None, before: Before, flags: int) -> None:
         """Check that a search ascends only if needed, and then holds no lock that could cause a deadlock."""
@@ -336,9 +338,9 @@ class Reader(Judge):
         self.demand(
             new_key_next == 0 or new_key_next > key, "key_next is after the element found", f"{new_key_next:#x}"
         )
-        for node, chain in self.deciding(parent):
-            inode = self.inode_of(chain)
-            later_elements = [element for element in node.elements(inode) if element.bref.key >= end]
+        for i, _ in found.members():
+            inode = self.inode_of(deref(parent.array[i].chain))
+            later_elements = [element for element in self.model.nodes[i].elements(inode) if element.bref.key >= end]
             if later_elements and new_key_next:
                 self.demand(
                     new_key_next <= later_elements[0].bref.key,
@@ -354,17 +356,11 @@ class Reader(Judge):
         focus = cluster.focus or next((chain for _, chain in cluster.members()), None)
         assert focus is not None  # noqa: S101 - a cluster found has members
         beg = focus.bref.key + 2**focus.bref.keybits
-        agreed = self.first_of_quorum(parent, beg, end)
-        before = self._before(parent, beg, end, cluster)
+        scanning = [i for i, _ in cluster.members()]
+        agreed = self.first_of_quorum(parent, beg, end, scanning)
+        before = self._before(parent, beg, end, scanning)
         if any(self.inode_of(chain) is focus for _, chain in parent.members()):
-            agreed, before = (True, None), before._replace(there={})  # embedded data is the only element
-        deciding_type = self.deciding_type(parent)
-        held = [
-            cluster.array[node.number].chain is not None
-            for node, member in self.deciding(parent)
-            if self.answer_counts(parent, member)
-        ]
-        is_held = sum(held) >= self.needed(deciding_type)
+            agreed, before = (agreed[0], None), before._replace(there={})  # embedded data is the only element
         parent_flags = parent.flags
         refs = cluster.refs
         found, new_key_next = self.perform(lookups.next, parent, cluster, key_next, beg & KEY_MAX, end, flags)
@@ -376,9 +372,9 @@ class Reader(Judge):
         self.is_gone(cluster, last=found is None and refs == 1)
         self.demand(found or refs == 1 or rules.is_not_locked(cluster), "A scan that ends leaves nothing locked")
         if changed := self._changed_meanwhile(parent, before, beg, end):
-            agreed = self.first_of_quorum(parent, beg, end)
+            agreed = self.first_of_quorum(parent, beg, end, scanning)
             before = changed
-        agreed = self._unless_unread(agreed if is_held else (False, None), parent, before, beg, end)
+        agreed = self._unless_unread(agreed, parent, before, beg, end)
         self._check_found(parent, found, agreed, before, refs)
         self.check_usable(parent)
         self._check_key_next(parent, found, new_key_next)
@@ -410,24 +406,21 @@ class Reader(Judge):
                 cluster, new_key_next = self.next(parent, cluster, end, new_key_next, flags)
         if parent.error == 0 and not embedded:
             stayed = {*self._keys_of_a_quorum(parent, beg, end)}  # others may delete elements ahead of the scan
-            self.demand(
-                seen == [key for key in expected if key in stayed or key in seen],
+            self.demand(  # each key seen had a quorum then, perhaps with a member that was unreadable at first
+                seen == sorted(stayed.intersection(expected).union(seen)),
                 "A scan visits every key that a quorum has, once, in order",
                 f"{seen}, expected {expected}",
             )
         return seen
 
     def _keys_of_a_quorum(self, parent: Cluster, beg: int, end: int) -> list[int]:
-        votes = Counter(
-            matching.element(child)
-            for node, chain in self.deciding(parent)
-            if self.answer_counts(parent, chain)
-            for child in node.elements(self.inode_of(chain))
-            if beg <= child.bref.key <= end
-        )
-        return sorted(
-            element.key for element, count in votes.items() if count >= self.needed(self.deciding_type(parent))
-        )
+        votes = defaultdict[int, dict[int, Hashable]](dict)
+        for i in self.may_be_read(parent):
+            for child in self.model.nodes[i].elements(self.inode_of(deref(parent.array[i].chain))):
+                if beg <= child.bref.key <= end:
+                    votes[child.bref.key][i] = identity_of(child)
+        focus_slot = parent.slot_of(parent.focus)
+        return [key for key in sorted(votes) if winning_slots(self.ideal, parent, focus_slot, votes[key])]
 
     def parent(self, cluster: Cluster) -> Cluster:
         """Check parent."""
@@ -456,16 +449,8 @@ class Reader(Judge):
         self, before: Mapping[int, Chain], cluster: Cluster, above: Cluster, follows: int | None
     ) -> bool:
         """Check that the parent's members are all one directory. Return False if it rightly reports no agreement."""
-        inodes = {i: inode_above(chain) for i, chain in before.items()}
-        answers = {
-            i: None if inode is self.model.nodes[i].root else matching.element(inode)  # a PFS root's key is per node
-            for i, inode in inodes.items()
-            if inode is not None and not deref(before[i].parent).error
-        }
-        votes = Counter(directory for i, directory in answers.items() if self.model.types[i] == PfsType.MASTER)
-        agreed = [directory for directory, count in votes.items() if count >= self.needed()]
-        if follows is not None and self.model.types[follows] in ALONE:
-            agreed = [answers[follows]] if follows in answers else []
+        answers = votes_on_the_directory(before)
+        agreed = winning_slots(self.ideal, cluster, follows, answers)
         if not agreed:
             if self.verdict_on(above).error:
                 return True
@@ -473,13 +458,11 @@ class Reader(Judge):
             self.demand(above.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
             self.obeys(rules.an_error_grants_no_access, above)
             return False
-        for i, directory in answers.items():
+        for i in answers:
             stays = above.array[i].chain is not None and cluster.array[i].chain is not None
             gone = above.array[i].chain is None and cluster.array[i].chain is None
-            self.demand(directory not in agreed or stays, "A member in the quorum's directory stays", f"member {i}")
-            self.demand(
-                directory in agreed or gone, "A member in another directory leaves child and parent", f"member {i}"
-            )
+            self.demand(i not in agreed or stays, "A member in the quorum's directory stays", f"member {i}")
+            self.demand(i in agreed or gone, "A member in another directory leaves child and parent", f"member {i}")
         return True
 
     # ---- reading
@@ -491,13 +474,9 @@ class Reader(Judge):
         """Check load_async."""
         delivered: list[Iocb] = []
         token = object()
-        valid = {chain for _, chain in cluster.members() if not chain.error and self.is_trusted(cluster, chain)}
-        if cluster.focus is not None and cluster.flags & ClusterFlag.RDSOFT:  # the others may be behind a soft focus
-            soft = {chain for i, chain in cluster.members() if self.type_in(cluster, i) in SOFT_TYPES}
-            valid = {chain for chain in valid & soft if self.tid(chain) == self.tid(cluster.focus)}
-        valid = {chain for chain in valid if chain.flags & ChainFlag.MODIFIED} or valid  # slaves lack unflushed writes
-        blank = {chain for chain in valid if chain.data is None and chain.flags & ChainFlag.INITIAL}
-        ready = {chain for chain in valid if chain.data is not None} | blank
+        valid = sources(self.ideal, cluster)
+        ready = {chain for chain, is_in_memory in valid.items() if is_in_memory}
+        blank = {chain for chain in ready if chain.data is None}
         reads_before = self._successful_reads()
         self.perform(data.load_async, cluster, delivered.append, token)
         self.model.deliver()
@@ -524,7 +503,7 @@ class Reader(Judge):
         elif self._successful_reads() > reads_before:
             self.demand(chain in valid, "Delivered data is valid")
         else:
-            expected_error = Error.IO if reads else cluster.error or Error.INCOMPLETE
+            expected_error = Error.IO if reads else error_of_a_refusal(cluster)
             self.demand(chain is None and iocb.error == expected_error, "Without valid data the callback says so")
             self.demand(len(reads) == len(valid), "Every member that may have valid data is read")
 

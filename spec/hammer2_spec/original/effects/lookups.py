@@ -4,7 +4,7 @@ The chain layer answers a search with its node's least element in the range. If 
 key is on a majority, because any two majorities share a node. So that answer is the least agreed element.
 """
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Collection, Hashable, Mapping
 
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
@@ -19,11 +19,12 @@ Found = tuple[ClusterView | None, int]
 """The element and the key_next that a search returns."""
 
 
-def _identity(chain: ChainView | None) -> Hashable:
+def identity_of(chain: ChainView | None) -> Hashable:
+    """Return the fields of an element that must be equal on all nodes."""
     return None if chain is None else (chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
 
 
-def _winners(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> list[int]:
+def winning_slots(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> list[int]:
     """Return the slots that vote as a majority of the masters does, or as a focus that decides alone."""
     decides_alone = focus is not None and type_in(cluster, focus) in DECIDING_ALONE
     for candidate in votes.values():
@@ -84,6 +85,11 @@ def each_member_is_loaded_and_locked_in_the_requested_mode(flags: int, result: C
 # ---- lookup and next
 
 
+def asked_slots(readable: Collection[int], scanning: Collection[int] | None) -> list[int]:
+    """Return the readable slots of a parent that a search asks. A scan goes on only where it holds an element."""
+    return [slot for slot in readable if scanning is None or slot in scanning]
+
+
 def _searches(cparent: ClusterView, old: Old) -> dict[int, Call]:
     """Return the search of each node by slot."""
     calls = old.entry.last_calls("search")
@@ -94,8 +100,8 @@ def _agreed(
     on: RunnerView, cparent: ClusterView, searches: Mapping[int, Call]
 ) -> dict[int, tuple[ChainView | None, int]]:
     """Return the chain and key_next of the nodes whose answer wins. One that cannot read its directory abstains."""
-    votes = {slot: _identity(call.result[0]) for slot, call in searches.items() if not call.has_failed}
-    return {slot: searches[slot].result for slot in _winners(on, cparent, _focus_slot(cparent), votes)}
+    votes = {slot: identity_of(call.result[0]) for slot, call in searches.items() if not call.has_failed}
+    return {slot: searches[slot].result for slot in winning_slots(on, cparent, _focus_slot(cparent), votes)}
 
 
 def an_element_has_members_and_no_foreign_focus(result: Found) -> bool:
@@ -154,11 +160,10 @@ def exactly_the_readable_members_that_agree_stay(
     element, _ = result
     searches = _searches(cparent, OLD)
     agreed = _agreed(on, cparent, searches).keys()
-    readable = set(readable_slots(on, cparent))
-    if cluster is not None:
-        readable &= OLD.entry.before[cluster].members.keys()
+    scanning = None if cluster is None else OLD.entry.before[cluster].members
+    asked = set(asked_slots(readable_slots(on, cparent), scanning))
     staying = searches.keys() & members_of(cparent).keys()
-    return staying == agreed == readable and (element is None or members_of(element).keys() == agreed)
+    return staying == agreed == asked and (element is None or members_of(element).keys() == agreed)
 
 
 def key_next_skips_no_element_of_any_member(cparent: ClusterView, result: Found, OLD: Old) -> bool:
@@ -242,15 +247,21 @@ def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD:
 def _directory_of(above: ChainView) -> Hashable:
     while above.bref.type == BrefType.INDIRECT and above.parent is not None:
         above = above.parent
-    return None if above.bref.flags & BrefFlag.PFSROOT else _identity(above)  # a root's key differs between nodes
+    return None if above.bref.flags & BrefFlag.PFSROOT else identity_of(above)  # a root's key differs between nodes
+
+
+def votes_on_the_directory(members: Mapping[int, ChainView]) -> dict[int, Hashable]:
+    """Return the directory of each member that has a readable parent."""
+    parents = {slot: chain.parent for slot, chain in members.items()}
+    return {slot: _directory_of(above) for slot, above in parents.items() if above is not None and not above.error}
 
 
 def the_parent_is_the_agreed_directory(on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
     """Members in another directory leave both clusters. Without agreement, the parent has an error and no access."""
     before = OLD.entry.before[cluster]
     parents = {slot: chain.parent for slot, chain in before.members.items() if chain.parent is not None}
-    votes = {slot: _directory_of(above) for slot, above in parents.items() if not above.error}
-    winners = _winners(on, cluster, before.focus_slot, votes)
+    votes = votes_on_the_directory(before.members)
+    winners = winning_slots(on, cluster, before.focus_slot, votes)
     if not winners:
         return result.error != 0 and rules.an_error_grants_no_access(result)
     outvoted = votes.keys() - winners

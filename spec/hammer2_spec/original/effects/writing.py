@@ -53,7 +53,12 @@ def a_write_fails_exactly_if_it_loses_its_access(cluster: ClusterView, result: i
     """Hard access does not replace lost soft access. The result of a failure is the cluster's error, or INCOMPLETE."""
     if cluster.flags & granted_access(OLD):
         return result == 0
-    return result == (cluster.error or Error.INCOMPLETE)
+    return result == error_of_a_refusal(cluster)
+
+
+def error_of_a_refusal(cluster: ClusterView) -> int:
+    """Return the error that a call reports if the cluster cannot serve it."""
+    return cluster.error or Error.INCOMPLETE
 
 
 def the_cluster_is_resolved_and_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
