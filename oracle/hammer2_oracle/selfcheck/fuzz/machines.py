@@ -30,7 +30,6 @@ from hammer2_oracle.selfcheck.fuzz.examples import (
     NoExampleError,
     decompressed,
     example_in,
-    require_types,
 )
 from hammer2_oracle.selfcheck.fuzz.failed_runs import EndlessLoopError, FailedRun, failed_run, play
 from hammer2_oracle.selfcheck.fuzz.interrupts import insistent_interrupts
@@ -238,8 +237,7 @@ def _replay_steps(name: str, token: str) -> Replay:
         return Replay(CHANGED, cause=f"it is an example of the machine {example.machine!r}")
     player = new_player(name)
     for step in example.steps:
-        if signature := player.signature_of(step.rule):
-            require_types(step, signature)
+        player.check_types(step)
     played = play(player, example.steps)
     if played.error:  # the token stays, because this error may have come before its last step
         return Replay(FAILS, failed_run(played.error, player, played.steps)._replace(token=token))

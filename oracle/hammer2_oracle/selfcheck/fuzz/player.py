@@ -17,7 +17,7 @@ from pkgutil import resolve_name
 from types import SimpleNamespace
 from typing import Any
 
-from hammer2_oracle.selfcheck.fuzz.examples import Step
+from hammer2_oracle.selfcheck.fuzz.examples import Step, require_types
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, PLAYERS
 from hammer2_proofs.support.machines import Simplifications, StaleStepError
 
@@ -42,6 +42,11 @@ class Player:
         """Return the function or named tuple whose annotations give the types of a step's arguments, or None."""
         state = self.machine.setup_state()
         return {known.function.__name__: known.function for known in (*state.initializers, *state.rules)}.get(rule)
+
+    def check_types(self, step: Step) -> None:
+        """Raise NoExampleError if an argument of a step has the wrong type."""
+        if signature := self.signature_of(step.rule):
+            require_types(step, signature)
 
     def take(self, step: Step) -> None:
         """Take a step, and check the invariants. Raise StaleStepError if the machine could not take it now."""
@@ -80,11 +85,19 @@ class Player:
         """Return single steps that may fail as the whole run did."""
         return [Step(*self.machine.shortcut())] if hasattr(self.machine, "shortcut") else []
 
+    def other_starts(self) -> list[Step]:
+        """Return first steps that are no simpler, but may make later steps needless."""
+        return []
+
+    def calls(self, steps: Sequence[Step]) -> list[str]:
+        """Return the calls of the machine that take these steps, and check the invariants after each."""
+        checks = [f"{invariant.function.__name__}()" for invariant in self.machine.invariants]
+        return [call for step in steps for call in (str(step), *checks)]
+
     def program(self, steps: Sequence[Step]) -> str:
         """Return Python source that takes these steps, and then runs the final checks."""
         module, _, machine = MACHINES[self.name].partition(":")
-        checks = [f"{invariant.function.__name__}()" for invariant in self.machine.invariants]
-        calls = [*(call for step in steps for call in (step, *checks)), "teardown()"]
+        calls = [*self.calls(steps), "teardown()"]
         return "\n".join([f"from {module} import *", f"state = {machine}()", *(f"state.{call}" for call in calls)])
 
 

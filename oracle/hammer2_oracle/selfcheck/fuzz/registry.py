@@ -13,6 +13,7 @@ MACHINES: Final = {
 OF_THE_ORIGINAL: Final = ("resolve", "operations", "interleavings")
 """The machines of the 2015 code, which ``make fuzz`` runs."""
 PLAYERS: Final = {
+    "operations": "hammer2_oracle.selfcheck.fuzz.operations_player:OperationsPlayer",
     "interleavings": "hammer2_oracle.selfcheck.fuzz.interleavings_player:InterleavingsPlayer",
     "cluster": "hammer2_oracle.selfcheck.fuzz.cluster_player:ClusterPlayer",
 }

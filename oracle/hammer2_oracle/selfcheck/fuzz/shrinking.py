@@ -54,3 +54,5 @@ def _simpler(player: Player, steps: Steps) -> Iterator[Steps]:
         for name in filter(simplifications.__contains__, arguments):
             for value in simplifications[name](arguments[name]):
                 yield (*steps[:position], Step(rule, arguments | {name: value}), *steps[position + 1 :])
+    for start in player.other_starts():
+        yield from ((start, *others) for others in without_blocks(steps[1:]))

@@ -7,14 +7,15 @@ the end, no reference or lock may remain.
 """
 # ruff: noqa: D102, S101 - rules are named for what they do, and the assertions are for the type checker
 
-import random
-from collections.abc import Sequence
-from typing import ClassVar
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, ClassVar, Self, TypeVar, cast
 
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from hammer2_cluster.original.objects import Cluster
+from hammer2_proofs.original.operations.answers import Faults, NamedAnswers, simpler_faults
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import NullObserver, Observer
 from hammer2_proofs.original.operations.programs import WORLDS
@@ -24,19 +25,21 @@ from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
 
+Method = TypeVar("Method", bound=Callable[..., None])
 
-class RandomAnswers:
-    """Chooses the chain layer's answers: any permitted one in ``bad`` of ten cases, else the fault-free one."""
 
-    def __init__(self, seed: int, bad: int) -> None:
-        self._random, self._bad = random.Random(seed), bad  # noqa: S311 - not a secret
-        self.given: list[tuple[str, str]] = []
-        """The questions so far, with their answers."""
+def _step(**arguments: Any) -> Callable[[Method], Method]:  # noqa: ANN401 - the strategies of a rule
+    """Like Hypothesis's ``rule``. The named faults end with the rule, also in a program that calls it directly."""
 
-    def choose(self, question: str, answers: Sequence[str]) -> str:
-        answer = self._random.choice(answers) if self._random.randrange(10) < self._bad else answers[0]
-        self.given.append((question, answer))
-        return answer
+    def decorate(method: Method) -> Method:
+        @wraps(method)
+        def step(machine: "OperationsMachine", *values: object, **named_values: object) -> None:
+            method(machine, *values, **named_values)
+            machine.answers.end_step()
+
+        return cast("Method", rule(**arguments)(step))
+
+    return decorate
 
 
 class OperationsMachine(RuleBasedStateMachine):
@@ -44,24 +47,35 @@ class OperationsMachine(RuleBasedStateMachine):
 
     observer: Observer = NullObserver()
     simplifications: ClassVar[Simplifications] = {
-        **dict.fromkeys(("seed", "bad", "beg", "byte"), smaller_numbers),
+        **dict.fromkeys(("beg", "byte"), smaller_numbers),
         **dict.fromkeys(("shared", "nolock", "by_key", "grow", "climb", "noref", "snapshot"), lambda _: [False]),
         **dict.fromkeys(("stale", "check"), lambda _: [None]),
+        "faults": simpler_faults,
         "world": lambda world: [name for name in WORLDS if len(WORLDS[name].specs) < len(WORLDS[world].specs)],
     }
 
     @property
     def drawn(self) -> list[object]:
-        """The world that the run has named, and the answers that its seed has given."""
-        return [self._world, *self._answers.given] if hasattr(self, "_answers") else []
+        """The world that the run has named, and the chain layer's answers."""
+        return [self._world, *self.answers.given] if hasattr(self, "answers") else []
+
+    @property
+    def faults(self) -> list[Faults]:
+        """The faults that each step after ``begin`` has met."""
+        return self.answers.faults if hasattr(self, "answers") else []
+
+    def with_faults(self, faults: Faults) -> Self:
+        """Name the chain layer's faults in the next step, such as ``{"node 0: load": "read error"}``."""
+        self.answers.name(faults)
+        return self
 
     @initialize(seed=st.integers(0, 2**32), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5))
     def begin(self, seed: int, world: str, bad: int) -> None:
         if world not in WORLDS:
             raise StaleStepError(f"there is no world {world!r}")
         self._world = WORLDS[world]
-        self._answers = RandomAnswers(seed, bad)
-        self.client = Client(self._world.specs, self._world.nmasters, REPAIRED_2, self._answers)
+        self.answers = NamedAnswers(seed, bad, lambda: self.client.model.last_node)
+        self.client = Client(self._world.specs, self._world.nmasters, REPAIRED_2, self.answers)
         self.client.observer = self.observer
         self.top = self.client.top()
         self.older = self.client.top(max(1, len(self._world.specs) - 1))
@@ -86,7 +100,7 @@ class OperationsMachine(RuleBasedStateMachine):
             self.child = None
 
     @precondition(lambda self: self.parent is None)
-    @rule(shared=st.booleans())
+    @_step(shared=st.booleans())
     def open(self, shared: bool) -> None:
         self._let_child_go()
         self.shared = shared
@@ -95,7 +109,7 @@ class OperationsMachine(RuleBasedStateMachine):
             self.client.resolve(self.parent)
 
     @precondition(lambda self: self.parent is None)
-    @rule()
+    @_step()
     def open_with_one_node_fewer(self) -> None:
         if not self._child_is(locked=True, sound=True):
             self._let_child_go()
@@ -112,14 +126,14 @@ class OperationsMachine(RuleBasedStateMachine):
         self.open_with_one_node_fewer()
 
     @precondition(lambda self: self.parent is not None and self.held < 2)
-    @rule()
+    @_step()
     def hold_the_parent(self) -> None:
         assert self.parent is not None
         self.client.ref(self.parent)
         self.held += 1
 
     @precondition(lambda self: self.parent is not None)
-    @rule()
+    @_step()
     def close(self) -> None:
         self._let_child_go()
         self._close_parent()
@@ -132,14 +146,14 @@ class OperationsMachine(RuleBasedStateMachine):
         self.parent = None
 
     @precondition(lambda self: self._usable_parent() and self.child is None)
-    @rule(beg=st.integers(0, 4), nolock=st.booleans(), stale=st.none() | st.just(0))
+    @_step(beg=st.integers(0, 4), nolock=st.booleans(), stale=st.none() | st.just(0))
     def lookup(self, beg: int, nolock: bool, stale: int | None) -> None:
         assert self.parent is not None
         flags = Lookup.NOLOCK if nolock else 0
         self.child, self.after = self.client.lookup(self.parent, beg, KEY_MAX, flags, stale)
 
     @precondition(lambda self: self._usable_parent() and self.child is not None and rules.has_members(self.child))
-    @rule()
+    @_step()
     def next(self) -> None:
         assert self.parent is not None
         assert self.child is not None
@@ -147,13 +161,13 @@ class OperationsMachine(RuleBasedStateMachine):
         self.child, self.after = self.client.next(self.parent, self.child, KEY_MAX, self.after, flags)
 
     @precondition(lambda self: self._usable_parent() and self.child is None)
-    @rule(by_key=st.booleans(), nolock=st.booleans())
+    @_step(by_key=st.booleans(), nolock=st.booleans())
     def scan(self, by_key: bool, nolock: bool) -> None:
         assert self.parent is not None
         self.client.scan(self.parent, 0 if by_key else 1, by_key=by_key, flags=Lookup.NOLOCK if nolock else 0)
 
     @precondition(lambda self: self._child_is(locked=True, sound=True))
-    @rule(byte=st.integers(0, 255), grow=st.booleans(), check=st.none() | st.integers(0, 15))
+    @_step(byte=st.integers(0, 255), grow=st.booleans(), check=st.none() | st.integers(0, 15))
     def edit(self, byte: int, grow: bool, check: int | None) -> None:
         assert self.child is not None
         if self.client.modify(self.child) and self.client.edit(self.child, 0x40, byte, clear_embedded=grow):
@@ -161,14 +175,14 @@ class OperationsMachine(RuleBasedStateMachine):
                 self.client.set_check(self.child, check)
 
     @precondition(lambda self: self._usable_parent(exclusive=True) and self._child_is(locked=True, sound=True))
-    @rule(nradix=st.sampled_from([10, 11]))
+    @_step(nradix=st.sampled_from([10, 11]))
     def resize(self, nradix: int) -> None:
         assert self.parent is not None
         assert self.child is not None
         self.client.resize(self.parent, self.child, nradix)
 
     @precondition(lambda self: self._usable_parent(exclusive=True) and self._child_is(locked=True, sound=True))
-    @rule(then=st.sampled_from(["nothing", "rename", "move"]), key=st.integers(5, 15).map(lambda n: 2 * n))
+    @_step(then=st.sampled_from(["nothing", "rename", "move"]), key=st.integers(5, 15).map(lambda n: 2 * n))
     def delete(self, then: str, key: int) -> None:
         assert self.parent is not None
         assert self.child is not None
@@ -180,14 +194,14 @@ class OperationsMachine(RuleBasedStateMachine):
         self._let_child_go()
 
     @precondition(lambda self: self._usable_parent(exclusive=True) and self.child is None)
-    @rule(key=st.integers(16, 30).map(lambda n: 2 * n))
+    @_step(key=st.integers(16, 30).map(lambda n: 2 * n))
     def create(self, key: int) -> None:
         assert self.parent is not None
         if not self.client.anywhere(key):
             self.child = self.client.create(self.parent, key)
 
     @precondition(lambda self: self._child_is(locked=True, sound=True))
-    @rule(climb=st.booleans())
+    @_step(climb=st.booleans())
     def look_and_load_or_climb(self, climb: bool) -> None:
         assert self.child is not None
         if climb:
@@ -199,18 +213,18 @@ class OperationsMachine(RuleBasedStateMachine):
             self.client.load(self.child)
 
     @precondition(lambda self: self.child is not None and self.parent is not None)
-    @rule()
+    @_step()
     def close_and_keep_the_child(self) -> None:
         self._close_parent()
 
     @precondition(lambda self: self.child is not None and len(self.copies) < 3)
-    @rule()
+    @_step()
     def copy(self) -> None:
         assert self.child is not None
         self.copies.append(self.client.copy(self.child))
 
     @precondition(lambda self: bool(self.copies))
-    @rule(noref=st.booleans())
+    @_step(noref=st.booleans())
     def use_a_copy(self, noref: bool) -> None:
         cluster = self.copies.pop()
         if noref:
@@ -224,7 +238,7 @@ class OperationsMachine(RuleBasedStateMachine):
         self.client.drop(cluster)
 
     @precondition(lambda self: self.parent is None and self.child is None)
-    @rule(snapshot=st.booleans())
+    @_step(snapshot=st.booleans())
     def edit_or_freeze_the_root(self, snapshot: bool) -> None:
         if self.client.lock(self.top):
             if snapshot:
@@ -233,7 +247,7 @@ class OperationsMachine(RuleBasedStateMachine):
                 self.client.edit(self.top, 0x40, 0x99)
             self.client.unlock(self.top)
 
-    @rule()
+    @_step()
     def from_chain(self) -> None:
         root = self.client.model.nodes[0].root
         if self.parent is None:

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import NodeState, Phase
 from hammer2_cluster.reference.inspection import disks_of, engine_of
-from hammer2_proofs.original.interleavings.bounds import MAX_STEPS, Bounds
+from hammer2_proofs.original.interleavings.bounds import LINKS, MAX_STEPS, Bounds
 from hammer2_proofs.original.interleavings.classes.keys import Classifier, Numbering
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
 from hammer2_proofs.original.interleavings.failures import Failure
@@ -18,6 +18,7 @@ from hammer2_proofs.original.interleavings.reference_machine import Interleaving
 from hammer2_proofs.original.interleavings.subject import Step
 
 MASTERS: Final = 3
+_THREE_MASTERS: Final = Bounds(MASTERS, writes=MAX_STEPS, faults=MAX_STEPS)
 BASIC_RULES: Final = ("lock", "modify", "unlock", "fail", "reconnect", "resync")
 
 
@@ -85,10 +86,9 @@ class Run(InterleavingMachine):
         self._seed: Final = seed
         self._reached: Final[set[tuple[int, Phase]]] = set()
 
-    def begin(self) -> None:
+    def begin(self, bounds: Bounds = _THREE_MASTERS) -> None:
         """Create the cluster, and check its first state."""
-        clients = self._scope.clients
-        self.start(Bounds(MASTERS, clients=clients, writes=MAX_STEPS, faults=MAX_STEPS, crash_seed=self._seed))
+        self.start(bounds._replace(clients=self._scope.clients, crash_seed=self._seed))
         for node, disk in enumerate(disks_of(self.cluster)):
             disk.on_phase = partial(self._note_phase, node)
         self._classifier = Classifier(engine_of(self.cluster))
@@ -132,12 +132,18 @@ class Run(InterleavingMachine):
 
     def _take_with_crash(self, step: Step, node: int, phase: Phase) -> None:
         self.moves.append(Move(step, Crash(node, (phase,))))
-        self.cluster.fail(node, during=phase)  # unlike a step of the machine, this needs no observation
-        self.steps.append(Step.of("fail", node=node, during=str(phase)))
+        self._plan_crash(node, phase)
         self.take(step)
         if self.cluster.planned_failures:  # another state of the class has reached this phase
             self.cluster.cancel_planned_failures()
             del self.steps[-2]
+
+    def _plan_crash(self, node: int, phase: Phase) -> None:
+        if LINKS in self.bounds.extras:  # the cluster's twin must crash too
+            self.fail(node, during=str(phase))
+        else:  # unlike a step of the machine, this needs no observation
+            self.cluster.fail(node, during=phase)
+            self.steps.append(Step.of("fail", node=node, during=str(phase)))
 
     def _possible_crashes(self, running: Sequence[int]) -> list[Crash]:
         return [
