@@ -21,6 +21,7 @@ from hammer2_cluster.original.searches import (
     advance_members,
     enough_parents,
     give_up,
+    rejoin_scan,
     remove_outvoted_members,
     resolve_parent,
     search_members,
@@ -179,8 +180,11 @@ async def next(  # noqa: A001 - the original's name
 
     async def next_member(i: int) -> int | None:
         item = cluster.array[i]
-        chain = deref(item.chain)
-        if cparent.array[i].chain is None or i not in readable_parents:
+        chain = item.chain
+        is_asked = cparent.array[i].chain is not None and i in readable_parents
+        if chain is None:
+            return await rejoin_scan(on, cparent.array[i], item, key_next, key_end, flags) if is_asked else None
+        if not is_asked:
             if flags & Lookup.NOLOCK:
                 on.chains.drop(chain)
             else:

@@ -52,6 +52,8 @@ def comparison(on: Runner, cluster: Cluster) -> Callable[[int], None]:
         chain = deref(cluster.array[i].chain)
         if not votes.is_in_sync(view, states, slot_for(on, cluster, i, chain), _state_of(chain)):
             release(on, cluster.array[i], view.flags & ClusterFlag.LOCKED != 0, refs)
+            if chain.error and type_of(cluster, i) == PfsType.MASTER:  # a later key of a scan may need its vote
+                cluster.array[i].resumes_at = chain.bref.key + 2**chain.bref.keybits
 
     return compare
 

@@ -99,7 +99,8 @@ def carry(on: Runner, was: Chain | None, now: Chain | None, refs: int) -> None:
         for _ in range(refs - 1):
             if now is not None:
                 on.chains.ref(now)
-            on.chains.drop(deref(was))
+            if was is not None:
+                on.chains.drop(was)
 
 
 def release(on: Runner, item: ClusterItem, locked: bool, refs: int, *, is_known: bool = True) -> None:

@@ -79,6 +79,8 @@ class ClusterItem:
     """Number of outstanding replies from this member's node. While nonzero, decisions treat the slot as absent."""
     node: int | None = None
     """The node that is sent this slot's steps, if its number is not the slot's."""
+    resumes_at: int | None = None
+    """If the member has left because its element is unreadable: the key at which it rejoins a scan."""
 
 
 @dataclass(slots=True)

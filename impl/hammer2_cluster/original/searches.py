@@ -17,7 +17,7 @@ from hammer2_cluster.original.membership import (
     roster_of,
     successor_of_the_focus,
 )
-from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.objects import Cluster, ClusterItem
 from hammer2_cluster.original.runner import Runner, Step, Until
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag, Error
 
@@ -45,6 +45,7 @@ async def advance_members(on: Runner, cparent: Cluster, cluster: Cluster, match:
     async def advance_member(i: int) -> Answer | None:
         previous, present = cparent.array[i].chain, cluster.array[i].chain
         key_next = await step(i)
+        cluster.array[i].resumes_at = None
         if key_next is None:
             if on.semantics.emptied_slot:  # the original's slot keeps the chain that it released (L920)
                 cluster.array[i].chain = None
@@ -56,9 +57,31 @@ async def advance_members(on: Runner, cparent: Cluster, cluster: Cluster, match:
         return Answer(previous, cluster.array[i].chain, key_next)
 
     slots = range(max(cparent.nchains, cluster.nchains) if on.semantics.uneven_clusters else cparent.nchains)
-    async for i, answer in on.ask(cluster, advance_member, slots=slots, fills=cparent, until=match.decided):
+    scanning = [i for i in slots if _may_go_on(cluster.array[i])]
+    answers = on.ask(cluster, advance_member, slots=scanning, even_empty=True, fills=cparent, until=match.decided)
+    async for i, answer in answers:
         if answer is not None:
             match.take(i, answer)
+
+
+def _may_go_on(item: ClusterItem) -> bool:
+    return item.owes > 0 or item.chain is not None or item.resumes_at is not None
+
+
+async def rejoin_scan(
+    on: Runner, parent: ClusterItem, item: ClusterItem, key_next: int, key_end: int, flags: int
+) -> int | None:
+    """Look up the next element for a member that has left at an unreadable one. Return its key_next, or else None.
+
+    Only a runner with late members removes such a member. Under the sequential one, it stays in the scan.
+    """
+    key_beg = item.resumes_at
+    if key_beg is None:
+        return None
+    if key_beg > key_end:
+        return key_next
+    item.chain, own_next = await on.chains.lookup(parent, key_next, key_beg, key_end, flags)
+    return own_next
 
 
 async def remove_outvoted_members(on: Runner, cparent: Cluster, cluster: Cluster, match: Match) -> bool:

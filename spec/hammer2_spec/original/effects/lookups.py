@@ -129,14 +129,24 @@ def an_element_with_a_sound_majority_is_served(on: RunnerView, result: Found) ->
 
 
 def the_result_is_the_least_agreed_element_in_the_range(
-    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, flags: int, result: Found, OLD: Old
+    on: RunnerView,
+    cparent: ClusterView,
+    key_beg: int,
+    key_end: int,
+    flags: int,
+    result: Found,
+    OLD: Old,
+    cluster: ClusterView | None = None,
 ) -> bool:
     """The nodes got the caller's range and flags. None without an error means that they agree on an empty range."""
     element, _ = result
     if element is None and cparent.error:
         return True
-    query = key_beg, key_end, flags
-    searches = {slot: call for slot, call in _searches(cparent, OLD).items() if call.arguments == query}
+    searches = {}
+    for slot, call in _searches(cparent, OLD).items():
+        rejoins_a_scan = cluster is not None and slot not in OLD.entry.before[cluster].members  # at a key of its own
+        if call.arguments[1:] == (key_end, flags) and (call.arguments[0] == key_beg or rejoins_a_scan):
+            searches[slot] = call
     agreed = [chain for chain, _ in _agreed(on, cparent, searches).values()]
     return None in agreed if element is None else all(chain in agreed for chain in chains_of(element))
 
