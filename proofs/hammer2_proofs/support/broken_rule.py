@@ -1,11 +1,60 @@
-"""The line with which a checker begins the report of a failure, and by which `verify` finds that report."""
+"""What identifies a failure, and the line with which a checker begins its report, by which `verify` finds that."""
 
+import sys
 import traceback
-from typing import Final
+from types import FrameType
+from typing import Final, NamedTuple
 
 BROKEN_RULE: Final = "Broken rule: "
 NO_CRASH: Final = "no step raises an unexpected error"
 FRAMES_SHOWN: Final = 3
+_CONTRACT_CHECKERS: Final = ("hammer2_cluster.core.enforcement", "icontract._checkers")
+
+
+class Identity(NamedTuple):
+    """Equal for two failures that count as the same."""
+
+    type_name: str
+    origin: str
+    """The invariant, rule or contract, or else the file and line of the raise."""
+    members: frozenset["Identity"] = frozenset()
+    """Those of an exception group, whose order and number may depend on the run."""
+
+
+def identity_of(error: BaseException) -> Identity:
+    """Identify a failure without its message, which may hold an address, a tick or a content.
+
+    An AssertionError names its invariant or rule in the attribute ``rule``. A helper that raises for its caller
+    sets the local variable ``__tracebackhide__``, as for pytest.
+    """
+    type_name = f"{type(error).__module__}.{type(error).__qualname__}"
+    if isinstance(error, BaseExceptionGroup):
+        return Identity(type_name, _place_of(error), frozenset(map(identity_of, error.exceptions)))
+    if isinstance(error, RecursionError | MemoryError):  # any line may be the one that meets the limit
+        return Identity(type_name, "")
+    if isinstance(error, AssertionError) and isinstance(rule := vars(error).get("rule"), str):
+        return Identity(type_name, _contract_of(error.__cause__) or rule)
+    return Identity(type_name, _contract_of(error) or _place_of(error))
+
+
+def _contract_of(error: BaseException | None) -> str | None:
+    """One line raises for all contracts. It puts the contract's name in the first line, and the values below."""
+    if not isinstance(error, AssertionError):
+        return None
+    modules = [frame.f_globals.get("__name__") for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return rule_broken_by(error) if modules and modules[-1] in _CONTRACT_CHECKERS else None
+
+
+def _place_of(error: BaseException) -> str:
+    for frame, line in reversed(list(traceback.walk_tb(error.__traceback__))):
+        if not _raises_for_its_caller(frame):
+            return f"{frame.f_code.co_filename}:{line}"
+    return ""
+
+
+def _raises_for_its_caller(frame: FrameType) -> bool:
+    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    return package in sys.stdlib_module_names or bool(frame.f_locals.get("__tracebackhide__"))
 
 
 def rule_broken_by(error: BaseException) -> str:
@@ -26,7 +75,19 @@ def first_frames(error: BaseException) -> str:
 
     A later exception usually comes from cleaning up after the first, so its frames lead away from the fault.
     """
-    first = traceback.TracebackException.from_exception(error, limit=-FRAMES_SHOWN, compact=True)
-    while earlier := first.__cause__ or first.__context__:
-        first = earlier
-    return "".join(first.format(chain=False)).rstrip("\n")
+    return "".join(traceback.format_exception(first_exception(error), limit=-FRAMES_SHOWN, chain=False)).rstrip("\n")
+
+
+def first_exception(error: BaseException) -> BaseException:
+    """Follow an error's chain back, but not to an exception that a caller of the check was handling."""
+    caller = error.__traceback__.tb_frame.f_back if error.__traceback__ else None
+    callers = [frame for frame, _ in traceback.walk_stack(caller)] if caller else []
+    visited = set()
+    while id(error) not in visited:
+        visited.add(id(error))
+        if error.__cause__ is not None:
+            error = error.__cause__
+        elif (context := error.__context__) is not None and not error.__suppress_context__:
+            if context.__traceback__ is None or context.__traceback__.tb_frame not in callers:
+                error = context
+    return error

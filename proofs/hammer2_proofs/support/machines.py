@@ -1,5 +1,7 @@
 """The base of the public state machines. Hypothesis only skips a test without examples, so pytest would exit with 0."""
 
+import sys
+import traceback
 import unittest
 from collections.abc import Callable, Iterable, Mapping
 from functools import cache, wraps
@@ -14,6 +16,23 @@ Simplifications = Mapping[str, Callable[[Any], Iterable[object]]]
 
 class StaleStepError(Exception):
     """A recorded step is not one that the machine can take now. This is no failure of the code under test."""
+
+
+def own_exception(machine: RuleBasedStateMachine) -> BaseException | None:
+    """For ``teardown``: return the exception that is ending the machine's run, if there is one.
+
+    ``sys.exception()`` may also be one that a caller is handling. The machine's own has come through one of its
+    methods, or through the loop in which Hypothesis runs it.
+    """
+    error = sys.exception()
+    if error is None:
+        return None
+    for frame, _ in traceback.walk_tb(error.__traceback__):
+        variables = frame.f_locals
+        is_hypothesis = frame.f_globals.get("__name__") == RuleBasedStateMachine.__module__
+        if variables.get("self") is machine or (is_hypothesis and any(v is machine for v in variables.values())):
+            return error
+    return None
 
 
 class _TestCaseProperty:

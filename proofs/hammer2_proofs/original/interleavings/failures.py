@@ -4,8 +4,17 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings.faults import simpler_faults
+from hammer2_proofs.original.interleavings.raising import notes_of
 from hammer2_proofs.original.interleavings.subject import Step
-from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH, first_frames, rule_broken_by
+from hammer2_proofs.support.broken_rule import (
+    BROKEN_RULE,
+    NO_CRASH,
+    Identity,
+    first_exception,
+    first_frames,
+    identity_of,
+    rule_broken_by,
+)
 
 BLOCK_LENGTHS: Final = (64, 32, 16, 8)
 
@@ -18,9 +27,9 @@ class Failure(NamedTuple):
     program: str
 
     @property
-    def kind(self) -> tuple[type, str]:
-        """The type of the error, and the part of its message that names the invariant or contract."""
-        return type(self.error), str(self.error).partition(":")[0]
+    def kind(self) -> Identity:
+        """The type of the error, and its invariant or the place that raised it."""
+        return identity_of(self.error)
 
     def report(self, where: str) -> str:
         """Return the broken rule, the search that has found it, the details of the error, and the program."""
@@ -30,8 +39,9 @@ class Failure(NamedTuple):
     def annotated(self, heading: str = "This program repeats the failure.") -> BaseException:
         """Attach the program to the error, in place of an earlier note with it, and return the error."""
         ending = f"\n{self.program}\n"
-        others = [note for note in getattr(self.error, "__notes__", ()) if not note.endswith(ending)]
-        self.error.__notes__ = [*others, f"\n# {heading}{ending}"]
+        notes = notes_of(self.error)
+        notes[:] = [note for note in notes if not note.endswith(ending)]
+        notes.append(f"\n# {heading}{ending}")
         return self.error
 
 
@@ -46,7 +56,7 @@ def failure_of(run: Callable[[], object], program: str) -> Failure | None:
 
 def origin_of(error: BaseException) -> list[str]:
     """Return comments with the frames of the first exception, unless a broken rule is the only one."""
-    if error.__context__ is None and not rule_broken_by(error).startswith(NO_CRASH):
+    if first_exception(error) is error and not rule_broken_by(error).startswith(NO_CRASH):
         return []
     return [f"# {line}" for line in first_frames(error).splitlines()]
 

@@ -4,7 +4,6 @@ import random
 import secrets
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
 from typing import Final, NamedTuple
 
 from hypothesis.stateful import initialize
@@ -14,10 +13,12 @@ from hammer2_proofs.original.interleavings import invariants
 from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.catching_up import ResyncRounds, must_catch_up
 from hammer2_proofs.original.interleavings.expectations import Expectations, PlainRegister, Register
-from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.faults import HEAL, Fault, Kind
 from hammer2_proofs.original.interleavings.implementation_subject import Implementation, ImplementationSubject
-from hammer2_proofs.original.interleavings.machine import EMPTY_CONTENTS, Machine
+from hammer2_proofs.original.interleavings.machine import EMPTY_CONTENTS, UNFINISHED, Machine
+from hammer2_proofs.original.interleavings.plain_calls import call_plain
+from hammer2_proofs.original.interleavings.raising import is_failure, notes_of, raise_unchanged, raised_by
 from hammer2_proofs.original.interleavings.rounds import Round
 from hammer2_proofs.original.interleavings.storms import ROUNDS_PER_RUN, StormyRound
 from hammer2_proofs.original.interleavings.subject import Feature, Refusal, Step
@@ -134,7 +135,7 @@ class ImplementationMachine(Machine):
             "from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine",
             f"machine = ImplementationMachine({name if name.isidentifier() else 'factory'}{options})",
         ]
-        subject = ImplementationSubject(self._factory(bounds.masters), bounds.masters)
+        subject = ImplementationSubject(call_plain(self._factory, "factory", bounds.masters), bounds.masters)
         self._injector = subject.injector
         self._begin(subject, bounds, opening_lines, PlainRegister if self._is_register else Register)
 
@@ -189,19 +190,19 @@ class ImplementationMachine(Machine):
 
     def _error_of_a_random_run(self, rng: random.Random) -> BaseException | None:
         """Hypothesis would make most runs near copies of earlier ones. Independent runs find more."""
-        try:
-            self._start_without_limits()
-            try:
-                self.check()
-                for _ in range(ROUNDS_PER_RUN if Feature.FAULTS in self._features else self.rules_per_run):
-                    self._take_drawn_step(rng.randbytes(TICKET_BYTES))
-            finally:
-                self.teardown()
-        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
-            found = error
-        else:
-            return None
-        return self.shortened_error() or found  # outside the handler, or pytest would also show the long run
+
+        def take_steps() -> None:
+            self.check()
+            for _ in range(ROUNDS_PER_RUN if Feature.FAULTS in self._features else self.rules_per_run):
+                self._take_drawn_step(rng.randbytes(TICKET_BYTES))
+            self._count_run()
+
+        if (error := raised_by(self._start_without_limits)) is not None:
+            return error
+        self._failure = self._failure_of_run(take_steps)
+        if self._failure and not is_failure(self._failure.error):
+            return self._failure.annotated(UNFINISHED)
+        return self.shortened_error()
 
     def shortened_error(self) -> BaseException | None:
         """After a failed run, return the error of a shorter one. It says whether its program repeats the failure."""
@@ -211,6 +212,23 @@ class ImplementationMachine(Machine):
         if all(self._repeated(failure) for _ in range(REPLAYS)):
             return failure.annotated()
         return failure.annotated(heading=NOT_REPEATED)
+
+    def _shortened(self, failure: Failure) -> Failure:
+        """If the design itself raises inside ``recover``, prefer a program that shows the call."""
+        failure = super()._shortened(failure)
+        if "rule" in vars(failure.error):
+            return failure
+        machine = self._restarted()
+        machine.replay(failure.steps)
+
+        def replay(steps: Sequence[Step]) -> object:
+            return self._restarted().replay(steps, recovers=False)
+
+        if recovery := machine.steps[len(failure.steps) :]:
+            result = replay([*failure.steps, HEAL, *recovery])
+            if isinstance(result, Failure) and result.kind == failure.kind:
+                return shortened(result, replay)
+        return failure
 
     def _steps_for(self, ticket: bytes) -> Iterator[Step]:
         if Feature.FAULTS in self._features:
@@ -227,7 +245,8 @@ class ImplementationMachine(Machine):
             invariants.check(now, shows_disks=Feature.DISKS in self._features)
         except AssertionError as error:
             if self._is_legal_for_a_plain_register([*self._history, now]):
-                raise AssertionError(f"{error}. {LOST_UPDATE}") from None
+                error.args = (f"{error}. {LOST_UPDATE}",)
+                raise
             for answer, _ in now.answers:
                 if answer.refusal:
                     raise error from answer.refusal.error
@@ -291,37 +310,29 @@ def check_implementation(
     if not isinstance(register, bool):
         raise TypeError(f"register must be True or False, not {register!r}")
     seed = secrets.randbits(32) if seed is None else seed
-    with _seeded_random_module(seed), closing(ImplementationSubject(factory(masters[0]), masters[0])) as subject:
-        unchecked = invariants.unchecked(subject.offers)
-    if register:
-        unchecked[EXCLUSION] = "register=False"
     counts = Counter[str]()
     injected = Counter[str]()
     rng = random.Random(seed)  # noqa: S311 - no secret
     seeds_of_runs = random.Random(f"runs of {seed}")  # noqa: S311 - no secret
-    with _seeded_random_module(seed):
+    callers_state = random.getstate()
+    try:
         for run in range(runs * len(masters)):
             machine = ImplementationMachine(
                 factory, masters[run // runs], register=register, seed=seeds_of_runs.getrandbits(32)
             )
-            if error := machine._error_of_a_random_run(rng):  # noqa: SLF001 - private to this module
-                error.add_note(f"Reproduce with: seed={seed}")
-                raise error
+            if (error := machine._error_of_a_random_run(rng)) is not None:  # noqa: SLF001 - private to this module
+                notes_of(error).append(f"Reproduce with: seed={seed}")
+                raise_unchanged(error)
             counts += machine.counts
             injected += machine._injector.injected  # noqa: SLF001 - private to this module
+    finally:
+        random.setstate(callers_state)
+    offers = machine._subject.offers  # noqa: SLF001 - private to this module
+    unchecked = invariants.unchecked(offers)
+    if register:
+        unchecked[EXCLUSION] = "register=False"
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
-    if Feature.FAULTS in subject.offers:
+    if Feature.FAULTS in offers:
         report.injected = {str(kind): injected[kind] for kind in Kind}
     print(report)
     return report
-
-
-@contextmanager
-def _seeded_random_module(seed: int) -> Iterator[None]:
-    """Let the seed also repeat a design's own choices, and leave the caller's sequence as it was."""
-    state = random.getstate()
-    random.seed(seed)
-    try:
-        yield
-    finally:
-        random.setstate(state)

@@ -12,6 +12,7 @@ from hammer2_cluster import UnknownOutcomeError
 from hammer2_cluster.reference import Decision, NodeState
 from hammer2_proofs.original.interleavings.faults import Fault
 from hammer2_proofs.original.interleavings.injector import Injector
+from hammer2_proofs.original.interleavings.plain_calls import call_plain, require_plain
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
     Feature,
@@ -79,7 +80,9 @@ class ImplementationSubject:
         if Feature.VOTES in optional and Feature.DISKS not in optional:
             raise TypeError(f"{type(implementation).__name__} has the method vote, so it must have disk too")
         self.offers = frozenset({Feature.SIZES, *optional})
-        self._implementation: Final[Any] = implementation
+        self._implementation: Final = implementation
+        for name in (*REQUIRED_METHODS, *OPTIONAL_METHODS, "close"):
+            require_plain(getattr(implementation, name, None), name)
         self._refusals: Final = _refusals_of(implementation)
         self._masters: Final = masters
         self._locks: Final[dict[int, Lock]] = {}
@@ -91,7 +94,7 @@ class ImplementationSubject:
         """The nodes that a fault inside the calls may have hit since their last resync."""
         self.injector: Final = Injector(masters)
         if Feature.FAULTS in optional:
-            getattr(implementation, Feature.FAULTS)(self.injector)
+            self._call("use_faults", self.injector)
 
     def take(self, step: Step) -> Sequence[Answer]:
         """See ``Subject``."""
@@ -132,11 +135,11 @@ class ImplementationSubject:
             return seen
         if Feature.VOTES in self.offers:
             members = tuple(Member(node, PfsType.MASTER, nodes[node].tid) for node in sorted(self._running))
-            quorum, focus, flags = self._implementation.vote()
+            quorum, focus, flags = self._call("vote")
             decision = Decision(tuple(quorum), focus, tuple(flags))
             seen = replace(seen, root_votes=(Vote(self._masters, members, decision),))
         if Feature.LEAKS in self.offers:
-            seen = replace(seen, leaks=tuple(self._implementation.leaks()))
+            seen = replace(seen, leaks=tuple(self._call("leaks")))
         return seen
 
     def cancel_planned_faults(self) -> None:
@@ -146,38 +149,42 @@ class ImplementationSubject:
     def close(self) -> None:
         """See ``Subject``."""
         if _has_method(self._implementation, "close"):
-            self._implementation.close()
+            self._call("close")
+
+    def _call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - whatever a design returns
+        __tracebackhide__ = True  # for pytest
+        return call_plain(getattr(self._implementation, method), method, *arguments)
 
     # ---- the rules
 
     def _lock(self, client: int, shared: bool) -> list[Answer]:
-        content = self._implementation.lock_shared(client) if shared else self._implementation.lock(client)
+        content = self._call("lock_shared", client) if shared else self._call("lock", client)
         self._locks[client] = Lock(client, shared, frozenset(self._running))
         return [Answer(Reply.GRANTED, client, _as_content(content, "lock"))]
 
     def _modify(self, client: int, data: bytes) -> list[Answer]:
-        self._implementation.modify(client, data)
+        self._call("modify", client, data)
         return [Answer(Reply.MODIFIED, client, data)]
 
     def _unlock(self, client: int) -> list[Answer]:
         del self._locks[client]
-        self._implementation.unlock(client)
+        self._call("unlock", client)
         return [Answer(Reply.ACKNOWLEDGED, client)]
 
     def _rollback(self, client: int) -> list[Answer]:
         del self._locks[client]
-        self._implementation.rollback(client)
+        self._call("rollback", client)
         return [Answer(Reply.RELEASED, client)]
 
     def _fail(self, node: int, during: None) -> list[Answer]:  # noqa: ARG002 - it has no phases
-        self._implementation.fail(node)
+        self._call("fail", node)
         self._running.discard(node)
         self._sound.discard(node)
         self._let_locks_end()  # any node may be the one that a lock depends on
         return []
 
     def _reconnect(self, node: int) -> list[Answer]:
-        self._implementation.reconnect(node)
+        self._call("reconnect", node)
         self._running.add(node)
         self._let_locks_end()  # for example, its higher term deposes a leader
         return []
@@ -185,7 +192,7 @@ class ImplementationSubject:
     def _resync(self, node: int, halfway: bool) -> list[Answer]:  # noqa: ARG002 - its copies take one step
         if node not in self._sound:  # the others may hear of its return only now
             self._let_locks_end()
-        self._implementation.resync(node)
+        self._call("resync", node)
         if not self._locks:  # the commit of an earlier lock may leave the node out
             self._sound.add(node)
             self._disturbed.discard(node)
@@ -193,7 +200,7 @@ class ImplementationSubject:
         return []
 
     def _restart(self) -> list[Answer]:
-        self._implementation.restart()
+        self._call("restart")
         answers = [Answer(Reply.RELEASED, client) for client in self._locks]
         self._locks.clear()
         self._sound.clear()
@@ -238,7 +245,7 @@ class ImplementationSubject:
             state = NodeState.OUT_OF_SYNC
         if Feature.DISKS not in self.offers:
             return Node(PfsType.MASTER, state)
-        tid, content = self._implementation.disk(number)
+        tid, content = self._call("disk", number)
         # A design may write to a bare majority, so only a resync promises that a given node is up to date.
         return Node(PfsType.MASTER, state, tid, (_as_content(content, "disk"),), may_lag=number != self._just_resynced)
 

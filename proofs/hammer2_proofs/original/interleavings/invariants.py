@@ -385,7 +385,9 @@ HEALING: Final = "every_state_can_heal"
 
 def violation(name: str, reason: str) -> AssertionError:
     """Return the error for a violated invariant."""
-    return AssertionError(f"{name} is violated: {reason}")
+    error = AssertionError(f"{name} is violated: {reason}")
+    vars(error)["rule"] = name  # for identity_of
+    return error
 
 
 def require(invariant: Callable[[Checked], Iterator[str]], checked: Checked) -> None:

@@ -3,11 +3,9 @@
 Hypothesis has no weights for rules, so it sees one rule, which draws from the steps that ``rules`` enables.
 """
 
-import sys
 from abc import abstractmethod
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Iterator, Sequence
 from hashlib import shake_128
 from typing import ClassVar, Final
 
@@ -20,12 +18,14 @@ from hammer2_proofs.original.interleavings.drawing import BLANK, TICKETS, steps_
 from hammer2_proofs.original.interleavings.expectations import Expectations, Register
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
-from hammer2_proofs.original.interleavings.own_shrinking import ending_the_test, would_hypothesis_shrink
+from hammer2_proofs.original.interleavings.own_shrinking import EndOfTest, would_hypothesis_shrink
+from hammer2_proofs.original.interleavings.raising import is_failure, raise_unchanged, raised_by
 from hammer2_proofs.original.interleavings.subject import Feature, Reply, Step, Subject, Target
 from hammer2_proofs.original.interleavings.trees.model import first_version
-from hammer2_proofs.support.machines import MachineThatMustRun
+from hammer2_proofs.support.machines import MachineThatMustRun, own_exception
 
 EMPTY_CONTENTS: Final = (b"", ())
+UNFINISHED: Final = "The run was stopped after these steps, or in the last of them."
 
 
 class Machine(MachineThatMustRun):
@@ -276,37 +276,58 @@ class Machine(MachineThatMustRun):
         """Check recovery after a good run, and attach a program to the error of a bad one."""
         if not hasattr(self, "_subject"):
             return
-        with self._closing_the_subject():
-            if (error := sys.exception()) is not None:
-                self._failure = Failure(error, tuple(self.steps), self.program())
-            else:
-                is_productive = self._commits >= 2 and self._faults >= 2
-                self.counts.update({"steps": len(self.steps), "whole runs": 1, "productive runs": int(is_productive)})
-                self._failure = self._failure_of_recovery()
+        error = own_exception(self)
+        if error is None:
+            self._count_run()
+            self._failure = self._failure_of_run(lambda: None)
+        else:
+            self._failure = self._failure_with(error)
+            raised_by(self._subject.close)
         if self._failure is None:
             return
-        if would_hypothesis_shrink() and (repeated := self._repeated(self._failure)):
-            raise ending_the_test(self._shortened(repeated).annotated()) from None
-        self._failure.annotated()
+        if not is_failure(self._failure.error):
+            self._failure.annotated(UNFINISHED)
+        elif not would_hypothesis_shrink():
+            self._failure.annotated()
+        elif repeated := self._repeated(self._failure):
+            shortest = self._shortened(repeated).annotated()
+            raise EndOfTest(shortest) from shortest
+        else:
+            self._failure.annotated("These steps alone do not always repeat the failure.")
         if error is None:
-            raise self._failure.error
+            raise_unchanged(self._failure.error)
 
-    @contextmanager
-    def _closing_the_subject(self) -> Iterator[None]:
-        """Closing a subject that has crashed may raise too, which must not hide the failure."""
+    def _count_run(self) -> None:
+        is_productive = self._commits >= 2 and self._faults >= 2
+        self.counts.update({"steps": len(self.steps), "whole runs": 1, "productive runs": int(is_productive)})
+
+    def _failure_of_run(self, take_steps: Callable[[], None], *, recovers: bool = True) -> Failure | None:
+        """Take steps, check the recovery, and close the subject. Return the first failure, which may cause others."""
         try:
-            with closing(self._subject):
-                yield
-        except Exception:
-            if self._failure is None:
-                raise
+            if (error := raised_by(take_steps)) is not None:
+                return self._failure_with(error)
+            steps = tuple(self.steps)
+            if recovers and (failure := self._failure_of_recovery()):
+                return failure
+        except BaseException as interrupt:
+            self._failure_with(interrupt).annotated(UNFINISHED)
+            raise
+        finally:
+            error = raised_by(self._subject.close)
+        return None if error is None else Failure(error, steps, self._program_of(steps, "teardown"))
 
     # ---- failures
 
     def program(self, last_call: str = "check") -> str:
         """Return the run so far as Python source."""
-        calls = [f"start({self.bounds!r})", *self.steps, f"{last_call}()"]
+        return self._program_of(self.steps, last_call)
+
+    def _program_of(self, steps: Sequence[Step], last_call: str) -> str:
+        calls = [f"start({self.bounds!r})", *steps, f"{last_call}()"]
         return "\n".join([*self._opening_lines, *(f"machine.{call}" for call in calls)])
+
+    def _failure_with(self, error: BaseException) -> Failure:
+        return Failure(error, tuple(self.steps), self.program())
 
     def replay(
         self, steps: Sequence[Step], *, prepared: Sequence[Step] = (), recovers: bool = True
@@ -315,23 +336,20 @@ class Machine(MachineThatMustRun):
 
         Returns the failure, or else the steps that could have come next.
         """
-        failure: Failure | None = None
-        try:
-            with closing(self._subject):  # after a crash this may raise too, and its error then leads to the first one
+        following: list[Step] = []
+
+        def take_steps() -> None:
+            self.check()
+            for step in prepared:
+                self.take(step)
                 self.check()
-                for step in prepared:
+            for step in steps:
+                if self._is_enabled(step):
                     self.take(step)
                     self.check()
-                for step in steps:
-                    if self._is_enabled(step):
-                        self.take(step)
-                        self.check()
-                following = list(self.enabled_steps())
-                if recovers and (failure := self._failure_of_recovery()):
-                    return failure
-        except Exception as error:  # noqa: BLE001 - a crash of the code under test is a failure too
-            return failure or Failure(error, tuple(self.steps), self.program())
-        return following
+            following.extend(self.enabled_steps())
+
+        return self._failure_of_run(take_steps, recovers=recovers) or following
 
     def shortened_error(self) -> BaseException | None:
         """After a failed run, return the error of a similar run from which no step can be left out."""
@@ -341,8 +359,6 @@ class Machine(MachineThatMustRun):
 
     def _repeated(self, failure: Failure) -> Failure | None:
         """Return the same failure of a new machine, unless it needs more than the steps, such as a subclass's rule."""
-        if not isinstance(failure.error, Exception):
-            return None
         result = self._restarted().replay(failure.steps)
         return result if isinstance(result, Failure) and result.kind == failure.kind else None
 
@@ -354,9 +370,6 @@ class Machine(MachineThatMustRun):
         """Return a machine on a new subject with the same bounds."""
 
     def _failure_of_recovery(self) -> Failure | None:
-        steps, program = tuple(self.steps), self.program("recover")
-        try:
-            self.recover()
-        except Exception as error:  # noqa: BLE001 - as in replay
-            return Failure(error, steps, program)
-        return None
+        steps = tuple(self.steps)
+        error = raised_by(self.recover)
+        return None if error is None else Failure(error, steps, self._program_of(steps, "recover"))

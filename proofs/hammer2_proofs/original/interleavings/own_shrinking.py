@@ -1,12 +1,17 @@
 """Keep Hypothesis from shrinking the failure of a machine, which ``failures.shortened`` does in far fewer runs.
 
 A machine cannot change the settings of its test. But Hypothesis ends a test at once on a ``FailedHealthCheck``: it
-saves the example, shrinks nothing, and prints no draws. So the shortened run's error gets that class as a second base.
+saves the example, shrinks nothing, and prints no draws. So one of those carries the shortened run's error out.
 """
+
+from types import TracebackType
+from typing import NoReturn
 
 from hypothesis import Phase, currently_in_test_context, settings
 from hypothesis.control import current_build_context
 from hypothesis.errors import FailedHealthCheck
+
+from hammer2_proofs.original.interleavings.raising import raise_unchanged
 
 
 def would_hypothesis_shrink() -> bool:
@@ -16,11 +21,14 @@ def would_hypothesis_shrink() -> bool:
     return current_build_context().wrapped_test.__name__ == "run_state_machine"  # and not a test of the user's own
 
 
-def ending_the_test(error: BaseException) -> BaseException:
-    """Return a copy of an error, of a subclass of its type, on which Hypothesis ends the test."""
-    kind = type(error)
-    subclass: type[BaseException] = type(kind.__name__, (kind, FailedHealthCheck), {"__module__": kind.__module__})
-    copy = subclass.__new__(subclass)
-    copy.args = error.args
-    vars(copy).update(vars(error))
-    return copy.with_traceback(error.__traceback__)
+class EndOfTest(FailedHealthCheck):
+    """Ends a test of Hypothesis, whose caller then gets the given error itself."""
+
+    def __init__(self, error: BaseException) -> None:
+        super().__init__("the machine has found a failure, and has shortened it")
+        self._error = error
+
+    def with_traceback(self, _traceback: TracebackType | None, /) -> NoReturn:
+        """Raise the error. Hypothesis calls this last, to trim the exception that it is about to pass on."""
+        __tracebackhide__ = True  # for pytest
+        raise_unchanged(self._error)

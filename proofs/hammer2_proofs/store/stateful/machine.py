@@ -5,14 +5,13 @@ step calls a method of ``System``. The machine declares no invariants, because t
 steps. ``teardown`` ends all faults, and requires the store to recover.
 """
 
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
+from hypothesis.stateful import initialize, precondition, rule
 
 from hammer2_proofs.store.stateful import scenarios
 from hammer2_proofs.store.stateful.programs import SCENARIOS_PER_PROGRAM, Program
@@ -20,6 +19,7 @@ from hammer2_proofs.store.stateful.scenarios import Choose, Scenario, Setup, Ste
 from hammer2_proofs.store.stateful.simulator.world import World
 from hammer2_proofs.store.stateful.system import System
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, restart_cpu_limit
+from hammer2_proofs.support.machines import MachineThatMustRun, own_exception
 
 __all__ = ["ClusterMachine", "Program", "Setup"]  # the names in a printed failure
 
@@ -66,7 +66,7 @@ def _settings_of(world: World) -> list[object]:
     ]
 
 
-class ClusterMachine(RuleBasedStateMachine):
+class ClusterMachine(MachineThatMustRun):
     """Interleaves lock, modify, failure and resync on the shipped stack. A failure carries a runnable program."""
 
     rules_per_run: Final = 1 + SCENARIOS_PER_PROGRAM
@@ -141,7 +141,7 @@ class ClusterMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """Check that the store recovers completely, unless Hypothesis has abandoned the run."""
-        if sys.exception() is None:
+        if own_exception(self) is None:
             self.finish()
         self.close()
 

@@ -21,6 +21,7 @@ class Violation(AssertionError):
 def require(condition: object, message: str) -> None:
     """Raise Violation unless the condition holds."""
     if not condition:
+        __tracebackhide__ = True  # the caller identifies the failure
         raise Violation(message)
 
 
@@ -36,6 +37,7 @@ class Promise(NamedTuple):
     def require(self, condition: object, message: str) -> None:
         """Raise Violation unless the condition holds."""
         if not condition:
+            __tracebackhide__ = True  # the caller identifies the failure
             raise self.broken(message)
 
 

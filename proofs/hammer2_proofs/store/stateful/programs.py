@@ -25,6 +25,7 @@ from hammer2_proofs.store.stateful.scenarios import (
     steps_of,
 )
 from hammer2_proofs.store.stateful.system import System
+from hammer2_proofs.support.broken_rule import Identity, identity_of
 from hammer2_proofs.support.shrinking import shrink, without_blocks
 
 SCENARIOS_PER_PROGRAM: Final = 2
@@ -57,6 +58,11 @@ class Outcome(NamedTuple):
 
     error: Exception | None
     steps_done: int
+
+    @property
+    def identity(self) -> Identity | None:
+        """That of the failure, if there is one."""
+        return None if self.error is None else identity_of(self.error)
 
 
 class Program(NamedTuple):
@@ -91,12 +97,13 @@ class Program(NamedTuple):
 
     def shrunk(self) -> "Program":
         """Drop steps from a failing program while it keeps failing in the same way."""
-        error, steps_done = self.outcome()
+        outcome = self.outcome()
+        steps_done = outcome.steps_done
 
         @cache
         def fails(steps: tuple[Step, ...]) -> bool:
             most_steps = None if steps_done == len(self.steps) else len(steps)  # finish costs most
-            return _kind_of(self._replace(steps=steps).outcome(most_steps).error) == _kind_of(error)
+            return self._replace(steps=steps).outcome(most_steps).identity == outcome.identity
 
         return self._replace(steps=shrink(self.steps[: steps_done + 1], without_blocks, fails, is_large=lambda _: True))
 
@@ -105,11 +112,6 @@ def _named(function: Callable[..., object], arguments: Iterable[object]) -> str:
     """Return the first arguments of a function or method as source text, each with its name."""
     names = (name for name in inspect.signature(function).parameters if name != "self")
     return ", ".join(f"{name}={value!r}" for name, value in zip(names, arguments, strict=False))
-
-
-def _kind_of(error: Exception | None) -> tuple[type, list[str]]:
-    """Return the type of a failure and its first words, without numbers."""
-    return type(error), [word for word in str(error).split() if word.isalpha()][:4]
 
 
 RESYNC_WITHOUT_SPACE: Final = Program(
