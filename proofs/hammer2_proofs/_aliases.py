@@ -267,6 +267,8 @@ RENAMED = {
 SPLIT = {
     "engines.explorer.partition": ["engines.explorer.pool"],
     "engines.mutation.runner": ["support.workers"],
+    "original.operations.judge": ["original.operations._released"],
+    "original.operations.machine": ["original.operations.answers"],
     "original.operations.programs": ["original.operations._released"],
     "original.operations.search": ["original.operations._released"],
     "store.protocol.mutation": ["store.protocol._released"],

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import votes
 from hammer2_cluster.original.locking import inode_of, slot_for, type_of
-from hammer2_cluster.original.membership import follow_moved_parent, release, roster_of, successor_of_the_focus, view_of
+from hammer2_cluster.original.membership import follow_moved_parent, release, roster_of, view_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original.decision.configuration import ABSENT, Slot
@@ -140,7 +140,6 @@ class Match:
     def outvoted(self) -> Sequence[int] | None:
         """Discard the answers that lost the vote and return their slots, or None if no answer won."""
         found = self._found_there()
-        self.focus_slot = successor_of_the_focus(self._on, self._cparent, self.focus_slot)
         winners = votes.winners(roster_of(self._on, self._cparent), set(found), by_slot(found), self.focus_slot)
         if not winners:
             return None

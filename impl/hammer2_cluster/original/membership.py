@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import votes
-from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid_of, type_of
+from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid_of
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original.votes.situation import Roster
@@ -168,19 +168,6 @@ def decide_anew(on: Runner, cluster: Cluster) -> None:
     slot = cluster.slot_of(cluster.focus)
     resolve(on, cluster)
     follow(on, cluster, slot)
-
-
-def successor_of_the_focus(on: Runner, cluster: Cluster, slot: int | None) -> int | None:
-    """Return the slot of the focus. If that has disconnected in the call, another member that decides alone takes over.
-
-    Otherwise the loss of one super-root would fail a vote in which all others have answered.
-    """
-    if cluster.lost_focus is None or cluster.error:
-        return slot
-    if not any(type_of(cluster, i) in SOFT_AND_SUPROOT for i, _ in cluster.members()):
-        return slot
-    resolve(on, cluster)
-    return cluster.slot_of(cluster.focus)
 
 
 async def recheck(on: Runner, *clusters: Cluster) -> None:

@@ -7,16 +7,7 @@ from hammer2_cluster.original import votes
 from hammer2_cluster.original.life_cycle import drop
 from hammer2_cluster.original.locking import resolve, slots_of
 from hammer2_cluster.original.matching import Answer, Element, Match, by_slot, element, identity_of
-from hammer2_cluster.original.membership import (
-    carry,
-    decide_anew,
-    follow,
-    readable,
-    remove,
-    remove_late,
-    roster_of,
-    successor_of_the_focus,
-)
+from hammer2_cluster.original.membership import carry, decide_anew, follow, readable, remove, remove_late, roster_of
 from hammer2_cluster.original.objects import Cluster, ClusterItem
 from hammer2_cluster.original.runner import Runner, Step, Until
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag, Error
@@ -158,7 +149,7 @@ async def resolve_parent(on: Runner, cparent: Cluster, child: Cluster) -> None:
     """Resolve the result of ``parent`` (L1245). Everything around that call is a repair."""
     if on.semantics.known_ddflag:
         cparent.ddflag = 0  # the copied flag described the child
-    focus_slot = successor_of_the_focus(on, child, child.slot_of(child.focus))
+    focus_slot = child.slot_of(child.focus)
     is_agreed = not on.semantics.agreeing_parents or await _remove_moved_members(on, child, cparent, focus_slot)
     if on.semantics.superroot_parents and _is_above_its_pfs(cparent):
         cparent.pmp = None

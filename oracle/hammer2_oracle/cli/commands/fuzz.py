@@ -115,7 +115,7 @@ def fuzz(  # noqa: PLR0913 - one for each option
 
 
 def _replay(name: str, text: str) -> ExitStatus:
-    from hammer2_oracle.selfcheck.fuzz import examples, machines, record
+    from hammer2_oracle.selfcheck.fuzz import closing, examples, machines, record
 
     try:
         result, failed, cause = machines.replay_example(name, text)
@@ -124,7 +124,7 @@ def _replay(name: str, text: str) -> ExitStatus:
         raise click.ClickException(f"--replay: {cause}; copy the whole last line of the failure's report") from None
     if failed:
         report, command = machines.failure_of(name, failed)
-        click.echo(f"{report}\n{record.REPRODUCE}{command}")
+        click.echo(f"{report}\n{escaped(closing.headline(name, failed))}\n{record.REPRODUCE}{command}")
         return ExitStatus.DIFFER
     if result == record.FIXED:
         click.echo("fuzz: the example passes")

@@ -15,7 +15,7 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.selfcheck.fuzz import machines, pytest_rounds, remote
+from hammer2_oracle.selfcheck.fuzz import closing, machines, pytest_rounds, remote
 from hammer2_oracle.selfcheck.fuzz.examples import NoExampleError
 from hammer2_oracle.selfcheck.fuzz.record import (
     CHANGED,
@@ -90,7 +90,7 @@ def fuzz(
     campaign.failing = [*dict.fromkeys(campaign.failing)]
     if campaign.failing:
         campaign.outcome = "failed"
-    return _conclude(campaign, [*_restrictions(campaign, names, accepted)])
+    return _conclude(tally, [*_restrictions(campaign, names, accepted)])
 
 
 def _restrictions(campaign: Campaign, names: Sequence[str], accepted: Collection[str]) -> Iterator[Restriction]:
@@ -106,8 +106,9 @@ def _restrictions(campaign: Campaign, names: Sequence[str], accepted: Collection
             yield Restriction(f"upstream and the store were left out ({others}), which `make fuzz-all` runs too")
 
 
-def _conclude(campaign: Campaign, restrictions: Sequence[Restriction]) -> ExitStatus:
+def _conclude(tally: Tally, restrictions: Sequence[Restriction]) -> ExitStatus:
     """Apply the restrictions to the outcome, and print it."""
+    campaign = tally.campaign
     for command, result in campaign.repeated.items():
         click.echo(escaped(f"fuzz: {'fixed' if result == FIXED else result}: {command}"))
     if {CHANGED, UNCONFIRMED} & {*campaign.repeated.values()}:
@@ -118,7 +119,7 @@ def _conclude(campaign: Campaign, restrictions: Sequence[Restriction]) -> ExitSt
     if campaign.outcome == "passed" and status is ExitStatus.UNDECIDED:
         campaign.outcome = "undecided"
     campaign.restrictions = restrictions_json(restrictions)
-    for line in (*_summary(campaign), *closing_lines(status, restrictions)):
+    for line in (*_summary(campaign), *_failures(tally), *closing_lines(status, restrictions)):
         click.echo(escaped(line))
     return status
 
@@ -227,4 +228,11 @@ def _summary(campaign: Campaign) -> Iterator[str]:
         if campaign.outcome == "passed"
         else f"fuzz: {campaign.outcome}; {counts}"
     )
-    yield from (REPRODUCE + command for command in campaign.failing)
+
+
+def _failures(tally: Tally) -> Iterator[str]:
+    for command in tally.campaign.failing:
+        if failure := tally.failures.get(command):  # the command of a pytest failure names its test
+            yield closing.headline(*failure)
+            yield closing.save_program(*failure)
+        yield REPRODUCE + command

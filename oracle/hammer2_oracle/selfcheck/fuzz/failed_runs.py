@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 from hammer2_oracle.selfcheck.fuzz.examples import Draws, Example, Step, token_of
 from hammer2_oracle.selfcheck.fuzz.interrupts import insistent_interrupts
 from hammer2_oracle.selfcheck.fuzz.player import Player
+from hammer2_proofs.support.broken_rule import identity_of, rule_broken_by
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.machines import StaleStepError
 
 RUN_CPU_SECONDS: Final = 60
 """A run that takes longer has an endless loop."""
 PROGRAM_HEADING: Final = "\n# This program repeats the failure.\n"
-_WORDS_OF_A_KIND: Final = 4
 
 
 class EndlessLoopError(Exception):
@@ -30,16 +30,20 @@ class FailedRun(NamedTuple):
     """The traceback, and the run as a Python program."""
     token: str | None
     """None if no steps repeat the failure."""
+    rule: str = ""
+    """One line with the invariant or contract that was broken, or with the crash."""
+    program: str = ""
 
 
 def failed_run(error: Exception, player: Player | None = None, steps: Sequence[Step] = ()) -> FailedRun:
     """Describe the error that these steps of a player have led to."""
     if player is None or not steps:
-        return FailedRun(kind_of(error), _traceback(error), None)
+        return FailedRun(kind_of(error), _traceback(error), None, rule_broken_by(error))
     notes = [note for note in getattr(error, "__notes__", ()) if not note.startswith(PROGRAM_HEADING)]
-    error.__notes__ = [*notes, PROGRAM_HEADING + player.program(steps)]
+    program = player.program(steps)
+    error.__notes__ = [*notes, PROGRAM_HEADING + program]
     example = Example(player.name, tuple(steps), Draws.of(player.drawn()))
-    return FailedRun(kind_of(error), _traceback(error), token_of(example))
+    return FailedRun(kind_of(error), _traceback(error), token_of(example), rule_broken_by(error), program)
 
 
 def _traceback(error: Exception) -> str:
@@ -47,12 +51,11 @@ def _traceback(error: Exception) -> str:
 
 
 def kind_of(error: Exception) -> str:
-    """Return the type of an error, the function that raised it, and its first words, without numbers and values."""
+    """Return the identity of an error as text."""
     if isinstance(error, EndlessLoopError):  # the timer strikes anywhere
         return EndlessLoopError.__name__
-    functions = [frame.f_code.co_qualname for frame, _ in traceback.walk_tb(error.__traceback__)]
-    words = [word for word in str(error).partition(":")[0].split() if word.isidentifier()]
-    return " ".join([type(error).__name__, *functions[-1:], *words[:_WORDS_OF_A_KIND]])
+    identity = identity_of(error)
+    return f"{identity.type_name} {identity.origin}"
 
 
 class Played(NamedTuple):

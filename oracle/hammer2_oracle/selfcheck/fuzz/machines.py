@@ -5,7 +5,6 @@ its search. From then on a failure is only its steps, which are shrunk and repla
 """
 
 import base64
-import sys
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -38,7 +37,7 @@ from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, UNCONFIR
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
 from hammer2_oracle.selfcheck.fuzz.shrinking import shrink_steps
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
-from hammer2_proofs.support.machines import StaleStepError
+from hammer2_proofs.support.machines import StaleStepError, own_exception
 
 LEAST_RUNS: Final = 1
 """Runs in every turn, however short."""
@@ -183,7 +182,7 @@ def _watch(player: Player, turn: Turn, check_interrupts: Callable[[], None]) -> 
         check_invariants(*arguments, **options)
 
     def after_run() -> None:
-        error = sys.exception()
+        error = own_exception(machine)
         steps = player.steps()
         try:
             if error is not None:

@@ -16,6 +16,8 @@ class Tally:
 
     def __init__(self, campaign: Campaign) -> None:
         self.campaign: Final = campaign
+        self.failures: Final[dict[str, tuple[str, FailedRun]]] = {}
+        """The machine and the run of each failing command."""
         self._kinds: Final[set[tuple[str, str]]] = set()
 
     def add(self, turns: Sequence[Turn], *, shrinks: bool = True) -> None:
@@ -37,6 +39,7 @@ class Tally:
         """Record and print a failure. Return its command."""
         report, command = failure_of(name, failed, seed)
         self._kinds.add((name, failed.kind))
+        self.failures[command] = name, failed
         self.campaign.failed += 1
         self.campaign.failing.append(command)
         print(report, flush=True)

@@ -357,7 +357,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         ),
     )._replace(about="Contracts hold on all paths of 2 nodes; of resolve and lock, 3"),
     _extended("interleavings", 450, _module("original.interleavings", "--on", "model", "--deep")),
-    _extended("real-cluster", 1150, _module("original.interleavings", "--on", "cluster", "--deep")),
+    _extended("real-cluster", 1170, _module("original.interleavings", "--on", "cluster", "--deep")),
     _larger("collect-interleavings", 200, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("upstream.sync", "explore", "--deep")),
     Step(

@@ -18,12 +18,14 @@ from hammer2_proofs.original.interleavings.absences import (
     Coverage,
 )
 from hammer2_proofs.original.interleavings.classes.moves import Scope
+from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST
 from hammer2_proofs.original.interleavings.classes.tour import Counts
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.original.interleavings.parts import (
     Absences,
+    AllRules,
     Classes,
     CompareRenumbering,
     Explore,
@@ -92,6 +94,7 @@ DEEP: Final[Sequence[Part]] = (
     Interface.OTHER_OUTCOMES,
     Interface.ALL_LOSSES,
     *(Absences(shape, Coverage.PAIRS) for shape in WITH_A_READER),
+    *(AllRules(shape, depth=2 if bounds.slaves else 1) for shape, bounds in SMALLEST.items()),
 )
 
 
@@ -135,6 +138,8 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"{totals['interface']:,} cases from the interface")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
+    if totals["all rules"]:
+        results.append(f"{totals['all rules']:,} short runs over all rules")
     results += [
         f"{kind} searches call {len(called)} of {len(coverage.NAMES)} operations"
         for kind, called in _called(totals).items()

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from hammer2_proofs.original.interleavings import coverage, repairs
 from hammer2_proofs.original.interleavings.absences import Coverage, absences_of
 from hammer2_proofs.original.interleavings.classes.moves import Scope
+from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST, search_sequences
 from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.fixed_point import compare_without_renumbering, explore
@@ -162,6 +163,22 @@ class Classes(NamedTuple):
         print(f"{where}: no new class after {result}", flush=True)
 
 
+class AllRules(NamedTuple):
+    """Every short sequence over all rules, on one of the smallest clusters."""
+
+    shape: str
+    depth: int
+
+    def run(self, totals: Counter[str]) -> None:
+        """Print the result, and add it to the totals."""
+        where = f"real cluster, all rules on {self.shape}, to depth {self.depth}"
+        result = search_sequences(SMALLEST[self.shape], self.depth)
+        if isinstance(result, Failure):
+            raise NotPassed(result.report(where))
+        totals["all rules"] += result.runs
+        print(f"{where}: {result.runs:,} runs reach {result.classes:,} classes", flush=True)
+
+
 class CompareRenumbering(NamedTuple):
     """The same world with and without renumbering."""
 
@@ -186,9 +203,9 @@ class RemoveRepairs:
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-OnCluster = Replay | Absences | Trees | Interface | Classes
+OnCluster = Replay | Absences | Trees | Interface | Classes | AllRules
 Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
-Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes
+Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes | AllRules
 
 
 def pieces_of(part: Part) -> list[Piece]:

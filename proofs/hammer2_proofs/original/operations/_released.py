@@ -1,4 +1,4 @@
-"""Released names for runs with one late node. Each is one fixed schedule of the search in ``lateness``."""
+"""Released names. Each run with one late node is one fixed schedule of the search in ``lateness``."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -12,10 +12,17 @@ from hammer2_proofs.original.operations.lateness.comparison import Comparison, S
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Rules, Slow
 from hammer2_proofs.original.operations.programs import ATTACHING
 from hammer2_proofs.original.operations.search import Case, Program, Script, World
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.original.decision import resolve as specification
+from hammer2_spec.original.decision.configuration import Slot, Verdict
+from hammer2_spec.original.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import KEY_MAX
 
 WRITES_THAT_NEED_A_PARENT: Final = ("create", "move", "rename", "resize", "delete")
+
+
+def specified(slots: tuple[Slot, ...], nmasters: int | None) -> Verdict:
+    """Return the specified verdict."""
+    return specification.resolve(slots, nmasters, None, 0, REPAIRED)
 
 
 def last(events: Sequence[Event]) -> Event:

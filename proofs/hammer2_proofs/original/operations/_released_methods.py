@@ -1,14 +1,34 @@
-"""Released methods of the checking clients. They concern late nodes, which ``lateness`` now searches."""
+"""Released methods of the checking clients. The checks now use ``lateness`` and the specification instead."""
 
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
-from hammer2_cluster.original.objects import Cluster
-from hammer2_spec.vocabulary import KEY_MAX
+from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_spec.original import quorum_rules
+from hammer2_spec.vocabulary import KEY_MAX, PfsType
 
 
 class ReleasedMethods:
     """A base of ``Judge``. Its nodes have caught up whenever a call has returned."""
+
+    def enough(self: Any, cluster: Cluster) -> bool:
+        """Return whether the cluster has enough deciding members."""
+        return bool(len(self.deciding(cluster)) >= self.needed(self.deciding_type(cluster)))
+
+    def answer_counts(self: Any, cluster: Cluster, chain: Chain) -> bool:
+        """Return whether a member's answer counts. Among members that decide alone, only the focus's does."""
+        return self.deciding_type(cluster) == PfsType.MASTER or chain is cluster.focus
+
+    def is_trusted(self: Any, cluster: Cluster, chain: Chain) -> bool:
+        """Return whether a member is trustworthy: error-free, and soft or at the tid of an error-free majority."""
+        return cluster.slot_of(chain) in quorum_rules.trusted_slots(self.ideal, cluster)
+
+    def type_in(self: Any, cluster: Cluster, i: int) -> int:
+        """Return a member's PfsType, which is SUPROOT without a PFS."""
+        return quorum_rules.type_in(cluster, i)
+
+    speaks = answer_counts
+    standing = is_trusted
 
     def behind(self) -> AbstractContextManager[None]:
         """Keep late members late across the operations in the block."""

@@ -10,7 +10,7 @@ The *deciding* members are those whose answer settles an operation: a quorum of 
 """
 
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
-from functools import cache, lru_cache
+from functools import cache
 from inspect import signature
 from textwrap import indent
 from typing import Any, Final, NamedTuple, Protocol, TypeGuard
@@ -30,8 +30,7 @@ from hammer2_proofs.original.operations.frame_rules import Frame
 from hammer2_proofs.support.broken_rule import first_frames
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import Slot, Verdict
+from hammer2_spec.original.decision.configuration import Verdict
 from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.original.effects.lookups import asked_slots, identity_of, winning_slots
 from hammer2_spec.original.effects.writing import error_of_a_refusal
@@ -116,12 +115,6 @@ class Write(NamedTuple):
     """The number of deciding members that can take the write."""
     others: Mapping[Chain, tuple[tuple[object, ...], bytes | None]]
     """The state of the members that must not be written."""
-
-
-@lru_cache(maxsize=4096)
-def specified(slots: tuple[Slot, ...], nmasters: int | None) -> Verdict:
-    """Return the specified verdict."""
-    return specification.resolve(slots, nmasters, None, 0, REPAIRED)
 
 
 class _Ideal(NamedTuple):
@@ -313,10 +306,6 @@ class Judge(ReleasedMethods):
 
     # ---- expected results
 
-    def type_in(self, cluster: Cluster, i: int) -> int:
-        """Return a member's PfsType, which is SUPROOT without a PFS."""
-        return quorum_rules.type_in(cluster, i)
-
     def verdict_on(self, cluster: Cluster) -> Verdict:
         """Return the specified verdict on the members, using their inodes' tids."""
         return quorum_rules.specified_verdict(self.ideal, cluster)
@@ -350,14 +339,6 @@ class Judge(ReleasedMethods):
             chain = chain.parent
         return chain
 
-    def enough(self, cluster: Cluster) -> bool:
-        """Return whether the cluster has enough deciding members."""
-        return len(self.deciding(cluster)) >= self.needed(self.deciding_type(cluster))
-
-    def answer_counts(self, cluster: Cluster, chain: Chain) -> bool:
-        """Return whether a member's answer counts. Among members that decide alone, only the focus's does."""
-        return self.deciding_type(cluster) == PfsType.MASTER or chain is cluster.focus
-
     def may_be_read(self, cluster: Cluster) -> list[int]:
         """Return the members that the specified verdict allows to be read."""
         return quorum_rules.slots_with(self.ideal, cluster, self.verdict_on(cluster).flags & CLUSTER_RDOK)
@@ -366,10 +347,6 @@ class Judge(ReleasedMethods):
         """Return the members that the specified verdict allows to be written."""
         slots = quorum_rules.slots_with(self.ideal, cluster, self.verdict_on(cluster).flags & CLUSTER_WROK)
         return [deref(cluster.array[i].chain) for i in slots]
-
-    def is_trusted(self, cluster: Cluster, chain: Chain) -> bool:
-        """Return whether a member is trustworthy: error-free, and soft or at the tid of an error-free majority."""
-        return cluster.slot_of(chain) in quorum_rules.trusted_slots(self.ideal, cluster)
 
     def first_elements(
         self, cluster: Cluster, beg: int, end: int, scanning: Collection[int] | None = None
@@ -480,8 +457,6 @@ class Judge(ReleasedMethods):
 
     # Released names.
     who_decides = deciding_type
-    speaks = answer_counts
-    standing = is_trusted
     judge_resolved = check_resolved
     judge_unservable = check_unservable
     judge_usable = check_usable

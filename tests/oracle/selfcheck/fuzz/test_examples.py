@@ -81,7 +81,7 @@ SECOND_GENERATORS = {
         setting("upstream.sync.machine.with_disturbance", lambda case, _: case),
     ],
     "operations": [
-        setting("original.operations.machine.RandomAnswers.choose", lambda _, __, answers: answers[0]),
+        setting("original.operations.answers.RandomAnswers.choose", lambda _, __, answers: answers[0]),
         other_worlds,
         lambda patch: [patch.delitem(WORLDS, name) for name in [*WORLDS]],
     ],
@@ -166,6 +166,7 @@ def test_a_shrunk_program_has_only_the_needed_steps_and_runs_as_printed(name):
         ("operations", [BEGIN, Step("teardown", {})], "no rule 'teardown'"),
         ("operations", [BEGIN, Step("open", {})], "now has the parameters (shared)"),
         ("operations", [BEGIN, Step("close", {})], "close() is not enabled"),
+        ("operations", [BEGIN, Step("from_chain", {"faults": {"node 0: load": "fire"}})], "no answer 'fire'"),
         ("operations", [BEGIN, BEGIN], "is not enabled"),
         ("operations", [Step("from_chain", {})], "is not enabled"),
         ("interleavings", [START, Step("unlock", {"client": 0})], "unlock(client=0) is not enabled"),

@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import re
+import runpy
 import shlex
 import signal
 import subprocess
@@ -22,7 +23,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, rule, run_state_machine_as_test
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.selfcheck.fuzz import failed_runs, job, machines, record, remote, shrinking
+from hammer2_oracle.selfcheck.fuzz import closing, failed_runs, job, machines, record, remote, shrinking
 from hammer2_oracle.selfcheck.fuzz.examples import example_in
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, PLAYERS, RUNS
 from hammer2_oracle.selfcheck.fuzz.schedule import Round
@@ -88,6 +89,31 @@ def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fa
     assert CliRunner().invoke(main, shlex.split(command)[1:]).exit_code == 0
     fixed = fuzz()
     assert (fixed.exit_code, f"fixed: {command}" in fixed.stdout, record.failing_before(KEPT)) == (0, True, [])
+
+
+def test_the_output_ends_with_the_machine_the_rule_and_a_file_that_fails():
+    *_, headline, saved, _command = fuzz(60).stdout.splitlines()
+    assert "resolve" in headline
+    assert "'step' != 'step'" in headline
+    with pytest.raises(AssertionError):
+        runpy.run_path(saved.split()[-1])
+
+
+def test_a_failure_is_kept_although_its_program_cannot_be_saved():
+    closing.PROGRAMS.parent.mkdir(exist_ok=True)
+    closing.PROGRAMS.touch()
+    found = fuzz(60)
+    assert (found.exit_code, "cannot be saved" in found.stdout, len(record.failing_before(KEPT))) == (1, True, 1)
+
+
+def test_the_exception_of_a_caller_is_no_failure_of_a_machine(monkeypatch):
+    monkeypatch.setattr(Counter, "fault", "")
+    turn = machines.Turn("resolve", 1)
+    try:
+        int("the caller's own")
+    except ValueError:
+        turn.generate_runs(3)
+    assert (turn.passed, turn.failed) == (3, None)
 
 
 def campaign_of(*options):

@@ -18,7 +18,6 @@ from hammer2_proofs.original.interleavings.reference_machine import Interleaving
 from hammer2_proofs.original.interleavings.subject import Step
 
 MASTERS: Final = 3
-_THREE_MASTERS: Final = Bounds(MASTERS, writes=MAX_STEPS, faults=MAX_STEPS)
 BASIC_RULES: Final = ("lock", "modify", "unlock", "fail", "reconnect", "resync")
 
 
@@ -86,8 +85,9 @@ class Run(InterleavingMachine):
         self._seed: Final = seed
         self._reached: Final[set[tuple[int, Phase]]] = set()
 
-    def begin(self, bounds: Bounds = _THREE_MASTERS) -> None:
+    def begin(self, bounds: Bounds | None = None) -> None:
         """Create the cluster, and check its first state."""
+        bounds = bounds or Bounds(MASTERS, writes=MAX_STEPS, faults=MAX_STEPS)
         self.start(bounds._replace(clients=self._scope.clients, crash_seed=self._seed))
         for node, disk in enumerate(disks_of(self.cluster)):
             disk.on_phase = partial(self._note_phase, node)

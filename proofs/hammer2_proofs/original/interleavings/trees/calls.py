@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import Lock, NoQuorumError, operations
@@ -11,6 +11,7 @@ from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.original.interleavings.trees.choices import parts_of
 from hammer2_proofs.original.interleavings.trees.model import ROOT, Change, Draft, Element, Path
 
+Result = TypeVar("Result")
 EQUALS_THE_MODEL: Final = "every_tree_equals_its_model"
 
 
@@ -52,11 +53,25 @@ class Caller:
         """Return a parent for a search."""
         return self.hold(self.lock.call(operations.lookup_init, self.sound(table), self.flags & Lookup.SHARED))
 
+    def search(self, table: Cluster, under: Callable[[Cluster], Result]) -> tuple[Cluster, Result]:
+        """Run a search under a new parent, and return both.
+
+        Outside the PFS the focus decides alone, so its crash ends a search. The other nodes must then serve the next.
+        """
+        while True:
+            parent = self.start_at(table)
+            nodes = len([*table.members()])
+            result = under(parent)
+            if not parent.error or parent.pmp is not None or len([*table.members()]) >= nodes:
+                return self.sound(parent), result
+
     def look_up(self, path: Path) -> tuple[Cluster, Cluster | None]:
         """Return the parent after a lookup of the last key, and the element if there is one."""
-        parent = self.start_at(self.element_at(path[:-1]))
-        found, _ = self.lock.call(operations.lookup, parent, 0, path[-1], path[-1], self.flags)
-        return self.sound(parent), None if found is None else self.hold(found)
+        parent, (found, _) = self.search(
+            self.element_at(path[:-1]),
+            lambda parent: self.lock.call(operations.lookup, parent, 0, path[-1], path[-1], self.flags),
+        )
+        return parent, None if found is None else self.hold(found)
 
     def find(self, path: Path) -> tuple[Cluster, Cluster]:
         """Return the parent and the element at a path that the model has."""

@@ -54,15 +54,17 @@ def _read(caller: Caller, cluster: operations.Cluster, above: Path) -> contents.
 
 def _scan(caller: Caller, table: operations.Cluster, path: Path) -> tuple[contents.Element, ...]:
     call = caller.lock.call
-    elements = []
-    with caller.unlocking():
-        parent = caller.start_at(table)
+
+    def read_all(parent: operations.Cluster) -> tuple[contents.Element, ...]:
+        elements = []
         found, key = call(operations.lookup, parent, 0, 0, KEY_MAX, caller.flags)
         while found is not None:
             elements.append(_read(caller, found, path))
             found, key = call(operations.next, parent, caller.sound(found), key, 0, KEY_MAX, caller.flags)
-        caller.sound(parent)
-    return tuple(elements)
+        return tuple(elements)
+
+    with caller.unlocking():
+        return caller.search(table, read_all)[1]
 
 
 def _modelled(elements: Iterable[contents.Element]) -> Mapping[int, Element]:

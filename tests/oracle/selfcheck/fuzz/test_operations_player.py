@@ -1,0 +1,48 @@
+"""The faults of ``operations`` stay with their steps."""
+
+import pytest
+
+from hammer2_oracle.selfcheck.fuzz import machines, record
+from hammer2_oracle.selfcheck.fuzz.examples import example_in
+from hammer2_oracle.selfcheck.fuzz.failed_runs import play
+from hammer2_oracle.selfcheck.fuzz.player import new_player
+from hammer2_proofs.original.operations.judge import Judge, Violation
+
+SEEDED = (
+    "steps1.eNqlUtFuwyAM_BXkZx7Sae22_EpUIUJMiUpxBERRNu3fR1jaZtPabt0bxsed70wF1KGXsSUXgFcV1LhrHfA3CIgNlJvHouAwkLepgGg"
+    "8IjvIENEHzqJBplsfIjMyMMn2OLJIlABuBA61TG_W71tegfZ0EMrITJ1vsGmjIC90YnxFkaiEJ4pZ2ckumHQutbQBMzxN6cTQRiPIoXDUoNA4o"
+    "D_SKUsBj8UEzkRG-snEmSYomTv1KNKwc4eDI0tqfw0Yfb_ATdVfZJVHGSccZLJNcYrgUyP1yhTzztNwmkkZnKRcb-1ZSkjXpIGwy4Ep06a1zOo"
+    "_R_x7_rtDuxzGtYVZon3fZVrcQbn6yschRGlxaZ-68bTs5fkvov2UoJifJ0GPemn0RvsW-_2W50S_e77jg1z-Df_cbwKuigcO-PSsdd284Eo1B"
+    "a4L2G4_AAAUe8E"
+)
+"""A long run in the form of 0.8.0, with its answers as a seed. Its last scan lacks a member."""
+
+
+def test_a_token_with_a_seed_still_replays():
+    assert machines.replay("operations", SEEDED) == (record.FIXED, None)
+
+
+def test_the_named_faults_give_the_answers_of_the_seed_in_a_replay_and_in_the_program():
+    seeded, named, names = new_player("operations"), new_player("operations"), {}
+    steps = play(seeded, example_in(SEEDED).steps).steps
+    assert (steps[0].arguments["bad"], play(named, steps).steps) == (0, steps)
+    exec(named.program(steps), names)  # noqa: S102 - our own output
+    assert seeded.drawn() == named.drawn() == names["state"].drawn
+
+
+@pytest.mark.slow
+def test_a_failure_that_needs_two_faults_in_a_long_run_is_shrunk_to_them(monkeypatch):
+    first_of_quorum = Judge.first_of_quorum
+
+    def counting_absent_members(judge, cluster, beg, end, scanning=None):
+        is_enough = scanning is None or len(scanning) >= judge.needed()
+        return first_of_quorum(judge, cluster, beg, end, None if is_enough else scanning)
+
+    monkeypatch.setattr(Judge, "first_of_quorum", counting_absent_members)
+    turn = machines.Turn("operations", 0, failed=machines.replay_example("operations", SEEDED).failed)
+    turn.shrink()
+    steps = example_in(turn.failed.token).steps
+    assert len(steps) <= 10
+    assert sum(len(step.arguments.get("faults", ())) for step in steps) <= 2
+    with pytest.raises(Violation):
+        exec(turn.failed.program, {})  # noqa: S102 - our own output
