@@ -1,13 +1,16 @@
 """The search of short sequences, and the states in which the reference and its invariants must agree."""
 
 from contextlib import closing
+from itertools import count
 
 import pytest
 
-from hammer2_cluster.reference import NodeState, NoQuorumError, ReferenceCluster, WouldBlockError
+from hammer2_cluster.original import votes
+from hammer2_cluster.reference import NodeState, NoQuorumError, ReferenceCluster, WouldBlockError, operations
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
 from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST, Reached, search_sequences
+from hammer2_proofs.original.interleavings.trees.calls import Caller
 from hammer2_proofs.original.interleavings.trees.reading import trees_under
 
 
@@ -62,13 +65,41 @@ def test_two_masters_at_different_tids_are_no_majority_in_sync():
         machine.recover()
 
 
+def scan(lock):
+    assert len(trees_under(lock).below) == 2
+
+
+def snapshot_of_a_snapshot(lock):
+    caller = Caller(lock)
+    caller.snapshot(caller.element_at((operations.dirhash(b"low"),)), "higher")
+
+
+def lose_the_focus_at_every_message(call):
+    for messages in count():
+        with ReferenceCluster(3, links=True) as cluster:
+            with cluster.lock_directory() as lock:
+                assert not lock.call(operations.snapshot, lock.cluster, "low")
+            with cluster.lock_directory() as lock:
+                cluster.cut(lock.focus, after=messages)
+                call(lock)
+                if cluster.planned_cuts:
+                    break
+    return messages
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("call", [scan, snapshot_of_a_snapshot])
+def test_a_call_outside_the_pfs_is_served_after_the_loss_of_its_focus(call):
+    assert lose_the_focus_at_every_message(call) > 10
+
+
 @pytest.mark.slow
-def test_a_scan_of_the_super_roots_survives_the_loss_of_their_focus_at_every_message():
-    for messages in range(1000):
-        with ReferenceCluster(3, links=True) as cluster, cluster.lock_directory() as lock:
-            expected = trees_under(lock)
-            cluster.cut(lock.focus, after=messages)
-            assert trees_under(lock) == expected
-            if cluster.planned_cuts:
-                break
-    assert 0 < messages < 999
+def test_a_vote_that_fails_again_after_that_loss_is_reported(monkeypatch):
+    winners = votes.winners
+
+    def needing_every_super_root(roster, voters, answers, focus):
+        return set() if roster.nmasters is None and len(voters) == 2 else winners(roster, voters, answers, focus)
+
+    monkeypatch.setattr(votes, "winners", needing_every_super_root)
+    with pytest.raises(NoQuorumError):
+        lose_the_focus_at_every_message(scan)

@@ -15,6 +15,15 @@ Result = TypeVar("Result")
 EQUALS_THE_MODEL: Final = "every_tree_equals_its_model"
 
 
+def _watch_for_a_loss(cluster: Cluster) -> Callable[[], bool]:
+    """Return a test of whether a cluster outside the PFS has lost a node since now.
+
+    Its focus decides alone, so one crash can end a vote. The other nodes must then serve the next attempt.
+    """
+    nodes = len([*cluster.members()])
+    return lambda: cluster.pmp is None and len([*cluster.members()]) < nodes
+
+
 class Caller:
     """Calls operations, and keeps the clusters that it must unlock. It raises NoQuorumError if one reports an error."""
 
@@ -54,16 +63,21 @@ class Caller:
         return self.hold(self.lock.call(operations.lookup_init, self.sound(table), self.flags & Lookup.SHARED))
 
     def search(self, table: Cluster, under: Callable[[Cluster], Result]) -> tuple[Cluster, Result]:
-        """Run a search under a new parent, and return both.
-
-        Outside the PFS the focus decides alone, so its crash ends a search. The other nodes must then serve the next.
-        """
+        """Run a search under a new parent, and return both."""
         while True:
             parent = self.start_at(table)
-            nodes = len([*table.members()])
+            may_try_again = _watch_for_a_loss(table)
             result = under(parent)
-            if not parent.error or parent.pmp is not None or len([*table.members()]) >= nodes:
+            if not (parent.error and may_try_again()):
                 return self.sound(parent), result
+
+    def snapshot(self, source: Cluster, label: str) -> None:
+        """Take a snapshot, which begins with a vote on the parent of its source."""
+        may_try_again = _watch_for_a_loss(self.sound(source))
+        if self.lock.call(operations.snapshot, source, label):
+            if not may_try_again():
+                raise NoQuorumError("snapshot has reported an error")
+            self.snapshot(source, label)
 
     def look_up(self, path: Path) -> tuple[Cluster, Cluster | None]:
         """Return the parent after a lookup of the last key, and the element if there is one."""
@@ -121,7 +135,7 @@ def _make_part(caller: Caller, change: Change, before: Element, after: Element) 
         case "delete":
             caller.write(operations.delete, *caller.find(path), argument)
         case "snapshot":
-            caller.write(operations.snapshot, caller.element_at(path), argument)
+            caller.snapshot(caller.element_at(path), argument)
         case "rename" | "attach":
             moved = before.at(path)
             parent, element = caller.find(path)
