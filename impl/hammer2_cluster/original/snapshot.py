@@ -80,7 +80,7 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     on.chains.dirhash(name)  # the C does not use the key either
     ocluster = deref(ocluster)
     granted = write_access(ocluster)
-    super_root = await parent(on, ocluster) if on.semantics.locked_superroot else None  # parents are locked first
+    super_root = await _lock_above(on, ocluster) if on.semantics.locked_superroot else None
     if on.semantics.whole_snapshot:
         error = await snapshot_on_every_node(on, super_root, ocluster, granted, name)
     else:
@@ -91,6 +91,21 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     if on.semantics.locked_superroot:
         await unlock(on, super_root)
     return error
+
+
+async def _lock_above(on: Runner, source: Cluster) -> Cluster:
+    """Lock the source's parent, because parents are locked first.
+
+    Outside a PFS the focus decides alone, so the vote fails if its node disconnects. Vote again with the new focus, or
+    all other nodes would count as having missed the write.
+    """
+    while True:
+        focus = source.focus or source.lost_focus
+        above = await parent(on, source)
+        has_disconnected = source.backlog is not None and focus is not None and source.slot_of(focus) is None
+        if not (above.error and source.pmp is None and has_disconnected):
+            return above
+        await unlock(on, above)
 
 
 async def _snapshot_at(

@@ -68,7 +68,7 @@ STANDARD: Final[Sequence[Part]] = (
     Replay(OF_SOFT_WRITES, depth=1),
     Absences(THREE_MASTERS, Coverage.PAIRS),
     *(Absences(shape, Coverage.PARTS) for shape in _OTHER_SHAPES),
-    Classes(Scope(clients=1), pinned=Counts(359, 2660, 3)),
+    Classes(Scope(clients=1), pinned=Counts(371, 2744, 4)),
     Trees.SINGLE,
     Interface.OUTCOMES,
     Interface.LOSSES,

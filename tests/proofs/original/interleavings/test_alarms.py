@@ -70,8 +70,7 @@ def scan(lock):
 
 
 def snapshot_of_a_snapshot(lock):
-    caller = Caller(lock)
-    caller.snapshot(caller.element_at((operations.dirhash(b"low"),)), "higher")
+    assert not lock.call(operations.snapshot, Caller(lock).element_at((operations.dirhash(b"low"),)), "higher")
 
 
 def lose_the_focus_at_every_message(call):
@@ -87,7 +86,7 @@ def lose_the_focus_at_every_message(call):
     return messages
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("call", [scan, snapshot_of_a_snapshot])
 def test_a_call_outside_the_pfs_is_served_after_the_loss_of_its_focus(call):
     assert lose_the_focus_at_every_message(call) > 10

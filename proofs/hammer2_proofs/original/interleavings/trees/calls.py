@@ -15,15 +15,6 @@ Result = TypeVar("Result")
 EQUALS_THE_MODEL: Final = "every_tree_equals_its_model"
 
 
-def _watch_for_a_loss(cluster: Cluster) -> Callable[[], bool]:
-    """Return a test of whether a cluster outside the PFS has lost a node since now.
-
-    Its focus decides alone, so one crash can end a vote. The other nodes must then serve the next attempt.
-    """
-    nodes = len([*cluster.members()])
-    return lambda: cluster.pmp is None and len([*cluster.members()]) < nodes
-
-
 class Caller:
     """Calls operations, and keeps the clusters that it must unlock. It raises NoQuorumError if one reports an error."""
 
@@ -63,21 +54,19 @@ class Caller:
         return self.hold(self.lock.call(operations.lookup_init, self.sound(table), self.flags & Lookup.SHARED))
 
     def search(self, table: Cluster, under: Callable[[Cluster], Result]) -> tuple[Cluster, Result]:
-        """Run a search under a new parent, and return both."""
+        """Run a search under a new parent, and return both.
+
+        Outside the PFS the focus decides alone, so its crash ends a search. The other nodes must then serve the next.
+        """
         while True:
             parent = self.start_at(table)
-            may_try_again = _watch_for_a_loss(table)
+            nodes_before = self._count_nodes()
             result = under(parent)
-            if not (parent.error and may_try_again()):
+            if not parent.error or parent.pmp is not None or self._count_nodes() == nodes_before:
                 return self.sound(parent), result
 
-    def snapshot(self, source: Cluster, label: str) -> None:
-        """Take a snapshot, which begins with a vote on the parent of its source."""
-        may_try_again = _watch_for_a_loss(self.sound(source))
-        if self.lock.call(operations.snapshot, source, label):
-            if not may_try_again():
-                raise NoQuorumError("snapshot has reported an error")
-            self.snapshot(source, label)
+    def _count_nodes(self) -> int:
+        return sum(item.chain is not None for item in self.lock.cluster.array)
 
     def look_up(self, path: Path) -> tuple[Cluster, Cluster | None]:
         """Return the parent after a lookup of the last key, and the element if there is one."""
@@ -135,7 +124,7 @@ def _make_part(caller: Caller, change: Change, before: Element, after: Element) 
         case "delete":
             caller.write(operations.delete, *caller.find(path), argument)
         case "snapshot":
-            caller.snapshot(caller.element_at(path), argument)
+            caller.write(operations.snapshot, caller.element_at(path), argument)
         case "rename" | "attach":
             moved = before.at(path)
             parent, element = caller.find(path)
