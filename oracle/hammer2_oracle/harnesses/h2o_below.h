@@ -15,9 +15,26 @@
 /* The protocol's values, so that a wrong constant in the port cannot cancel out here. */
 enum { H2O_RESOLVE_NOREF = 0x20, H2O_LOOKUP_NOLOCK = 0x01 };
 
+/* ---- The arguments that the protocol leaves out */
+
+static hammer2_trans_t h2o_transaction;
+static const char *h2o_snapshot_name;
+
+static inline void h2o_check_transaction(const char *function, const hammer2_trans_t *trans) {
+    if (trans != &h2o_transaction)
+        h2o_fail(function, "did not get the transaction of the operation");
+}
+
+/* A copy is as good as the name itself. The oracle compares the length. */
+static inline void h2o_check_name(const char *function, const char *name, size_t length) {
+    if (name == NULL || (length == strlen(h2o_snapshot_name) && strncmp(name, h2o_snapshot_name, length) != 0))
+        h2o_fail(function, "did not get the name of the snapshot");
+}
+
 /* ---- A call */
 
 static inline void h2o_begin_call(const char *function) {
+    h2o_check_protected();
     h2o_print("{\"run\":%" PRIu64 ",\"call\":{\"f\":\"%s\"", h2o_run, function);
 }
 
@@ -63,8 +80,9 @@ void *h2o_kmalloc(size_t size, int flags) {
     int is_cluster = size == sizeof(hammer2_cluster_t);
     void *memory = h2o_allocate(is_cluster ? sizeof(struct h2o_cluster) : size);
 
+    h2o_last_block->may_be_freed = 1;
     if (!(flags & M_ZERO))
-        memset(memory, 0xA5, size); /* a member that the port forgets to set must not look right */
+        memset(memory, H2O_GARBAGE, size);
     if (is_cluster) {
         h2o_begin_call("kmalloc");
         h2o_print_pointer("cluster", &h2o_clusters, h2o_add(&h2o_clusters, memory));
@@ -73,9 +91,23 @@ void *h2o_kmalloc(size_t size, int flags) {
     return memory;
 }
 
+static inline void h2o_free_own_memory(const void *memory) {
+    struct h2o_block *block = h2o_last_block;
+
+    while (block && (const void *)block->content != memory)
+        block = block->previous;
+    if (block == NULL || !block->may_be_freed)
+        h2o_fail("kfree", "got memory that is not from kmalloc, or is already free");
+    block->may_be_freed = 0;
+}
+
 void h2o_kfree(void *memory) {
-    if (h2o_number_of(&h2o_clusters, memory) < 0)
+    if (memory == NULL)
         return;
+    if (h2o_number_of(&h2o_clusters, memory) < 0) {
+        h2o_free_own_memory(memory);
+        return;
+    }
     h2o_begin_call("kfree");
     h2o_print_pointer("cluster", &h2o_clusters, memory);
     h2o_end_call();
@@ -105,6 +137,18 @@ static inline void h2o_begin_message(const char *name) {
     h2o_print(",\"msg\":\"%s\"", name);
 }
 
+/* Other conversions may precede the name, so look for it in the finished text. */
+static inline void h2o_check_printed_name(const char *format, va_list arguments) {
+    char printed[4096];
+    char expected[sizeof printed];
+    const char *rest = strstr(format, "snapshot %s") + strlen("snapshot %s");
+
+    vsnprintf(printed, sizeof printed, format, arguments);
+    snprintf(expected, sizeof expected, "snapshot %s%.*s", h2o_snapshot_name, (int)strcspn(rest, "%"), rest);
+    if (strstr(printed, expected) == NULL)
+        h2o_fail("kprintf", "did not get the name of the snapshot");
+}
+
 /* The five messages that the oracle expects are recognized by their words. Any other goes to standard error. */
 void h2o_kprintf(const char *format, ...) {
     va_list arguments;
@@ -124,6 +168,7 @@ void h2o_kprintf(const char *format, ...) {
         h2o_print_pointer("parent", &h2o_chains, va_arg(arguments, void *));
         h2o_print_pointer("against", &h2o_chains, va_arg(arguments, void *));
     } else if (strstr(format, "snapshot %s")) {
+        h2o_check_printed_name(format, arguments);
         h2o_begin_message("snapshot");
     } else {
         vfprintf(stderr, format, arguments);
@@ -222,7 +267,7 @@ hammer2_chain_t *hammer2_chain_next(hammer2_chain_t **parent, hammer2_chain_t *c
 
 int hammer2_chain_create(hammer2_trans_t *trans, hammer2_chain_t **parent, hammer2_chain_t **chain, hammer2_pfs_t *pmp,
                          hammer2_key_t key, int keybits, int type, size_t bytes, int flags) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
     h2o_begin_call_on("chain_create", *chain);
     h2o_print_pointer("parent", &h2o_chains, *parent);
     h2o_print_pointer("pmp", &h2o_pfss, pmp);
@@ -242,7 +287,7 @@ int hammer2_chain_create(hammer2_trans_t *trans, hammer2_chain_t **parent, hamme
 
 void hammer2_chain_rename(hammer2_trans_t *trans, hammer2_blockref_t *bref, hammer2_chain_t **parent,
                           hammer2_chain_t *chain, int flags) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
     h2o_begin_call_on("chain_rename", chain);
     h2o_print_pointer("parent", &h2o_chains, *parent);
     h2o_print_signed("flags", flags);
@@ -252,7 +297,7 @@ void hammer2_chain_rename(hammer2_trans_t *trans, hammer2_blockref_t *bref, hamm
 }
 
 void hammer2_chain_delete(hammer2_trans_t *trans, hammer2_chain_t *parent, hammer2_chain_t *chain, int flags) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
     h2o_begin_call_on("chain_delete", chain);
     h2o_print_pointer("parent", &h2o_chains, parent);
     h2o_print_signed("flags", flags);
@@ -260,7 +305,7 @@ void hammer2_chain_delete(hammer2_trans_t *trans, hammer2_chain_t *parent, hamme
 }
 
 void hammer2_chain_modify(hammer2_trans_t *trans, hammer2_chain_t *chain, int flags) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
     h2o_begin_call_on("chain_modify", chain);
     h2o_print_signed("flags", flags);
     h2o_end_call();
@@ -268,7 +313,7 @@ void hammer2_chain_modify(hammer2_trans_t *trans, hammer2_chain_t *chain, int fl
 
 void hammer2_chain_resize(hammer2_trans_t *trans, hammer2_inode_t *ip, hammer2_chain_t *parent, hammer2_chain_t *chain,
                           int nradix, int flags) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
     h2o_begin_call_on("chain_resize", chain);
     h2o_print_pointer("ip", &h2o_inodes, ip);
     h2o_print_pointer("parent", &h2o_chains, parent);
@@ -278,13 +323,13 @@ void hammer2_chain_resize(hammer2_trans_t *trans, hammer2_inode_t *ip, hammer2_c
 }
 
 void hammer2_chain_setflush(hammer2_trans_t *trans, hammer2_chain_t *chain) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
     h2o_begin_call_on("chain_setflush", chain);
     h2o_end_call();
 }
 
 void hammer2_flush(hammer2_trans_t *trans, hammer2_chain_t *chain) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
     h2o_begin_call_on("flush", chain);
     h2o_end_call();
 }
@@ -301,7 +346,8 @@ void hammer2_inode_repoint(hammer2_inode_t *ip, hammer2_inode_t *pip, hammer2_cl
 
 void vsetisdirty(struct vnode *vnode) {
     h2o_begin_call("vsetisdirty");
-    h2o_print_pointer("ip", &h2o_inodes, vnode);
+    h2o_print_key("ip");
+    h2o_print_number_of("the argument of vsetisdirty", &h2o_vnodes, vnode);
     h2o_end_call();
 }
 
@@ -325,9 +371,14 @@ static inline void h2o_print_super_root(const hammer2_inode_t *inode) {
 hammer2_inode_t *hammer2_inode_create(hammer2_trans_t *trans, hammer2_inode_t *directory, struct vattr *attributes,
                                       struct ucred *credentials, const char *name, size_t name_len,
                                       hammer2_cluster_t **cluster, int flags, int *error) {
-    (void)trans;
+    h2o_check_transaction(__func__, trans);
+#ifdef H2O_CREDENTIALS
+    if (credentials != H2O_CREDENTIALS)
+        h2o_fail(__func__, "did not get the credentials of proc0");
+#else
     (void)credentials;
-    (void)name;
+#endif
+    h2o_check_name(__func__, name, name_len);
     h2o_begin_call("inode_create");
     h2o_print_key("dip");
     h2o_print_super_root(directory);
@@ -356,7 +407,7 @@ void hammer2_inode_unlock_ex(hammer2_inode_t *ip, hammer2_cluster_t *cluster) {
 }
 
 hammer2_key_t hammer2_dirhash(const void *name, size_t name_len) {
-    (void)name;
+    h2o_check_name(__func__, name, name_len);
     h2o_begin_call("dirhash");
     h2o_print_unsigned("name_len", name_len);
     h2o_end_call();
@@ -391,7 +442,24 @@ void hammer2_adjreadcounter(hammer2_blockref_t *bref, size_t bytes) {
     h2o_end_call();
 }
 
+/* The oracle compares the iocb when the operation ends. Its receiver must already have seen the same values. */
+static inline void h2o_take_iocb(const char *receiver, const hammer2_iocb_t *iocb) {
+    const char *name = "an iocb that was handed over";
+    const hammer2_cluster_t *cluster = iocb ? iocb->cluster : NULL;
+
+    if (h2o_number_of(&h2o_clusters, cluster) < 0 || iocb != &cluster->iocb)
+        h2o_fail(receiver, "did not get the iocb of the cluster, or iocb->cluster is not set");
+    H2O_PROTECT(name, iocb->callback);
+    H2O_PROTECT(name, iocb->chain);
+    H2O_PROTECT(name, iocb->dio);
+    H2O_PROTECT(name, iocb->ptr);
+    H2O_PROTECT(name, iocb->lbase);
+    H2O_PROTECT(name, iocb->flags);
+    H2O_PROTECT(name, iocb->error);
+}
+
 void hammer2_io_getblk(hammer2_dev_t *hmp, int64_t data_off, int bytes, hammer2_iocb_t *iocb) {
+    h2o_take_iocb(__func__, iocb);
     h2o_begin_call("io_getblk");
     h2o_print_pointer("hmp", &h2o_devices, hmp);
     h2o_print_unsigned("data_off", (uint64_t)data_off);
@@ -401,6 +469,7 @@ void hammer2_io_getblk(hammer2_dev_t *hmp, int64_t data_off, int bytes, hammer2_
 }
 
 static inline void h2o_callback(hammer2_iocb_t *iocb) {
+    h2o_take_iocb("the callback", iocb);
     h2o_begin_call_on("callback", iocb->chain);
     h2o_print_pointer("cluster", &h2o_clusters, iocb->cluster);
     h2o_print_signed("lbase", iocb->lbase);

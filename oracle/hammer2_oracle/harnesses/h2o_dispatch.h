@@ -13,7 +13,6 @@
 /* ---- Arguments */
 
 static const struct h2o_json *h2o_arguments;
-static hammer2_trans_t h2o_transaction;
 
 static inline void *h2o_argument(const struct h2o_table *table, const char *name) {
     return h2o_object(table, h2o_get(h2o_arguments, name));
@@ -76,7 +75,7 @@ static inline void h2o_return_found(const hammer2_cluster_t *cluster, hammer2_ke
 static inline void h2o_perform_bref(void) {
     hammer2_blockref_t bref;
 
-    memset(&bref, 0, sizeof bref);
+    memset(&bref, H2O_GARBAGE, sizeof bref);
     hammer2_cluster_bref(h2o_cluster_argument("cluster"), &bref);
     h2o_begin_result();
     h2o_print_blockref(&bref);
@@ -108,8 +107,6 @@ static inline void h2o_perform_next(void) {
 #if H2O_HAS(H2O_CREATE)
 static inline void h2o_perform_create(void) {
     hammer2_cluster_t *cluster = h2o_cluster_argument("cluster");
-
-    h2o_transaction.pmp = h2o_argument(&h2o_pfss, "pmp");
     int error = hammer2_cluster_create(&h2o_transaction, h2o_cluster_argument("cparent"), &cluster,
                                        h2o_u64_argument("key"), h2o_int_argument("keybits"), h2o_int_argument("type"),
                                        (size_t)h2o_u64_argument("bytes"), h2o_int_argument("flags"));
@@ -129,8 +126,10 @@ static inline void h2o_perform_rename(void) {
 
     if (!h2o_is_null(new_key)) {
         bref = h2o_allocate(sizeof *bref);
+        memset(bref, H2O_GARBAGE, sizeof *bref);
         bref->key = h2o_unsigned(h2o_get(new_key, "key"));
         bref->keybits = (uint8_t)h2o_int(h2o_get(new_key, "keybits"));
+        H2O_PROTECT("the blockref with the new key", *bref);
     }
     hammer2_cluster_rename(&h2o_transaction, bref, h2o_cluster_argument("cparent"), h2o_cluster_argument("cluster"),
                            h2o_int_argument("flags"));
@@ -145,6 +144,8 @@ static inline void h2o_perform_snapshot(void) {
     if (strlen(name) >= sizeof request->name)
         h2o_fail("the name", "does not fit into hammer2_ioc_pfs_t");
     memcpy(request->name, name, strlen(name));
+    H2O_PROTECT("the name of the snapshot", request->name);
+    h2o_snapshot_name = name;
     h2o_return_number(hammer2_cluster_snapshot(&h2o_transaction, h2o_cluster_argument("cluster"), request));
 }
 #endif
@@ -154,6 +155,14 @@ static inline void h2o_perform_load_async(void) {
     static char token;
     hammer2_cluster_t *cluster = h2o_cluster_argument("cluster");
 
+    token = (char)H2O_GARBAGE;
+    H2O_PROTECT("the memory behind ptr", token);
+    if (cluster) { /* an earlier read has left its values */
+        cluster->iocb.dio = h2o_allocate(1);
+        cluster->iocb.lbase = H2O_GARBAGE;
+        cluster->iocb.flags = H2O_GARBAGE;
+        cluster->iocb.error = H2O_GARBAGE;
+    }
     hammer2_cluster_load_async(cluster, h2o_callback, &token);
     h2o_begin_result();
     h2o_print("{");
@@ -171,8 +180,22 @@ static inline void h2o_perform_load_async(void) {
 
 /* ---- All operations */
 
-static inline void h2o_perform(unsigned long long operation) {
+/* Only create may use the transaction's PFS. The others get one of its own, so that any use or change shows. */
+static inline void h2o_begin_transaction(void) {
     memset(&h2o_transaction, 0, sizeof h2o_transaction);
+#if H2O_HAS(H2O_CREATE) || defined(H2O_ALL_STAND_INS)
+    if (h2o_find(h2o_arguments, "pmp")) {
+        h2o_transaction.pmp = h2o_argument(&h2o_pfss, "pmp");
+    } else {
+        h2o_transaction.pmp = h2o_allocate(sizeof(hammer2_pfs_t));
+        h2o_protect_pfs(h2o_transaction.pmp);
+    }
+    H2O_PROTECT("the pmp of the transaction", h2o_transaction.pmp);
+#endif
+}
+
+static inline void h2o_perform(unsigned long long operation) {
+    h2o_begin_transaction();
     switch (operation) {
 #if H2O_HAS(H2O_NEED_RESIZE)
     case H2O_NEED_RESIZE:

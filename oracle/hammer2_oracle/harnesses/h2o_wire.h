@@ -32,6 +32,7 @@ static inline void h2o_require(int condition) {
 
 struct h2o_block {
     struct h2o_block *previous;
+    int may_be_freed;      /* by the port, which has it from kmalloc */
     long double content[]; /* the type gives the alignment */
 };
 

@@ -12,6 +12,9 @@
 
 enum { H2O_SLOTS = 8, H2O_MAX_OBJECTS = 4096 };
 
+/* Fills memory that the port must set or ignore, so that a forgotten member does not look right. */
+enum { H2O_GARBAGE = 0xA5 };
+
 /* ---- A narrow or signed type stops the build. The compiler's message has the name of the typedef. */
 
 #define H2O_REQUIRE(name, condition) typedef char name[(condition) ? 1 : -1]
@@ -22,6 +25,36 @@ H2O_REQUIRE(hammer2_key_t_must_be_unsigned_and_64_bits_wide, H2O_IS_U64(hammer2_
 H2O_REQUIRE(hammer2_tid_t_must_be_unsigned_and_64_bits_wide, H2O_IS_U64(hammer2_tid_t));
 H2O_REQUIRE(a_cluster_must_have_8_slots,
             H2O_SIZE_OF(hammer2_cluster_t, array) == H2O_SLOTS * H2O_SIZE_OF(hammer2_cluster_t, array[0]));
+
+/* ---- What the port may only read. The protocol has no field for it, so the harness checks it. */
+
+struct h2o_protected {
+    struct h2o_protected *previous;
+    const char *name;
+    const void *address;
+    size_t size;
+    char copy[];
+};
+
+static struct h2o_protected *h2o_last_protected;
+
+/* Protect members one by one, because a port's own structures may have others that it changes. */
+#define H2O_PROTECT(name, member) h2o_protect(name, (const void *)&(member), sizeof(member))
+
+static inline void h2o_protect(const char *name, const void *address, size_t size) {
+    struct h2o_protected *entry = h2o_allocate(sizeof *entry + size);
+
+    *entry = (struct h2o_protected){h2o_last_protected, name, address, size};
+    memcpy(entry->copy, address, size);
+    h2o_last_protected = entry;
+}
+
+static inline void h2o_check_protected(void) {
+    for (const struct h2o_protected *entry = h2o_last_protected; entry; entry = entry->previous) {
+        if (memcmp(entry->copy, entry->address, entry->size) != 0)
+            h2o_fail(entry->name, "was changed, but the operation may only read it");
+    }
+}
 
 /* ---- Numbers and pointers */
 
@@ -35,6 +68,7 @@ struct h2o_table {
 struct h2o_chain {
     hammer2_chain_t chain;
     int locks;
+    const void *own_data;
     size_t data_size;
 };
 
@@ -46,13 +80,16 @@ struct h2o_cluster {
 static struct h2o_table h2o_pfss = {"points to no PFS", 0, {NULL}};
 static struct h2o_table h2o_devices = {"points to no device", 0, {NULL}};
 static struct h2o_table h2o_inodes = {"points to no inode", 0, {NULL}};
+static struct h2o_table h2o_vnodes = {"points to no vnode", 0, {NULL}};
 static struct h2o_table h2o_chains = {"points to no chain", 0, {NULL}};
 static struct h2o_table h2o_clusters = {"points to no cluster", 0, {NULL}};
 
 static inline void h2o_forget_world(void) {
+    h2o_last_protected = NULL;
     h2o_pfss.count = 0;
     h2o_devices.count = 0;
     h2o_inodes.count = 0;
+    h2o_vnodes.count = 0;
     h2o_chains.count = 0;
     h2o_clusters.count = 0;
 }
@@ -108,6 +145,7 @@ static inline struct h2o_chain *h2o_owner_of_data(const void *address) {
 
 static inline void h2o_set_data(struct h2o_chain *known, const struct h2o_json *runs) {
     known->chain.data = NULL;
+    known->own_data = NULL;
     known->data_size = 0;
     if (h2o_is_null(runs))
         return;
@@ -117,6 +155,7 @@ static inline void h2o_set_data(struct h2o_chain *known, const struct h2o_json *
     unsigned char *data = h2o_allocate(known->data_size);
 
     known->chain.data = (void *)data;
+    known->own_data = data;
     H2O_FOR_EACH(run, runs) {
         size_t count = h2o_unsigned(h2o_at(run, 0));
 
@@ -203,20 +242,28 @@ static inline hammer2_cluster_t *h2o_read_cluster(const struct h2o_json *record)
     return cluster;
 }
 
+static inline void h2o_protect_pfs(const hammer2_pfs_t *pfs) {
+    H2O_PROTECT("pfs_nmasters", pfs->pfs_nmasters);
+    H2O_PROTECT("pfs_types", pfs->pfs_types);
+    H2O_PROTECT("the iroot of a PFS", pfs->iroot);
+}
+
 static inline void h2o_add_pfs(const struct h2o_json *record) {
     hammer2_pfs_t *pfs = h2o_add(&h2o_pfss, h2o_allocate(sizeof *pfs));
 
     pfs->pfs_nmasters = (uint8_t)h2o_int(h2o_get(record, "nmasters"));
     for (int slot = 0; slot < H2O_SLOTS; slot++)
         pfs->pfs_types[slot] = (uint8_t)h2o_int(h2o_at(h2o_get(record, "types"), slot));
+    h2o_protect_pfs(pfs);
 }
 
-/* A vnode is opaque, so the inode's own address stands for it. */
+/* A vnode is opaque, and has the number of its inode. */
 static inline void h2o_add_inode(const struct h2o_json *record) {
     hammer2_inode_t *inode = h2o_add(&h2o_inodes, h2o_allocate(sizeof *inode));
 
     inode->flags = (uint32_t)h2o_unsigned(h2o_get(record, "flags"));
-    inode->vp = h2o_int(h2o_get(record, "vp")) ? (void *)inode : NULL;
+    inode->vp = h2o_add(&h2o_vnodes, h2o_int(h2o_get(record, "vp")) ? h2o_allocate(1) : NULL);
+    H2O_PROTECT("the vp of an inode", inode->vp);
 }
 
 /* Each device has a super-root, whose inode is where snapshots are created. */
@@ -225,6 +272,10 @@ static inline void h2o_add_device(void) {
 
     device->spmp = h2o_allocate(sizeof *device->spmp);
     device->spmp->iroot = h2o_allocate(sizeof *device->spmp->iroot);
+    H2O_PROTECT("the spmp of a device", device->spmp);
+    h2o_protect_pfs(device->spmp);
+    H2O_PROTECT("the inode of a super-root", device->spmp->iroot->flags);
+    H2O_PROTECT("the inode of a super-root", device->spmp->iroot->vp);
 }
 
 static inline void h2o_read_world(const struct h2o_json *world) {
@@ -290,6 +341,8 @@ static inline void h2o_print_data(const struct h2o_chain *known) {
         h2o_print("null");
         return;
     }
+    if (data != known->own_data)
+        h2o_fail("the data of a chain", "was replaced by other memory");
     h2o_print("[");
     for (size_t start = 0; start < known->data_size;) {
         size_t length = h2o_run_length(data + start, known->data_size - start);

@@ -46,6 +46,7 @@ static inline void h2o_answer_operation(const struct h2o_json *request) {
     h2o_read_world(h2o_get(request, "world"));
     h2o_arguments = h2o_get(request, "args");
     h2o_perform_until_assertion(operation);
+    h2o_check_protected();
 
     if (h2o_message.length == 0) /* there is no return value */
         h2o_begin_reply();
@@ -157,6 +158,7 @@ static inline void h2o_introduce(const char *name, const char *version, const ch
 static inline void h2o_answer(const struct h2o_json *request) {
     h2o_run = h2o_unsigned(h2o_get(request, "run"));
     h2o_forget_world();
+    h2o_snapshot_name = "";
     if (setjmp(h2o_on_error) != 0)
         return;
     if (h2o_find(request, "operation"))

@@ -13,6 +13,10 @@
 
 #include "h2o_kernel.h"
 
+#ifndef u_int
+typedef unsigned int u_int; /* strict C99 hides it */
+#endif
+
 /* ---- Constants */
 
 #define HAMMER2_MAXCLUSTER 8
@@ -103,11 +107,12 @@ struct vattr {
 #define VDIR 2
 #define VATTR_NULL(attributes) ((void)memset(attributes, 0xFF, sizeof(struct vattr)))
 
-/* The process whose credentials create a snapshot. */
+/* The process whose credentials create a snapshot. They are opaque, so any address can stand for them. */
+#define H2O_CREDENTIALS ((struct ucred *)0x1000)
 struct sample_process {
     struct ucred *p_ucred;
 };
-#define proc0 ((struct sample_process){NULL})
+#define proc0 ((struct sample_process){H2O_CREDENTIALS})
 
 /* ---- On disk. The oracle compares bytes, so the offsets in an inode matter. */
 
