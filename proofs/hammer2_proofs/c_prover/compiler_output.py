@@ -14,9 +14,8 @@ from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover.program import Place, Unsupported
 from hammer2_proofs.c_prover.tokens import (
-    COMMENT,
     NAME,
-    QUOTED,
+    PROSE,
     Preprocessed,
     Sources,
     Tokens,
@@ -95,10 +94,10 @@ class OutputReader:
             raise Unsupported(str(source), "a line ends with a backslash, so the file is not preprocessed")
 
         def blank(found: re.Match[str]) -> str:
-            return found[0] if found[0][0] != "/" else "\n" * found[0].count("\n") + " "
+            return "\n" * found[0].count("\n") + " " if found["comment"] else found[0]
 
         self._result.files[str(source)] = None
-        return self.read(re.sub(f"{QUOTED}|{COMMENT}", blank, text))
+        return self.read(PROSE.sub(blank, text))
 
     def read(self, output: str, messages: str = "") -> Preprocessed:
         """Return the tokens. Raise Unsupported or OSError."""

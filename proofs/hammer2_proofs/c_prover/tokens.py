@@ -14,6 +14,7 @@ from itertools import accumulate
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
+from hammer2_proofs.c_prover.listings import without_numbers
 from hammer2_proofs.c_prover.program import Place, Unsupported, outside
 
 MAX_BYTES: Final = 4 * 2**20
@@ -21,8 +22,10 @@ MAX_TOKENS: Final = 1_000_000
 
 NO_BREAK_SPACE: Final = b"\xc2\xa0"
 NAME: Final = re.compile(r"(?!\d)(?:[\w$]|\\[uU])+")
-QUOTED: Final = r""""(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'"""
+QUOTED: Final = r""""(?:[^"\\\n]|\\.)*+"|'(?:[^'\\\n]|\\.)*+'"""
 COMMENT: Final = r"/\*[\s\S]*?\*/|//.*"
+PROSE: Final = re.compile(rf"""{QUOTED}|(?P<comment>{COMMENT})|(?P<unclosed>["'].*|/\*[\s\S]*)""")
+"""Strings and comments. One that does not end matches too, or else a search would take quadratic time."""
 TOKEN: Final = re.compile(
     rf"""(?:u8|[uUL])?(?:{QUOTED}|R".*)|["'].*|\.?\d(?:[eEpP][+-]|[\w.$'])*|{NAME.pattern}|/\*[\s\S]*"""
     r"|%:%:|\.\.\.|<<=|>>=|->|\+\+|--|<<|>>|&&|\|\||##|[-+*/%&|^<>=!]=|<[:%]|[:%]>|%:|\S"
@@ -167,17 +170,20 @@ def read(path: Path) -> bytes:
         data = data.decode("utf-16", "replace").encode()
     if b"\0" in data:
         raise Unsupported(str(path), "expected C source, found a binary file")
-    # A browser saves spaces as no-break spaces. Compilers accept them in comments and strings. After a backslash, a
-    # plain space would continue the line.
-    if NO_BREAK_SPACE in data and not re.search(rb"\\[ \t\f\v]*" + NO_BREAK_SPACE, data):
-        code = re.sub(f"{QUOTED}|{COMMENT}".encode(), b"", data)
-        if NO_BREAK_SPACE in code:
-            data = data.replace(NO_BREAK_SPACE, b" ")
-    lines = data.rstrip().splitlines()
-    for start in range(min(len(lines) - 1, 5)):  # a listing from a repository browser: a heading, then numbered lines
-        if all(line.split(maxsplit=1)[:1] == [b"%d" % n] for n, line in enumerate(lines[start:], 1)):
-            return b"".join(line.lstrip().removeprefix(b"%d" % n) + b"\n" for n, line in enumerate(lines[start:], 1))
-    return data
+    data = _with_plain_spaces(data)
+    return without_numbers(data.removeprefix(codecs.BOM_UTF8), str(path)) or data
+
+
+def _with_plain_spaces(data: bytes) -> bytes:
+    """Replace the no-break spaces of a browser, unless all are in comments and strings, where compilers accept them."""
+    # The escape stands for the byte of Latin-1. That byte is also a part of other characters in UTF-8.
+    space = re.compile(f"[{NO_BREAK_SPACE.decode()}\udca0]")
+    text = data.decode("utf-8", "surrogateescape")
+    if not space.search(text) or not space.search(PROSE.sub("", text.replace("\r", "\n"))):
+        return data
+    if re.search(rf"\\[ \t\f\v]*{space.pattern}", text):  # a plain space would continue the line
+        return data
+    return space.sub(" ", text).encode("utf-8", "surrogateescape")
 
 
 def decoded(data: bytes) -> str:

@@ -95,11 +95,13 @@ def _has_lines_of(file: Path, content: bytes) -> bool:
 
 def _for_userland(source: Path) -> bytes:
     """Read C as the prover does, and turn the includes of the kernel into comments. Each line keeps its number."""
+    from hammer2_proofs.c_prover.plain_text import require_plain_c
     from hammer2_proofs.c_prover.program import Unsupported
-    from hammer2_proofs.c_prover.tokens import read
+    from hammer2_proofs.c_prover.tokens import decoded, read
 
     try:
         text = read(source)
+        require_plain_c(decoded(text), str(source))
     except Unsupported as error:
         raise click.ClickException(str(error)) from None
     if b"hammer2_cluster_" not in text:
