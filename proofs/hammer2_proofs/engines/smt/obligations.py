@@ -11,10 +11,12 @@ which counts as a failure. A model is reported as a counterexample only after CP
 cvc5 gets the SMT-LIB text that ``script`` writes. z3 gets the same formulas directly.
 """
 
+import math
 import os
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache, partial
@@ -31,6 +33,9 @@ SOLVERS: Final[tuple[Solver, ...]] = get_args(Solver)
 
 TIMEOUT_SECONDS: Final = 900.0
 """CPU time for one query; the hardest takes about 10 s on an idle machine."""
+
+_LIMIT: Final = ContextVar("limit", default=math.inf)
+"""The timeout of the running ``discharge``. It also limits the queries that its obligation's callbacks make."""
 
 WORKER: Final = ThreadPoolExecutor(max_workers=1)
 """Solvers run in this thread, so that the main thread can respond to Ctrl-C."""
@@ -76,6 +81,10 @@ class Status(Enum):
 
 class NotReproduced(Exception):
     """CPython does not reproduce a solver's counterexample, so the lifter or the solver is wrong."""
+
+
+class NoAnswer(Exception):
+    """The search for a counterexample that CPython can run was given up, so its obligation is undecided."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -132,9 +141,17 @@ class Result:
 def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TIMEOUT_SECONDS) -> Result:
     """Check an obligation with one solver, allowing ``timeout`` CPU seconds for each query.
 
+    That includes the queries of the search for a counterexample.
     Raises NotReproduced. On Ctrl-C, z3 stops at once and cvc5 after its current query.
     """
-    result = _in_worker(obligation, solver, timeout)
+    outer = _LIMIT.set(min(timeout, _LIMIT.get()))
+    try:
+        return _illustrated(obligation, _in_worker(obligation, solver, _LIMIT.get()))
+    finally:
+        _LIMIT.reset(outer)
+
+
+def _illustrated(obligation: Obligation, result: Result) -> Result:
     is_open = result.status is Status.UNDECIDED and bool(obligation.inconclusive)
     if (result.status is Status.REFUTED or is_open) and obligation.illustrate and (run := obligation.illustrate()):
         return replace(result, status=Status.REFUTED, detail=run)
@@ -145,7 +162,7 @@ def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TI
 
 def _in_worker(obligation: Obligation, solver: Solver, timeout: float) -> Result:
     try:
-        answer = WORKER.submit(_discharge, obligation, solver, timeout)
+        answer = WORKER.submit(copy_context().run, _discharge, obligation, solver, timeout)
         while not answer.done():
             wait([answer], POLL_SECONDS)
         return answer.result()
@@ -189,7 +206,10 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
         return result(Status.PROVED)
     if obligation.reproduce is None:
         return result(Status.REFUTED, f"no program to run; {_situation(question, found)}")
-    return result(Status.REFUTED, obligation.reproduce(lambda x: concrete(x, found)))
+    try:
+        return result(Status.REFUTED, obligation.reproduce(lambda x: concrete(x, found)))
+    except NoAnswer as reason:
+        return result(Status.UNDECIDED, f"the search for a counterexample: {reason}")
 
 
 def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprRef]) -> str:
@@ -209,7 +229,27 @@ def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprR
 
 def find_model(conditions: Sequence[Truth], timeout: float = TIMEOUT_SECONDS) -> "Found":
     """Ask z3 for a model of the conditions."""
-    return _ask("z3", conditions, timeout)
+    return _ask("z3", conditions, min(timeout, _LIMIT.get()))
+
+
+def check_in_time(solver: z3.Solver, *assumptions: z3.BoolRef) -> z3.CheckSatResult:
+    """Query a caller's own solver within the timeout of the running ``discharge``, if any. Raises NoAnswer."""
+    answer = z3.unknown
+
+    def ask(conditions: Sequence[Truth], seconds: float) -> Found:
+        nonlocal answer
+        solver.set("timeout", _milliseconds(seconds))
+        answer = solver.check(*conditions)
+        return "gave up" if answer == z3.unknown else None
+
+    if (reason := _ask("z3", assumptions, _LIMIT.get(), ask)) not in (None, "gave up"):
+        raise NoAnswer(reason)
+    return answer
+
+
+def _milliseconds(seconds: float) -> int:
+    """Convert a limit for the solvers, which count in 32 bits and take 0 for no limit."""
+    return max(1, int(min(seconds * 1000, 2**32 - 1)))
 
 
 @cache
@@ -253,7 +293,7 @@ def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure:
 def _ask_z3(conditions: Sequence[Truth], timeout: float, options: Z3Options = ()) -> Found:
     # On these goals SimpleSolver is several times faster than z3's default tactic.
     solver = z3.SimpleSolver()
-    solver.set("timeout", int(timeout * 1000))
+    solver.set("timeout", _milliseconds(timeout))
     solver.set("ctrl_c", False)
     for name, value in options:
         solver.set(name, value)
@@ -272,7 +312,7 @@ def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
     import cvc5  # noqa: PLC0415 - optional
 
     solver = cvc5.Solver(cvc5.TermManager())
-    solver.setOption("tlimit-per", str(int(timeout * 1000)))
+    solver.setOption("tlimit-per", str(_milliseconds(timeout)))
     solver.setOption("incremental", "false")  # one query for each solver, so it may simplify more
     solver.setOption("produce-models", "true")
     text = script(conditions)
@@ -295,17 +335,14 @@ def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
 
 def _model_of_cvc5(solver: Any, symbols: Any) -> Found:  # noqa: ANN401 - cvc5 has no types
     """Convert a cvc5 model to a z3 model by copying the constants' values."""
-    copy = z3.Solver()
-    copy.set("ctrl_c", False)
+    model = z3.Model()
     for term in symbols.getDeclaredTerms():
         value = solver.getValue(term)
         name = term.getSymbol()
         if term.getSort().isBoolean():
-            copy.add(z3.Bool(name) == value.getBooleanValue())
+            model.update_value(z3.Bool(name), z3.BoolVal(value.getBooleanValue()))
         elif term.getSort().isInteger():
-            copy.add(z3.Int(name) == z3.IntVal(str(value.getIntegerValue())))
-    copy.check()
-    model = copy.model()
+            model.update_value(z3.Int(name), z3.IntVal(str(value.getIntegerValue())))
     return lambda term: model.eval(term, model_completion=True)
 
 

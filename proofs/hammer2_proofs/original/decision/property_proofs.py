@@ -21,12 +21,14 @@ from hammer2_proofs.engines.smt.lift import Lifter, Stand
 from hammer2_proofs.engines.smt.obligations import (
     MOSTLY_BOOLEAN,
     TIMEOUT_SECONDS,
+    NoAnswer,
     NotReproduced,
     Obligation,
     Read,
     Status,
     Wanted,
     anything,
+    check_in_time,
     discharge,
 )
 from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
@@ -160,7 +162,10 @@ def obligations(prop: AnyProperty, semantics: Semantics, wanted: Wanted = anythi
     """Yield the wanted obligations that prove a property under these semantics."""
 
     def reproduce(_: Read) -> str:
-        example = Search(prop, semantics).smallest()
+        search = Search(prop, semantics)
+        example = search.smallest()
+        if example is None and search.undecided:
+            raise NoAnswer("z3 gave up")
         if example is None:
             raise NotReproduced(f"no example refutes {prop.name}, {describe(semantics)}")
         return "\n".join(drawn(prop, example, semantics))
@@ -221,9 +226,8 @@ def all_properties(semantics: Semantics, wanted: Wanted) -> Iterator[Obligation]
 
 
 def _impossible(conditions: Sequence[Truth]) -> bool:
-    solver = z3.SimpleSolver()
-    solver.add(*map(counting.formula, conditions))
-    return bool(solver.check() == z3.unsat)
+    """Use no solver, so that the list of obligations does not depend on a timeout. A miss shows as vacuous."""
+    return bool(z3.is_false(z3.simplify(z3.And(*map(counting.formula, conditions)))))
 
 
 # ---------------------------------------------------------------- examples
@@ -249,7 +253,7 @@ class Search:
                 solver = z3.SimpleSolver()
                 solver.set("rlimit", RESOURCES)
                 solver.add(*map(counting.formula, asked.given), counting.formula(negation(asked.holds)))
-                answer = solver.check()
+                answer = check_in_time(solver)
                 self.undecided |= answer == z3.unknown
                 if answer == z3.sat:
                     return self._reproduced(self._minimal(solver, asked, case))
@@ -302,13 +306,13 @@ def _least(solver: z3.Solver, x: z3.ArithRef) -> bool:
     for guess in (-1, 0, 1, 2, 3):
         if guess >= best:
             break
-        if solver.check(x == guess) == z3.sat and solver.check(x < guess) == z3.unsat:
+        if check_in_time(solver, x == guess) == z3.sat and check_in_time(solver, x < guess) == z3.unsat:
             best = guess
             break
-    while (answer := solver.check(x < best)) == z3.sat:
+    while (answer := check_in_time(solver, x < best)) == z3.sat:
         best = solver.model().eval(x, model_completion=True).as_long()
     solver.add(x == best)
-    return bool(solver.check() == z3.sat and answer == z3.unsat)
+    return bool(check_in_time(solver) == z3.sat and answer == z3.unsat)
 
 
 # ---------------------------------------------------------------- results

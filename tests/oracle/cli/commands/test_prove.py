@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import cvc5
@@ -342,3 +343,33 @@ def test_a_proof_of_the_operations_never_passes_for_one_with_fewer_repairs():
 def test_what_a_proof_assumes_is_a_restriction(name, assumed):
     restrictions = [restriction["what"] for restriction in json_report(name)["restrictions"]]
     assert any(all(word in restriction for word in assumed) for restriction in restrictions)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seconds", "words"),
+    [
+        (0.002, ["operation-votes: modsync: a_result_has_a_focus_and_its_access"]),
+        (4, ["properties: an_errored_slave_is_never_the_focus", "--semantics", "seed"]),
+    ],
+    ids=["after an undecided query", "after a model"],
+)
+def test_the_timeout_reaches_every_query(seconds: float, words: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    limits = []
+    plain_set, plain_check = z3.Solver.set, z3.Solver.check
+
+    def set_option(solver: Any, name: str, value: object) -> None:
+        vars(solver)[name] = value
+        plain_set(solver, name, value)
+
+    def check(solver: Any, *assumptions: object) -> object:
+        limits.append(vars(solver).get("timeout"))
+        return plain_check(solver, *assumptions)
+
+    monkeypatch.setattr(z3.Solver, "set", set_option)
+    monkeypatch.setattr(z3.Solver, "check", check)
+    # While the clocks stand still, the load cannot make a query be repeated with a higher limit.
+    clocks = SimpleNamespace(monotonic=lambda: 0.0, process_time=lambda: 0.0)
+    monkeypatch.setattr("hammer2_proofs.engines.smt.obligations.time", clocks)
+    run(*words, "--timeout", str(seconds))
+    assert set(limits) == {seconds * 1000}

@@ -16,6 +16,7 @@ from hammer2_proofs.engines.smt.obligations import (
     Read,
     Solver,
     Status,
+    check_in_time,
     discharge,
     script,
 )
@@ -152,3 +153,16 @@ def test_spurious_model_of_an_abstraction_is_not_a_counterexample():
 def test_the_options_for_z3_reach_z3_and_replace_no_other_solver(solver: Solver, status: Status) -> None:
     obligation = Obligation("named", (*BETWEEN, Y > X), Y > 1, z3_options=(("rlimit", 1),))
     assert discharge(obligation, solver).status is status
+
+
+@pytest.mark.parametrize("solver", SOLVERS)
+def test_a_timeout_below_a_millisecond_is_still_a_limit(solver: Solver) -> None:
+    assert discharge(Obligation("named", (), hard_obligation().goal), solver, 0.0001).status is Status.UNDECIDED
+
+
+@pytest.mark.slow
+def test_a_search_for_a_counterexample_that_runs_out_of_time_is_undecided() -> None:
+    solver = z3.SimpleSolver()
+    solver.add(z3.Not(hard_obligation().goal))
+    result = discharge(Obligation("named", (), False, lambda _: str(check_in_time(solver))), timeout=0.2)
+    assert (result.status, "counterexample" in result.detail) == (Status.UNDECIDED, True)
