@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
+from hammer2_cluster.core.nesting import NestingError, shallow
 from hammer2_oracle.history.model import (
     DIGIT_LIMIT,
     FUNCTIONS,
@@ -157,14 +158,14 @@ def _single_events(lines: Lines) -> Events:
 def _beyond_limits(text: bytes) -> str | None:
     if len(text) <= DIGIT_LIMIT and text.count(b"[") + text.count(b"{") <= NESTING_LIMIT:
         return None
-    depth = 0
-    for count, found in enumerate(re.finditer(rb'"(?:[^"\\]++|\\.)*+"?|([\[{])|([\]}])|([0-9]++)', text)):
+    try:
+        shallow(text, NESTING_LIMIT)
+    except NestingError as error:
+        return str(error).removeprefix("JSON ")
+    for count, found in enumerate(re.finditer(rb'"(?:[^"\\]++|\\.)*+"?|[\[\]{}]|([0-9]++)', text)):
         if count == TOKEN_LIMIT:
             return f"the event does not end within {TOKEN_LIMIT:,} tokens"
-        depth += bool(found[1]) - bool(found[2])
-        if depth > NESTING_LIMIT:
-            return f"is nested more than {NESTING_LIMIT} levels deep"
-        if len(found[3] or b"") > DIGIT_LIMIT:
+        if len(found[1] or b"") > DIGIT_LIMIT:
             return f"a number has more than {DIGIT_LIMIT:,} digits"
     return None
 

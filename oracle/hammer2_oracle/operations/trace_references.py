@@ -38,7 +38,7 @@ class Objects:
             self.add_cluster(cluster, f"{path}.clusters[{i}]")
 
     def _expect(self, number: int | None, count: int, path: str) -> None:
-        if number is not None and number >= count:
+        if number is not None and not 0 <= number < count:
             _refuse(path, number, f"0..{count - 1}" if count else "null")
 
     def chain(self, number: int | None, path: str) -> None:

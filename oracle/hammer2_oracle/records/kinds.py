@@ -12,9 +12,10 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from hammer2_cluster.core.nesting import NestingError, shallow
 from hammer2_cluster.decisions import SEED_DECISION
 from hammer2_oracle.records.framing import LOG_LINE, json_texts
-from hammer2_oracle.records.reading import Lines, Unreadable, key_twice
+from hammer2_oracle.records.reading import RECORD_NESTING, Lines, Unreadable, key_twice
 from hammer2_oracle.terminal.restrictions import Restriction
 
 
@@ -106,17 +107,18 @@ def read_records(
     kind = None
     for number, line in json_texts(lines):
         try:
+            shallow(line, RECORD_NESTING)
             if kind is None:
                 kind = only or recognise(line)
             try:
                 record = kind.decode(line)
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            except (msgspec.DecodeError, UnicodeDecodeError):
                 kind = None
                 kind = only or recognise(line)
                 record = kind.decode(line)
             if (key := key_twice(line, record)) is not None:
                 raise msgspec.ValidationError(f"Object contains field `{key}` more than once")
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
             cause = explain(lines, line, kind, error)
             yield Unreadable(lines.file, number, cause.field, cause.reason)
         else:
@@ -154,8 +156,8 @@ def explain(lines: Lines, line: bytes, kind: RecordKind | None, error: Exception
         return lines.unreadable("is a log line without a record; filter the log first, for example with grep '{'")
     if line.startswith((b"#", b"//")):
         return lines.unreadable("is a comment, which JSON does not allow; remove it")
-    if isinstance(error, RecursionError):
-        return lines.unreadable("is nested too deeply")
+    if isinstance(error, NestingError):
+        return lines.unreadable(f"is nested too deeply, expected an object of at most {RECORD_NESTING} levels")
     if isinstance(error, UnicodeDecodeError):
         return lines.unreadable("is not UTF-8 text")
     text, _, path = str(error).partition(" - at `")
@@ -190,7 +192,7 @@ def _got(line: bytes, path: str, text: str) -> str:
         value = msgspec.json.decode(line)
         for key, index in re.findall(r"\.([^.\[]+)|\[(\d+)\]", path):
             value = value[key] if key else value[int(index)]
-    except (msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError, RecursionError):
+    except (msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError):
         return ""
     shown = str(len(value)) if " length " in text and isinstance(value, list | str) else json.dumps(value)
     return f", got {shown if len(shown) <= SHOWN else f'{shown[:SHOWN]}...'}"

@@ -7,11 +7,9 @@ for callers that must recognize the format first.
 
 import errno
 import json
-import re
 import sys
 from collections import Counter
 from collections.abc import Iterator
-from itertools import accumulate
 from pathlib import Path
 from types import TracebackType
 from typing import BinaryIO, Final, Self
@@ -19,6 +17,7 @@ from typing import BinaryIO, Final, Self
 import msgspec
 from msgspec import UNSET
 
+from hammer2_cluster.core.nesting import shallow as shallow  # noqa: PLC0414 - released here
 from hammer2_oracle.records.decoding import (
     XZ_MAGIC,  # noqa: F401 - released here
     XZ_MEMORY_LIMIT,  # noqa: F401 - released here
@@ -31,10 +30,8 @@ LINE_LIMIT: Final = 64 * 2**20
 """The maximum length of a line, in bytes."""
 DOCUMENT_LIMIT: Final = 32 * 2**20
 """The maximum size of a file that is held in memory as a whole. Decoded JSON can take 25 times the size of its text."""
-MAX_NESTING: Final = 100
-"""The maximum depth of arrays and objects in such a file."""
-_STRING: Final = re.compile(rb'"(?:[^"\\]++|\\.)*+"?')
-_NO_BRACKETS: Final = bytes(byte for byte in range(256) if byte not in b"[]{}")
+RECORD_NESTING: Final = 256
+"""The maximum depth of a record. Each level of a tree of chains takes two."""
 PIECE: Final = 2**18
 """Bytes to read or decompress at a time."""
 
@@ -183,14 +180,6 @@ def read_exactly(path: Path, limit: int = DOCUMENT_LIMIT) -> bytes:
             if len(content) > limit:
                 raise OSError(errno.EFBIG, _too_large(limit), str(path))
     return bytes(content)
-
-
-def shallow(text: bytes) -> bytes:
-    """Return a JSON text. Raise msgspec.DecodeError if it is nested so deeply that its use might exhaust the stack."""
-    brackets = _STRING.sub(b"", text).translate(None, _NO_BRACKETS)
-    if any(depth > MAX_NESTING for depth in accumulate(1 if bracket in b"[{" else -1 for bracket in brackets)):
-        raise msgspec.DecodeError(f"JSON is nested more than {MAX_NESTING} levels deep")
-    return text
 
 
 def key_twice(line: bytes, read: object = UNSET) -> str | None:

@@ -12,10 +12,11 @@ from pathlib import Path
 import click
 import msgspec
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_cluster.core.program import NAME, from_here, pasted
 from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.records.check import check
-from hammer2_oracle.records.reading import read_exactly, shallow
+from hammer2_oracle.records.reading import read_exactly
 from hammer2_oracle.terminal.files import JSON_START, empty_earlier_report
 from hammer2_oracle.terminal.progress import Silent
 from hammer2_oracle.terminal.restrictions import accept_words

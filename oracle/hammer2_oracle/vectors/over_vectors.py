@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 import click
 import msgspec
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.judging import CaseResult, asserts
 from hammer2_oracle.conform.operation.checker import in_json, judge_performance, performances
@@ -29,6 +30,7 @@ from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import Trace
+from hammer2_oracle.records.reading import RECORD_NESTING
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.restrictions import Restriction, accept_words
 from hammer2_oracle.terminal.status import ExitStatus
@@ -140,7 +142,7 @@ def _executed(
     counts: OperationCounts,
 ) -> Executed:
     text = text_as_named(directory, file)
-    lines = text.splitlines()
+    lines = [shallow(line, RECORD_NESTING) for line in text.splitlines()]
     part = PARTS.get(file.kind)
     if part is None:
         return Executed(0, 0, {f"a {file.kind} is for trace checkers, not for ports": len(lines)})

@@ -189,3 +189,13 @@ def test_the_largest_update_fits_into_a_message():
         names = file.cluster.focus.link._state_of(file.cluster.focus)  # noqa: SLF001 - all fields
     fields = dict.fromkeys(names, op.KEY_MAX) | {"data": bytes(1 << messages.MAX_RADIX)}
     assert decoded(encoded(Update(op.KEY_MAX, fields))).fields == fields
+
+
+@pytest.mark.parametrize(
+    "data",
+    [b"", b"\xc1", b"\x91\xa1x", b"\x93\xa4Call\xa1\xff\x90", b"\x93\xa6Forget\x01" + b"\x91" * 60_000],
+    ids=["empty", "reserved", "tag", "text", "nested"],
+)
+def test_bytes_that_are_no_message_raise_value_error(data):
+    with pytest.raises(ValueError, match=r"no message|utf-8"):
+        decoded(data)

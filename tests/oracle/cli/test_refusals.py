@@ -20,6 +20,7 @@ from hammer2_oracle.selfcheck.fuzz.record import failing_before
 from hammer2_oracle.terminal.files import require_writable, require_writable_directory
 from hammer2_spec.original.semantics import SEED
 from tests.support.marks import first_in_ci
+from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs_a_memory_limit
 
 PORT = ("--", "touch", "started")
@@ -151,21 +152,49 @@ def with_many_large_chains(saved):
     chains += [chains[0] | {"data": [[2**20, 0]]}] * 2000
 
 
-@pytest.mark.parametrize(
-    "damage",
-    [
-        with_chain(data=[[2**32, 0]]),
-        with_chain(bytes=2**32 - 1, data=None),
-        with_chain(parent=999),
-        with_chain(key=2**64),
-        with_many_large_chains,
-        lambda saved: saved["question"].update(op="eat"),
-        lambda saved: saved["question"]["args"].update(cluster=[0]),
-        lambda saved: saved["question"]["args"].update(cluster=99),
-        lambda saved: saved["calls"][0].update(fx={"data": [[0, [[2**32, 0]]]]}),
-    ],
-    ids=["data", "bytes", "parent", "key", "many chains", "operation", "argument", "cluster", "effect"],
-)
+def with_effect(*assignment):
+    return lambda saved: saved["calls"][0].update(fx={"set": [assignment]})
+
+
+def with_expected(**fields):
+    return lambda saved: saved["expected"].update(fields)
+
+
+DAMAGES = {
+    "data": with_chain(data=[[2**32, 0]]),
+    "bytes": with_chain(bytes=2**32 - 1, data=None),
+    "parent": with_chain(parent=999),
+    "own parent": with_chain(parent=0),
+    "device": with_chain(hmp=8),
+    "key": with_chain(key=2**64),
+    "many chains": with_many_large_chains,
+    "next cluster": lambda saved: saved["question"]["world"].update(next_cluster=2**31 - 1),
+    "operation": lambda saved: saved["question"].update(op="eat"),
+    "argument": lambda saved: saved["question"]["args"].update(cluster=[0]),
+    "cluster": lambda saved: saved["question"]["args"].update(cluster=99),
+    "call": lambda saved: saved["calls"][0].update(chain=999),
+    "missing call": lambda saved: saved["calls"].pop(),
+    "extra call": lambda saved: saved["calls"].append({"f": "kfree", "cluster": 99}),
+    "effect": lambda saved: saved["calls"][0].update(fx={"data": [[0, [[2**32, 0]]]]}),
+    "later cycle": with_effect(0, "parent", 0),
+    "negative parent": with_effect(0, "parent", -99),
+    "wide field": with_effect(0, "type", 256),
+    "expected chain": with_expected(state={"chains": {"999": {"refs": 1}}}),
+    "expected free": with_expected(state={"freed": [999]}),
+    "expected result": with_expected(result="eaten"),
+    "expected outcome": with_expected(outcome="fault"),
+}
+
+
+@pytest.mark.parametrize(("part", "field"), [("question", "p"), ("expected", "F")])
+def test_a_focus_in_a_missing_slot_is_not_sent_to_the_port(part, field):
+    saved = json.loads((ROOT / "tests/released/07c0c7e/resolve.divergence.json").read_bytes())
+    saved[part][field] = 7
+    Path("input").write_text(json.dumps(saved))
+    assert_refused("input", "replay", "input", *PORT)
+
+
+@pytest.mark.parametrize("damage", DAMAGES.values(), ids=DAMAGES)
 def test_a_damaged_divergence_is_not_sent_to_the_port(damage):
     saved = json.loads(divergence_text())
     Path("input").write_text(json.dumps(saved))

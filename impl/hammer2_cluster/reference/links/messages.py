@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from msgspec import Struct, msgpack
+from msgspec import DecodeError, Struct, msgpack
 
 from hammer2_cluster.store.tree.layout import MAX_RADIX
 
@@ -86,7 +86,10 @@ def encoded(message: Message) -> bytes:
 
 def decoded(data: bytes) -> Message:
     """Return the message in these bytes. Raises ValueError if they are too many, or no message."""
-    message: Message = _DECODER.decode(_within_the_limit(data))
+    try:
+        message: Message = _DECODER.decode(_within_the_limit(data))
+    except (DecodeError, RecursionError) as error:  # in msgspec 0.20, DecodeError is no ValueError
+        raise ValueError(f"the bytes are no message: {error}") from None
     return message
 
 

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.history import History
 from hammer2_oracle.history.reading import is_history
@@ -68,7 +69,7 @@ def advice(history: Path, implementation: Sequence[str]) -> str:
         f"{from_here(str(history))} depends on timing and cannot be replayed. Check it with `{check_command(history)}`"
     )
     with suppress(OSError, ValueError, TypeError, KeyError, RecursionError, msgspec.ValidationError):
-        saved = json.loads(read_exactly(history.with_suffix(RERUN_SUFFIX)))
+        saved = json.loads(shallow(read_exactly(history.with_suffix(RERUN_SUFFIX))))
         rerun = msgspec.convert([saved["options"], implementation or saved["implementation"]], Rerun)
         return f"{line}, or rerun its workload and faults with `{rerun.command}`"
     return line

@@ -193,7 +193,7 @@ def judged(performance: OperationCase, reply: OperationReply, below: Below) -> O
         return OperationJudgement(performance, reply, CaseResult.SKIPPED)
     if isinstance(reply, Done):
         try:
-            _compare(performance, reply, below)
+            compare_reply(performance, reply, below)
         except Diverged as at:
             reply = at
         else:
@@ -216,7 +216,8 @@ def _matching_semantics(performance: OperationCase, said: OperationReply, below:
     return like(performance, normalized_reply(below.said, said, performance.question.world))
 
 
-def _compare(performance: OperationCase, done: Done, below: Below) -> None:
+def compare_reply(performance: OperationCase, done: Done, below: Below) -> None:
+    """Compare a reply that follows only expected calls. Raise Diverged."""
     expected = performance.expected
     if done.outcome != expected.outcome:
         raise Diverged("outcome", expected.outcome, done.outcome)

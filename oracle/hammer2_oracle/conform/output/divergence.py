@@ -14,8 +14,10 @@ from typing import Annotated, Any, Final, Literal, TypeAlias
 import msgspec
 from msgspec import Meta
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.conform.judging import VERDICTS
-from hammer2_oracle.conform.operation.case import validate
+from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.port.messages import (
     Answer,
     Done,
@@ -29,12 +31,13 @@ from hammer2_oracle.conform.port.messages import (
 )
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
-from hammer2_oracle.records.reading import Lines, Unreadable, shallow
+from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.files import files_below, write_whole
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply, answers_of
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Answers, Case, decision_of
+from hammer2_spec.original.decision.configuration import validate
 from hammer2_spec.original.semantics import Semantics, parse
 from hammer2_spec.upstream.vote import repairs
 
@@ -210,11 +213,25 @@ def read(place: Path) -> Iterator[tuple[Path, Stored]]:
 
 
 def _decoded(text: bytes) -> Stored:
-    fields = json.loads(shallow(text), parse_int=_number_of_64_bits)
+    fields = json.loads(shallow(text).decode(), parse_int=_number_of_64_bits)
     divergence: Stored = msgspec.convert(fields, Stored, str_keys=True)
-    if isinstance(divergence, OperationDivergence):
-        validate(divergence.question, divergence.calls)
+    _require_possible(divergence)
     return divergence
+
+
+def _require_possible(divergence: Stored) -> None:
+    """Refuse what conform cannot have saved, so that no port is blamed for it. Raise ValueError or ValidationError."""
+    msgspec.json.encode(divergence.question)  # half a surrogate pair cannot be sent
+    match divergence:
+        case OperationDivergence(question=question, calls=calls, expected=expected):
+            require_possible(OperationCase(question, calls, expected), divergence.judged_by)
+        case Divergence():
+            validate(divergence.question.configuration)
+            if isinstance(focus := divergence.expected.F, int) and focus >= len(divergence.question.s):
+                raise ValueError(f"slot {focus} does not exist - at `$.expected.F`")
+        case ScenarioDivergence():
+            if any(getattr(step, "client", 0) > 1 for step in divergence.question.steps):
+                raise ValueError("Expected only the clients 0 and 1 - at `$.question.steps`")
 
 
 def _number_of_64_bits(digits: str) -> int:

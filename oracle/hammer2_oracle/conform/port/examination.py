@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 import msgspec
 from msgspec import UNSET
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.conform.port.implementation import Implementation, ProtocolError, ProtocolErrorKind, shown
 from hammer2_oracle.conform.port.log import PortLog
 from hammer2_oracle.conform.port.messages import (
@@ -183,11 +184,11 @@ class Examination:
         line = self._implementation.receive()
         misbehaved = self._implementation.misbehaved
         try:
-            answered = decoder.decode(line)
+            answered = decoder.decode(shallow(line))
             key = key_twice(line)
         except msgspec.ValidationError as error:
             raise misbehaved(ProtocolErrorKind.WRONG_ANSWER, f"{error}: {shown(line)}") from None
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except (msgspec.DecodeError, UnicodeDecodeError):
             raise misbehaved(ProtocolErrorKind.GARBLED, shown(line)) from None
         if key is not None:
             raise misbehaved(ProtocolErrorKind.KEY_TWICE, f"{key!r} in {shown(line)}")

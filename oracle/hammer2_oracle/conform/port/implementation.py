@@ -20,6 +20,7 @@ from typing import IO, Final, Self, cast
 
 import msgspec
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.conform.port.log import PortLog
 from hammer2_oracle.conform.port.messages import PROTOCOL, Introduction, Opening, Start, Started, Stop
 from hammer2_oracle.records.reading import LINE_LIMIT, key_twice
@@ -133,11 +134,11 @@ class Implementation:
         self.send(Start(Opening(PROTOCOL, f"hammer2-cluster {version('hammer2-cluster')}")))
         line = self.receive()
         try:
-            introduction = msgspec.json.decode(line, type=Started).started
+            introduction = msgspec.json.decode(shallow(line), type=Started).started
             if (key := key_twice(line)) is not None:
                 raise self.misbehaved(ProtocolErrorKind.KEY_TWICE, f"{key!r} in {shown(line)}")
             return self._checked(introduction)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise self.misbehaved(ProtocolErrorKind.GARBLED, f"{shown(line)} is not a handshake: {error}") from None
 
     def _checked(self, introduction: Introduction) -> Introduction:

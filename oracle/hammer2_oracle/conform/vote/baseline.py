@@ -10,8 +10,9 @@ from typing import Final
 
 import msgspec
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.conform.judging import HOLDS, ONLY_HERE, VERDICTS
-from hammer2_oracle.records.reading import Lines, key_twice, shallow
+from hammer2_oracle.records.reading import Lines, key_twice
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
 from hammer2_oracle.terminal.words import counted

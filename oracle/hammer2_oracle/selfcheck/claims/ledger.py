@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple
 
 import hammer2_cluster
 from hammer2_cluster.core.enforcement import Kind
+from hammer2_cluster.core.nesting import shallow
 from hammer2_cluster.original.contracts import descriptions
 from hammer2_oracle.selfcheck.claims.marked_tests import (
     MARK,  # noqa: F401 - released here
@@ -307,8 +308,8 @@ def keep(record: Path, outcomes: Mapping[str, str], sources: str) -> None:
 
 def _read_test_results(path: Path) -> dict[str, Any]:
     try:
-        return dict(json.loads(path.read_text()))
-    except (FileNotFoundError, json.JSONDecodeError):
+        return dict(json.loads(shallow(path.read_bytes())))
+    except (FileNotFoundError, ValueError):
         return {"sources": "", "outcomes": {}}
 
 

@@ -22,6 +22,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.selfcheck.verify.sources import BUILT_HASHES, RESULTS, Sources, current_sources, version_of
 from hammer2_oracle.selfcheck.verify.sources import THEN as THEN  # noqa: PLC0414 - released here
 from hammer2_oracle.selfcheck.verify.sources import digest as digest  # noqa: PLC0414 - released here
@@ -93,7 +94,7 @@ def read(directory: Path, step: str = "*") -> Iterator[Record]:
     """Yield the records in a directory, or that of one step. A damaged record counts as missing."""
     for path in sorted((ROOT / directory).glob(f"{step}.json")):
         try:
-            fields = msgspec.convert(json.loads(path.read_bytes()), dict[str, Any])
+            fields = msgspec.convert(json.loads(shallow(path.read_bytes())), dict[str, Any])
             record = msgspec.convert([*Record(**fields)], Record)
         except (OSError, ValueError, TypeError, RecursionError, msgspec.ValidationError) as error:
             print(f"{path} is no record, and was ignored: {error}", file=sys.stderr)
@@ -180,8 +181,8 @@ def sources_of_each(commands: Sequence[Sequence[str]]) -> list[str]:
 
 def _cached(file: Path, text: str) -> dict[str, str]:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=dict[str, dict[str, str]]).get(text, {})
-    except (OSError, ValueError):
+        return msgspec.json.decode(shallow(file.read_bytes()), type=dict[str, dict[str, str]]).get(text, {})
+    except (OSError, ValueError, msgspec.DecodeError):
         return {}
 
 

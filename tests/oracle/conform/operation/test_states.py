@@ -7,11 +7,11 @@ import pytest
 
 from hammer2_oracle.conform.judging import CaseResult, inferred, is_real_pfs
 from hammer2_oracle.conform.operation.answers import answers
-from hammer2_oracle.conform.operation.case import validate
 from hammer2_oracle.conform.operation.checker import Below, judged, performances, wire_format
 from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
 from hammer2_oracle.conform.operation.hypotheses import normalized_reply, right_for
 from hammer2_oracle.conform.operation.inference import Observation, infer
+from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.port.messages import ASKED, Answer, Done, answer
 from hammer2_oracle.conform.resolve.campaigns import smoke
 from hammer2_oracle.operations.counterexamples import STORED
@@ -170,9 +170,10 @@ def test_inference_of_resolve_accepts_any_answer_only_where_the_original_asserts
 
 @pytest.mark.slow
 def test_every_generated_case_can_be_drawn_and_read_back():
-    for case in [*cases(), *undefined_cases(), *random_cases(REPAIRED, 3, 1)]:
-        validate(case.question, case.calls)
-        assert len([*answers(case.question, case.calls)]) == len(case.calls)
+    for semantics, made in ((SEED, [*cases(), *undefined_cases()]), (REPAIRED, random_cases(REPAIRED, 3, 1))):
+        for case in made:
+            require_possible(case, semantics)
+            assert len([*answers(case.question, case.calls)]) == len(case.calls)
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ from typing import Final
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import always, wait_for
 from hammer2_cluster.core.interruptions import ordinary, tolerate
+from hammer2_cluster.core.nesting import shallow
 from hammer2_cluster.store.device.device import Device, ShortageError
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.file import read_small_file
@@ -51,7 +52,7 @@ def injected_failures(directory: Path) -> dict[int, How]:
     """Return the injected failures. Raises ValueError if their file is invalid, and ShortageError."""
     path = directory / FILE
     try:
-        by_node = json.loads(read_small_file(path, _MAX_FILE_BYTES))
+        by_node = json.loads(shallow(read_small_file(path, _MAX_FILE_BYTES)))
         return {int(node): How(how) for node, how in by_node.items()}
     except ordinary(FileNotFoundError):
         return {}
@@ -106,7 +107,7 @@ def _write(path: Path, by_node: Mapping[int, str]) -> None:
 def remembered(directory: Path, file: str) -> dict[int, str]:
     """Return the notes in a file, or none if it is unreadable. Raises ShortageError."""
     try:
-        by_node = json.loads(read_small_file(directory / file, _MAX_FILE_BYTES))
+        by_node = json.loads(shallow(read_small_file(directory / file, _MAX_FILE_BYTES)))
         return {int(node): str(cause) for node, cause in by_node.items()}
     except ordinary(*_UNREADABLE_JSON):
         return {}
