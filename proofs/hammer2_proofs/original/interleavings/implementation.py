@@ -1,9 +1,12 @@
 """Test another implementation with the machine, from its own test suite."""
 
+# ruff: noqa: SLF001 - the machine, the search and the report share what is private to this module
+
 import random
 import secrets
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from hypothesis.stateful import initialize
@@ -18,10 +21,19 @@ from hammer2_proofs.original.interleavings.faults import HEAL, Fault, Kind
 from hammer2_proofs.original.interleavings.implementation_subject import Implementation, ImplementationSubject
 from hammer2_proofs.original.interleavings.machine import EMPTY_CONTENTS, UNFINISHED, Machine
 from hammer2_proofs.original.interleavings.plain_calls import call_plain
-from hammer2_proofs.original.interleavings.raising import is_failure, notes_of, raise_unchanged, raised_by
+from hammer2_proofs.original.interleavings.raising import (
+    TimeIsUp,
+    is_failure,
+    notes_of,
+    raise_unchanged,
+    raised_by,
+    show_hidden_notes,
+)
 from hammer2_proofs.original.interleavings.rounds import Round
+from hammer2_proofs.original.interleavings.search_clock import SearchClock
 from hammer2_proofs.original.interleavings.storms import ROUNDS_PER_RUN, StormyRound
 from hammer2_proofs.original.interleavings.subject import Feature, Refusal, Step
+from hammer2_proofs.support.broken_rule import first_frames
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Factory = Callable[[int], Implementation]
@@ -42,6 +54,7 @@ NOT_REPEATED: Final = (
     "The same steps do not always fail again. Let the design draw only from the module `random` or from a generator "
     "with a fixed seed, and let it keep no state between instances."
 )
+NOT_SHORTEST: Final = "These steps have failed. The search was stopped while it shortened them."
 LOST_UPDATE: Final = (
     "This allows a lost update: a commit overwrites a write that it did not see. "
     "If the design is a plain register with no guarantee against that, pass register=True."
@@ -70,11 +83,17 @@ class Report(_ReportFields):
 
     It is no field, because programs unpack the other four.
     """
+    _left_out: Sequence[tuple[int, int]] = ()
+    """Each number of masters with the runs for which no time was left."""
+    _is_ordered = False
 
     def __str__(self) -> str:
         lines = [
             f"{self.runs} runs passed with seed {self.seed}; {self.productive_runs} had two commits and two crashes"
         ]
+        if self._left_out:
+            shares = ", ".join(f"{runs} on {masters} masters" for masters, runs in self._left_out)
+            lines.append(f"the time limit left out {sum(runs for _, runs in self._left_out)} runs: {shares}")
         for name, needed in self.unchecked.items():
             if name == EXCLUSION:
                 lines.append(f"not checked with register=True: {name}, so locks may overlap and updates may be lost")
@@ -88,6 +107,9 @@ class Report(_ReportFields):
             yield f"injected, with the messages or writes that were hit: {', '.join(tried)}"
         if self.injected is not None:
             yield "not checked from an injected fault to the resyncs: service, overlapping locks, votes and leaks"
+        if self._is_ordered:
+            del hits[FAULT_NAMES[Kind.REPEAT]]
+            yield "not tried on ordered links: messages that arrive twice or out of order"
         if not_tried := ", ".join(name for name, count in hits.items() if not count):
             if self.injected is None:
                 yield f"not tried: {not_tried}; add the method use_faults, or run `hammer2-cluster conform`"
@@ -116,6 +138,7 @@ class ImplementationMachine(Machine):
         self._history: Final[list[invariants.Situation]] = []
         self._resync_rounds = ResyncRounds()
         self._last_refusal: Refusal | None = None
+        self._clock: SearchClock | None = None
 
     @initialize()
     def _start_without_limits(self) -> None:
@@ -171,6 +194,9 @@ class ImplementationMachine(Machine):
 
     def take(self, step: Step) -> None:
         """Take one step. Raises AssertionError if it shows that a running majority does not catch up."""
+        if self._clock:
+            self._clock.before_step()
+        self._injector.step_number = len(self.steps) + 1
         before = self._now.seen
         super().take(step)
         for answer, _ in self._now.answers:
@@ -188,7 +214,7 @@ class ImplementationMachine(Machine):
             reason = f"masters {seen.running_masters} are a majority, but do not catch up in two rounds of resync"
             raise invariants.violation(invariants.HEALING, f"{reason}; {refusal}") from refusal.error
 
-    def _error_of_a_random_run(self, rng: random.Random) -> BaseException | None:
+    def _error_of_a_random_run(self, rng: random.Random, clock: SearchClock) -> BaseException | None:
         """Hypothesis would make most runs near copies of earlier ones. Independent runs find more."""
 
         def take_steps() -> None:
@@ -197,12 +223,23 @@ class ImplementationMachine(Machine):
                 self._take_drawn_step(rng.randbytes(TICKET_BYTES))
             self._count_run()
 
+        self._clock = clock
         if (error := raised_by(self._start_without_limits)) is not None:
             return error
         self._failure = self._failure_of_run(take_steps)
-        if self._failure and not is_failure(self._failure.error):
+        if self._failure is None:
+            return None
+        if not is_failure(self._failure.error):
             return self._failure.annotated(UNFINISHED)
-        return self.shortened_error()
+        clock.activity = f"shortening a failure of {len(self._failure.steps)} steps"
+        try:
+            return self.shortened_error()
+        except TimeIsUp:
+            return self._failure.annotated(NOT_SHORTEST)
+        except BaseException as interrupt:
+            notes_of(interrupt).append(first_frames(self._failure.error))
+            self._failure._replace(error=interrupt).annotated(NOT_SHORTEST)
+            raise
 
     def shortened_error(self) -> BaseException | None:
         """After a failed run, return the error of a shorter one. It says whether its program repeats the failure."""
@@ -215,20 +252,27 @@ class ImplementationMachine(Machine):
 
     def _shortened(self, failure: Failure) -> Failure:
         """If the design itself raises inside ``recover``, prefer a program that shows the call."""
-        failure = super()._shortened(failure)
-        if "rule" in vars(failure.error):
-            return failure
+
+        def replay(steps: Sequence[Step], *, recovers: bool = True) -> Failure | None:
+            result = self._restarted().replay(steps, recovers=recovers)
+            if not isinstance(result, Failure) or result.kind != failure.kind:
+                return None
+            self._failure = result  # in case the search is stopped
+            return result
+
+        shortest = shortened(failure, replay)
+        if "rule" in vars(shortest.error):
+            return shortest
         machine = self._restarted()
-        machine.replay(failure.steps)
+        machine.replay(shortest.steps)
+        recovery = machine.steps[len(shortest.steps) :]
+        if recovery and (explicit := replay([*shortest.steps, HEAL, *recovery], recovers=False)):
+            return shortened(explicit, partial(replay, recovers=False))
+        return shortest
 
-        def replay(steps: Sequence[Step]) -> object:
-            return self._restarted().replay(steps, recovers=False)
-
-        if recovery := machine.steps[len(failure.steps) :]:
-            result = replay([*failure.steps, HEAL, *recovery])
-            if isinstance(result, Failure) and result.kind == failure.kind:
-                return shortened(result, replay)
-        return failure
+    def _comments_on(self, step_number: int) -> Iterable[str]:
+        hits = self._injector.hits.get(step_number)
+        return hits.comments() if hits else ()
 
     def _steps_for(self, ticket: bytes) -> Iterator[Step]:
         if Feature.FAULTS in self._features:
@@ -265,6 +309,7 @@ class ImplementationMachine(Machine):
 
     def _restarted(self) -> Machine:
         machine = ImplementationMachine(self._factory, register=self._is_register, seed=self._seed)
+        machine._clock = self._clock
         machine.start(self.bounds)
         return machine
 
@@ -284,6 +329,7 @@ def check_implementation(
     runs: int = 50,
     seed: int | None = None,
     register: bool = False,
+    seconds: float | None = None,
 ) -> Report:
     """Take random steps on an implementation, check the invariants, and print and return a report.
 
@@ -293,10 +339,12 @@ def check_implementation(
         runs: the number of runs for each of them.
         seed: by default a new one.
         register: whether the design is a plain register, in which locks may overlap and updates may be lost.
+        seconds: a limit in real time, which is checked between steps. The report counts the runs that it left out.
 
     Raises:
         AssertionError: an invariant is violated. A note on the error has a short program that repeats it.
-        TypeError: an argument has the wrong type, or the implementation lacks a method.
+        TimeoutError: no run has finished within ``seconds``.
+        TypeError: an argument has the wrong type, or a method is missing or async.
         ValueError: an argument is out of range.
     """
     __tracebackhide__ = True  # for pytest
@@ -309,30 +357,63 @@ def check_implementation(
     check_number("runs", runs, 1, MAX_RUNS)
     if not isinstance(register, bool):
         raise TypeError(f"register must be True or False, not {register!r}")
+    if seconds is not None:
+        _check_seconds(seconds)
     seed = secrets.randbits(32) if seed is None else seed
-    counts = Counter[str]()
-    injected = Counter[str]()
-    rng = random.Random(seed)  # noqa: S311 - no secret
-    seeds_of_runs = random.Random(f"runs of {seed}")  # noqa: S311 - no secret
-    callers_state = random.getstate()
+    callers_state = random.getstate()  # each run seeds the module, so that a design repeats its own choices
     try:
-        for run in range(runs * len(masters)):
-            machine = ImplementationMachine(
-                factory, masters[run // runs], register=register, seed=seeds_of_runs.getrandbits(32)
-            )
-            if (error := machine._error_of_a_random_run(rng)) is not None:  # noqa: SLF001 - private to this module
-                notes_of(error).append(f"Reproduce with: seed={seed}")
-                raise_unchanged(error)
-            counts += machine.counts
-            injected += machine._injector.injected  # noqa: SLF001 - private to this module
+        report = _search(factory, masters, runs, seed, register=register, seconds=seconds)
+    except BaseException as error:
+        notes_of(error).append(f"Reproduce with: seed={seed}")
+        show_hidden_notes(error)
+        raise
     finally:
         random.setstate(callers_state)
-    offers = machine._subject.offers  # noqa: SLF001 - private to this module
-    unchecked = invariants.unchecked(offers)
+    print(report)
+    return report
+
+
+def _check_seconds(seconds: object) -> None:
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float):
+        raise TypeError(f"seconds must be a number, not {seconds!r}")
+    if not seconds > 0:
+        raise ValueError(f"seconds must be above 0, not {seconds!r}")
+
+
+def _search(
+    factory: Factory, masters: Sequence[int], runs: int, seed: int, *, register: bool, seconds: float | None
+) -> Report:
+    __tracebackhide__ = True  # for pytest
+    rng = random.Random(seed)  # noqa: S311 - no secret
+    seeds_of_runs = random.Random(f"runs of {seed}")  # noqa: S311 - no secret
+    total = runs * len(masters)
+    clock = SearchClock(seed, total, seconds)
+    left_out = Counter({size: runs * masters.count(size) for size in masters})
+    counts, injected = Counter[str](), Counter[str]()
+    is_ordered = False
+    for run in range(total):
+        size = masters[run // runs]
+        clock.activity = f"run {run + 1} of {total}, on {size} masters"
+        machine = ImplementationMachine(factory, size, register=register, seed=seeds_of_runs.getrandbits(32))
+        try:
+            error = machine._error_of_a_random_run(rng, clock)
+        except TimeIsUp:
+            if run > 0:
+                break
+            error = TimeoutError(f"none of the {total} runs has finished within seconds={seconds}; raise the limit")
+            machine._failure_with(error).annotated(UNFINISHED)
+        if error is not None:
+            raise_unchanged(error)
+        left_out[size] -= 1
+        counts += machine.counts
+        injected += machine._injector.injected
+        is_ordered |= machine._injector.is_ordered
+    unchecked = invariants.unchecked(machine._subject.offers)
     if register:
         unchecked[EXCLUSION] = "register=False"
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
-    if Feature.FAULTS in offers:
+    report._left_out = [(size, count) for size, count in left_out.items() if count]
+    report._is_ordered = is_ordered and not injected[Kind.REPEAT]
+    if Feature.FAULTS in machine._subject.offers:
         report.injected = {str(kind): injected[kind] for kind in Kind}
-    print(report)
     return report

@@ -1,10 +1,12 @@
 """The object that another implementation asks about each of its messages and disk writes."""
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
+from dataclasses import dataclass
 from random import Random
 from typing import Final, Protocol
 
 from hammer2_proofs.original.interleavings.faults import Fault, Kind
+from hammer2_proofs.original.interleavings.hits import Hits
 
 RECENT_MESSAGES_PER_NODE: Final = 4
 
@@ -12,8 +14,15 @@ RECENT_MESSAGES_PER_NODE: Final = 4
 class Faults(Protocol):
     """The argument of an implementation's optional method ``use_faults``."""
 
-    def delays(self, source: int, target: int) -> tuple[int, ...]:
-        """Return the extra ticks that each copy of one message takes. A lost message has no copy."""
+    def delays(self, source: int, target: int, *, ordered_at: int | None = None) -> tuple[int, ...]:
+        """Return the extra ticks that each copy of one message takes. A lost message has no copy.
+
+        Args:
+            source: the node that sends it.
+            target: the node that it is for.
+            ordered_at: for an ordered link, such as TCP, the present tick. The message is then never repeated, and
+                never due before an earlier one on its link. If it is lost, its connection has broken.
+        """
 
     def crashes(self, node: int) -> bool:
         """Return whether a node loses power at this disk write. The implementation then restarts it from its disk."""
@@ -22,8 +31,9 @@ class Faults(Protocol):
 class _ActiveFault:
     """A fault, and how far it has got."""
 
-    def __init__(self, fault: Fault) -> None:
+    def __init__(self, fault: Fault, log: Hits) -> None:
         self.fault: Final = fault
+        self.log: Final = log
         self._occasions = 0
         self._hits = 0
         # Its own generator keeps its choices when the shrinker removes another fault.
@@ -44,6 +54,24 @@ class _ActiveFault:
         return self._rng.choice(self.fault.possible_ticks())
 
 
+@dataclass
+class _Connection:
+    """One direction of an ordered link."""
+
+    now: int
+    last_due: int
+    """The tick at which its last message was sent, plus its delay."""
+    held_by: _ActiveFault | None = None
+    broken_by: _ActiveFault | None = None
+
+    def advance(self, now: int) -> None:
+        """A new connection replaces a broken one in the next tick."""
+        if now < self.now:
+            raise ValueError(f"ordered_at must never go back, but {now} follows {self.now}; use one clock for a run")
+        if now > self.now:
+            self.now, self.broken_by = now, None
+
+
 class Injector:
     """The ``Faults`` of one run."""
 
@@ -52,6 +80,14 @@ class Injector:
         """For each kind: the messages or writes whose fate it has changed."""
         self.victims: Final = set[int]()
         """The nodes that have crashed, or lack a message, because of the active faults."""
+        self.step_number = 0
+        """That of the machine's present step, from 1."""
+        self.hits: Final[dict[int, Hits]] = {}
+        """By the number of the step that has injected the fault."""
+        self._asked: Final = defaultdict[tuple[int, ...], int](int)
+        """The number of messages on each link, and of writes on each node."""
+        self._connections: Final[dict[tuple[int, int], _Connection]] = {}
+        self._has_datagrams = False
         self._nodes: Final = range(masters)
         self._on_links: Final[dict[tuple[int, int], list[_ActiveFault]]] = {}
         self._on_disks: Final[dict[int, list[_ActiveFault]]] = {}
@@ -62,10 +98,18 @@ class Injector:
         """Whether a fault was injected since the last ``heal``."""
         return bool(self._on_links or self._on_disks)
 
+    @property
+    def is_ordered(self) -> bool:
+        """Whether there were messages, and all were on ordered links."""
+        return bool(self._connections) and not self._has_datagrams
+
     def inject(self, fault: Fault) -> None:
         """Add a fault to those that are active."""
         fault.check(len(self._nodes))
-        active = _ActiveFault(fault)
+        self._activate(fault, self.hits.setdefault(self.step_number, Hits()))
+
+    def _activate(self, fault: Fault, log: Hits) -> None:
+        active = _ActiveFault(fault, log)
         if fault.kind == Kind.CRASH:
             for node in set(fault.nodes):
                 self._on_disks.setdefault(node, []).append(active)
@@ -78,13 +122,15 @@ class Injector:
         self._on_links.clear()
         self._on_disks.clear()
         self.victims.clear()
+        for connection in self._connections.values():
+            connection.broken_by = None
 
     def busiest_node(self) -> int:
         """Return the node with the most recent messages. In most designs, it leads or coordinates."""
         ends = [node for link in self._recent_links for node in link]
         return max(self._nodes, key=ends.count)
 
-    def delays(self, source: int, target: int) -> tuple[int, ...]:
+    def delays(self, source: int, target: int, *, ordered_at: int | None = None) -> tuple[int, ...]:
         """See ``Faults``."""
         if source not in self._nodes or target not in self._nodes:
             raise ValueError(
@@ -94,37 +140,70 @@ class Injector:
         link = (source, target)
         if source != target:
             self._recent_links.append(link)
-        delay = 0
-        repeats = []
-        for active in self._on_links.get(link, ()):
+        self._asked[link] += 1
+        if ordered_at is not None:
+            return self._ordered_delays(link, ordered_at)
+        self._has_datagrams = True
+        return self._datagram_delays(link) if link in self._on_links else (0,)
+
+    def _datagram_delays(self, link: tuple[int, int]) -> tuple[int, ...]:
+        delays, repeats = {}, {}
+        for active in self._on_links[link]:
             if not active.hits():
                 continue
-            kind = active.fault.kind
-            if kind == Kind.DELAY:
-                delay = max(delay, active.draw_ticks())
-            elif kind == Kind.REPEAT:
-                repeats.append(active.draw_ticks())
+            if active.fault.kind == Kind.DELAY:
+                delays[active] = active.draw_ticks()
+            elif active.fault.kind == Kind.REPEAT:
+                repeats[active] = active.draw_ticks()
             else:
-                self._record(kind, target)
+                self._record(link, active)
                 return ()
-        if delay:
-            self._record(Kind.DELAY, target)
-        if repeats:
-            self.injected[Kind.REPEAT] += 1
-        return (delay, *repeats)
+        for causes in (delays, repeats):
+            if causes:
+                self._record(link, *causes)
+        return (max(delays.values(), default=0), *repeats.values())
+
+    def _ordered_delays(self, link: tuple[int, int], now: int) -> tuple[int, ...]:
+        if type(now) is not int:
+            raise TypeError(f"ordered_at must be the present tick, as an int, not {now!r}")
+        if link not in self._connections:
+            self._connections[link] = _Connection(now, last_due=now)
+        connection = self._connections[link]
+        connection.advance(now)
+        due, held_by = max(now, connection.last_due), connection.held_by
+        for active in self._on_links.get(link, ()):
+            if connection.broken_by or active.fault.kind == Kind.REPEAT or not active.hits():
+                continue
+            if active.fault.kind != Kind.DELAY:
+                connection.broken_by = active
+            elif (later := now + active.draw_ticks()) > due:
+                due, held_by = later, active
+        if connection.broken_by:
+            self._record(link, connection.broken_by)
+            return ()
+        connection.last_due, connection.held_by = due, held_by
+        if held_by and due > now:
+            self._record(link, held_by)
+        return (due - now,)
 
     def crashes(self, node: int) -> bool:
         """See ``Faults``."""
         if node not in self._nodes:
             raise ValueError(f"faults.crashes must get a node number below {len(self._nodes)}, not {node!r}")
+        self._asked[(node,)] += 1
         for active in self._on_disks.get(node, ()):
             if active.hits():
-                self._record(Kind.CRASH, node)
+                self._record((node,), active)
                 if others := tuple(other for other in active.fault.others if other != node):
-                    self.inject(Fault(Kind.PARTITION, (node,), others))
+                    self._activate(Fault(Kind.PARTITION, (node,), others), active.log)
                 return True
         return False
 
-    def _record(self, kind: str, victim: int) -> None:
+    def _record(self, nodes: tuple[int, ...], *causes: _ActiveFault) -> None:
+        """Note that faults of one kind have changed the fate of a node's write, or of a message between two nodes."""
+        kind = causes[0].fault.kind
         self.injected[kind] += 1
-        self.victims.add(victim)
+        if kind != Kind.REPEAT:
+            self.victims.add(nodes[-1])
+        for cause in causes:
+            cause.log.add(self.step_number, nodes, self._asked[nodes])

@@ -5,7 +5,7 @@ Hypothesis has no weights for rules, so it sees one rule, which draws from the s
 
 from abc import abstractmethod
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from hashlib import shake_128
 from typing import ClassVar, Final
 
@@ -323,8 +323,13 @@ class Machine(MachineThatMustRun):
         return self._program_of(self.steps, last_call)
 
     def _program_of(self, steps: Sequence[Step], last_call: str) -> str:
-        calls = [f"start({self.bounds!r})", *steps, f"{last_call}()"]
-        return "\n".join([*self._opening_lines, *(f"machine.{call}" for call in calls)])
+        lines = [*self._opening_lines, f"machine.start({self.bounds!r})"]
+        for number, step in enumerate(steps, 1):
+            lines += [f"machine.{step}", *self._comments_on(number)]
+        return "\n".join([*lines, f"machine.{last_call}()"])
+
+    def _comments_on(self, _step_number: int) -> Iterable[str]:
+        return ()
 
     def _failure_with(self, error: BaseException) -> Failure:
         return Failure(error, tuple(self.steps), self.program())

@@ -16,6 +16,10 @@ from hypothesis.errors import StopTest, UnsatisfiedAssumption
 from hammer2_proofs.support import cpu_timer
 
 
+class TimeIsUp(KeyboardInterrupt):
+    """Interrupts a search between two steps, at its time limit."""
+
+
 def raised_by(call: Callable[[], object]) -> BaseException | None:
     """Make a call, and return its exception, if any. An interrupt is not caught."""
     try:
@@ -58,11 +62,15 @@ def notes_of(error: BaseException) -> list[str]:
     return notes
 
 
+def show_hidden_notes(error: BaseException) -> None:
+    """Print the notes of an exception that Python or pytest shows without them."""
+    if isinstance(error, SystemExit) or vars(error).get("pytrace") is False:
+        print(repr(error), *notes_of(error), sep="\n", file=sys.stderr)
+
+
 def raise_unchanged(error: BaseException) -> NoReturn:
     """Raise an exception again. Inside a handler, a plain ``raise`` would replace its context."""
     __tracebackhide__ = True  # for pytest
-    if isinstance(error, SystemExit) or vars(error).get("pytrace") is False:  # these are shown without their notes
-        print(repr(error), *notes_of(error), sep="\n", file=sys.stderr)
     context = error.__context__
     try:
         raise error

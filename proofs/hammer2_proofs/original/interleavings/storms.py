@@ -44,7 +44,8 @@ class StormyRound(Round):
         self._injector: Final = injector
         self._has_sides: Final = len(self._masters) > 1 and self._happens(MOSTLY)
         noises = self._rng.choice(NOISES_AT_ONCE) + (0 if self._has_sides else 1)
-        self._kinds: Final = self._rng.sample(NOISES, noises)
+        possible = [draw for draw in NOISES if not (injector.is_ordered and draw is FaultDrawing.repeat)]
+        self._kinds: Final = self._rng.sample(possible, noises)
         if self._has_sides:
             self._kinds.insert(0, self._rng.choice(SEPARATIONS))
 
