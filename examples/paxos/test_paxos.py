@@ -63,7 +63,8 @@ class Paxos:
 
     def decide(self, caller: int, change: Callable[[State], State] = lambda state: state) -> State | None:
         """Store the changed state on a majority, and return it. The new ballot decides all earlier commits."""
-        for attempt in range(3):
+        has_majority = 2 * len(self.running) > self.masters
+        for attempt in range(20 if has_majority else 1):  # at least 200 ticks, which outlast every delay
             home = (caller + attempt) % self.masters
             self.ballot += 1
             if promises := self.ask_all(home, None):

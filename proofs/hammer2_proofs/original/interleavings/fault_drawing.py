@@ -4,7 +4,7 @@ The machine knows nothing of a design's roles, messages or timeouts. So it aims 
 the others, and draws each number from several orders of magnitude.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from random import Random
 from typing import Final
 
@@ -16,7 +16,10 @@ CHANCES_FOR_A_MESSAGE: Final = (0.2, 0.3, 0.5)
 CHANCES_OF_A_CRASH: Final = (0.05, 0.15, 0.3)
 WRITES_IN_A_CALL: Final = (1, 2, 3, 5)
 """Guesses, for each node."""
+WRITES_BEFORE_A_CRASH: Final = (0, 0, 1, 1, 1, 2, 3)
 LONGEST_DELAYS: Final = (4, 10, 30, 60, MAX_DELAY_TICKS)
+SHORT_DELAYS: Final = range(2, 10)
+"""Longer than a round trip, and shorter than an election."""
 SHORTEST_HOLD: Final = 15
 LONGEST_HOLDS: Final = (50, 50, MAX_DELAY_TICKS)
 MAX_SPARED: Final = 16
@@ -72,6 +75,23 @@ class FaultDrawing:
         node = self._rng.choice(nodes)
         others = tuple(other for other in self._all if other != node)
         return Fault(Kind.CRASH, (node,), others, after=self._up_to(max(WRITES_IN_A_CALL)) - 1, times=1)
+
+    def second_copies(self, targets: tuple[int, ...], *, is_ordered: bool) -> Iterator[Fault]:
+        """Let nodes get a request twice. On an ordered link, only a slow or broken connection causes a retry."""
+        senders = tuple(node for node in self._all if node not in targets) or targets
+        ticks = self._rng.choice(SHORT_DELAYS)
+        if not is_ordered and self._happens(MOSTLY):
+            yield Fault(Kind.REPEAT, senders, targets, one_way=True, ticks=ticks, times=MAX_REPEATS)
+            return
+        if self._happens(MOSTLY):
+            yield Fault(Kind.LOSS, senders, targets, one_way=True, times=len(targets))
+        yield Fault(Kind.DELAY, senders, targets, one_way=True, ticks=ticks)
+
+    def early_crashes(self, nodes: tuple[int, ...]) -> Iterator[Fault]:
+        """Crash each node at the same one of its next few writes."""
+        spared = self._rng.choice(WRITES_BEFORE_A_CRASH)
+        for node in nodes:
+            yield Fault(Kind.CRASH, (node,), after=spared, times=1)
 
     def _victim(self) -> int:
         return self._busiest if self._happens(HALF_THE_TIME) else self._rng.choice(self._all)

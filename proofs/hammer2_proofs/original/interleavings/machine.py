@@ -19,7 +19,7 @@ from hammer2_proofs.original.interleavings.expectations import Expectations, Reg
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
 from hammer2_proofs.original.interleavings.own_shrinking import EndOfTest, would_hypothesis_shrink
-from hammer2_proofs.original.interleavings.raising import is_failure, raise_unchanged, raised_by
+from hammer2_proofs.original.interleavings.raising import is_failure, is_interrupt, raise_unchanged, raised_by
 from hammer2_proofs.original.interleavings.subject import Feature, Reply, Step, Subject, Target
 from hammer2_proofs.original.interleavings.trees.model import first_version
 from hammer2_proofs.support.machines import MachineThatMustRun, own_exception
@@ -42,6 +42,8 @@ class Machine(MachineThatMustRun):
         self._unchecked: Final[list[Situation]] = []
         self._failure: Failure | None = None
         self._calls: Final = Counter[str]()
+        self._writing_steps = 0
+        self._failing_steps = 0
         self._commits = 0
         self._faults = 0
 
@@ -180,6 +182,8 @@ class Machine(MachineThatMustRun):
         """Take one step."""
         self.steps.append(step)
         self._calls[step.rule] += 1
+        self._writing_steps += step.rule in rules.WRITES
+        self._failing_steps += step.rule in rules.FAULTS
         failed_before = set(self._now.seen.nodes_in(NodeState.FAILED))
         answers = self._subject.take(self._with_data(step))
         self._now = self._now.after(answers, self._subject.observe())
@@ -205,8 +209,8 @@ class Machine(MachineThatMustRun):
         return self._calls[rule]
 
     def _limits(self) -> rules.Limits:
-        may_write = sum(map(self.count, rules.WRITES)) < self.bounds.writes
-        may_fail = sum(map(self.count, rules.FAULTS)) < self.bounds.faults
+        may_write = self._writing_steps < self.bounds.writes
+        may_fail = self._failing_steps < self.bounds.faults
         return rules.Limits(self.bounds.clients, self._features, may_write, may_fail, self.bounds.phases)
 
     def _with_data(self, step: Step) -> Step:
@@ -276,7 +280,14 @@ class Machine(MachineThatMustRun):
         """Check recovery after a good run, and attach a program to the error of a bad one."""
         if not hasattr(self, "_subject"):
             return
-        error = own_exception(self)
+        try:
+            self._end_run(own_exception(self))
+        except BaseException as error:
+            if is_interrupt(error) and would_hypothesis_shrink():  # it would take pytest's timeout for a failure
+                raise EndOfTest(error) from error
+            raise
+
+    def _end_run(self, error: BaseException | None) -> None:
         if error is None:
             self._count_run()
             self._failure = self._failure_of_run(lambda: None)
@@ -294,7 +305,7 @@ class Machine(MachineThatMustRun):
             raise EndOfTest(shortest) from shortest
         else:
             self._failure.annotated("These steps alone do not always repeat the failure.")
-        if error is None:
+        if error is None or is_interrupt(error):
             raise_unchanged(self._failure.error)
 
     def _count_run(self) -> None:

@@ -9,6 +9,7 @@ ITERATED: Final = ("leaks", "vote", "disk")
 """The machine iterates over the results of these methods, so they may be generators."""
 FINISHED_ON_RETURN: Final = ("lock", "lock_shared", "modify", "unlock", "rollback", "resync")
 """The other methods may return a task that goes on, such as the main loop of a node."""
+USUAL_RESULTS: Final = (type(None), bytes, tuple)
 REQUIREMENT: Final = (
     "must finish its work before it returns, so it cannot be async or a generator; "
     "write a plain function that runs the event loop, for example with loop.run_until_complete"
@@ -26,7 +27,7 @@ def call_plain(function: Callable[..., Result], name: str, *arguments: object) -
     """Call a function. Raise TypeError if its result shows the mistake, which a wrapper hides until then."""
     __tracebackhide__ = True  # for pytest
     result = function(*arguments)
-    if result is not None and _is_unfinished(result, name):
+    if not isinstance(result, USUAL_RESULTS) and _is_unfinished(result, name):
         if inspect.iscoroutine(result):
             result.close()  # or Python would also warn of it
         raise TypeError(f"{name} {REQUIREMENT}")

@@ -58,6 +58,8 @@ class StormyRound(Round):
                 yield from self._faulty_commit(clients)
         elif self._happens(SOMETIMES):
             yield from self._faulty_takeover(clients)
+        elif self._happens(SOMETIMES):
+            yield from self._crash_of_the_witness(clients)
         else:
             yield from super().steps(clients)
 
@@ -96,6 +98,32 @@ class StormyRound(Round):
         yield from self._if_enabled("lock", client=self._rng.randrange(clients))
         yield from self._unlock_all()
         yield from self._let_the_least_informed_serve(clients)
+
+    def _crash_of_the_witness(self, clients: int) -> Iterator[Step]:
+        """A bare majority commits, and shares one node with the next. That witness crashes at one of its next writes.
+
+        Second copies of the commit's messages are still on their way to it. So those writes may replace what it has
+        acknowledged, and no other node can make up for a loss.
+        """
+        yield from self._unlock_all()
+        running, busiest = self._observe().running_masters, self._injector.busiest_node()
+        nodes = sorted(self._shuffled(self._masters), key=lambda node: (node not in running, node != busiest))
+        writers, absent = nodes[: self._majority], nodes[self._majority :]
+        yield from self._run_only(writers)
+        yield from self._begin_write(self._rng.randrange(clients))
+        busiest = self._injector.busiest_node()
+        writers.sort(key=lambda node: node == busiest)
+        witnesses = tuple(sorted(writers[: self._majority - len(absent)]))  # two, if the number of masters is even
+        for fault in self._drawing().second_copies(witnesses, is_ordered=self._injector.is_ordered):
+            yield fault.as_step()
+        yield from self._unlock_all()
+        yield from self._heal()
+        for fault in self._drawing().early_crashes(witnesses):
+            yield fault.as_step()
+        yield from self._run_only([*witnesses, *absent])
+        yield from self._if_enabled("lock", client=self._rng.randrange(clients))
+        yield from self._heal()
+        yield from self._unlock_all()
 
     def _let_the_least_informed_serve(self, clients: int) -> Iterator[Step]:
         running, victims = self._observe().running_masters, self._injector.victims

@@ -1,7 +1,9 @@
 """Faults inside the calls: each kind finds its bug, a correct design passes, and a pass names what was injected."""
 
 import re
+from collections import Counter
 from functools import partial
+from itertools import count
 
 import pytest
 
@@ -364,3 +366,85 @@ def test_the_manual_shows_the_example_that_is_tested():
     page = (ROOT / "docs/how-to/test-a-design-in-pytest.md").read_text()
     [shown] = re.findall(r"```python\n(from collections import.*?)```", page, re.DOTALL)
     assert (ROOT / "examples/paxos/test_paxos.py").read_text().endswith(shown)
+
+
+class OnOrderedLinks(Paxos):
+    """It fails if a message is repeated or overtaken, and counts the fates that it was given."""
+
+    fates = Counter()  # noqa: RUF012 - of all runs
+
+    def __init__(self, masters):
+        super().__init__(masters)
+        self.sent, self.received = count(1), Counter()
+
+    def send(self, source, target, deliver):
+        number = next(self.sent)
+
+        def receive():
+            assert number > self.received[source, target]
+            self.received[source, target] = number
+            deliver()
+
+        delays = self.faults.delays(source, target, ordered_at=self.now)
+        self.fates.update(lost=int(not delays), late=int(any(delays)))
+        for delay in delays:
+            assert 0 <= delay <= 100
+            self.mail[self.now + 1 + delay].append(receive)
+
+
+@pytest.mark.parametrize("runs", [pytest.param(2, marks=pytest.mark.slow), pytest.param(30, marks=pytest.mark.long)])
+def test_ordered_links_keep_their_order_and_the_report_counts_what_was_delivered(runs):
+    OnOrderedLinks.fates.clear()
+    report = check_implementation(OnOrderedLinks, masters=[1, 2, 3, 4, 5], runs=runs, seed=1)
+    assert report.injected["repeat"] == 0
+    assert report.injected["delay"] == OnOrderedLinks.fates["late"] > 0
+    assert report.injected["loss"] + report.injected["partition"] == OnOrderedLinks.fates["lost"] > 0
+    assert "ordered links" in str(report)
+
+
+def test_a_late_message_holds_up_its_ordered_link_even_after_the_fault():
+    machine, faults = injecting("delay", ALL, ALL, ticks=7)
+    machine.inject("repeat", ALL, ALL)
+    assert faults.delays(0, 1, ordered_at=0) == (7,)
+    machine.heal()
+    assert faults.delays(1, 0, ordered_at=0) == (0,)
+    assert [faults.delays(0, 1, ordered_at=now) for now in (0, 3, 9)] == [(7,), (4,), (0,)]
+
+
+def test_a_loss_breaks_its_connection_until_the_next_tick():
+    _, faults = injecting("loss", ALL, ALL, after=1, times=1)
+    assert [faults.delays(0, 1, ordered_at=now) for now in (5, 5, 5, 6)] == [(0,), (), (), (0,)]
+    for no_tick in (5, True, 6.5):
+        with pytest.raises((TypeError, ValueError), match="ordered_at must"):
+            faults.delays(0, 1, ordered_at=no_tick)
+
+
+def test_a_program_says_what_each_fault_has_hit():
+    machine = started(Paxos)
+    machine.inject("loss", (0,), (1,), one_way=True, after=1, times=1)
+    machine.inject("crash", (2,), after=2, times=1)
+    machine.inject("partition", (1,), (2,), after=100)
+    machine.lock(0)
+    _, loss, crash, partition = machine.program().split("machine.inject")
+    assert re.search(r"step 4: hit message 2 from node 0 to node 1, in .*ask_all.*send \(test_paxos.py:\d+\)", loss)
+    assert re.search(r"step 4: hit write 3 of node 2, in .*serve \(test_paxos.py:\d+\)", crash)
+    assert "hit nothing" in partition
+
+
+class RewritesWhatItHas(Paxos):
+    """For a second copy of a request, it deletes the state that it has acknowledged, and then writes it again."""
+
+    def serve(self, node, ballot, state, reply):
+        if node in self.running and self.accepted[node] == (ballot, state) and not self.faults.crashes(node):
+            self.accepted[node] = (0, (0, b""))
+            if self.faults.crashes(node):
+                return
+            self.accepted[node] = (ballot, state)
+        super().serve(node, ballot, state, reply)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", first_in_ci(1, 2, 3, 4, 5))
+def test_the_defaults_find_a_crash_between_two_writes_of_one_step(seed):
+    with pytest.raises(AssertionError, match=r"(?s)is violated.*kind='crash'"):
+        check_implementation(RewritesWhatItHas, seed=seed)
