@@ -64,7 +64,7 @@ class Paxos:
     def decide(self, caller: int, change: Callable[[State], State] = lambda state: state) -> State | None:
         """Store the changed state on a majority, and return it. The new ballot decides all earlier commits."""
         has_majority = 2 * len(self.running) > self.masters
-        for attempt in range(20 if has_majority else 1):  # at least 200 ticks, which outlast every delay
+        for attempt in range(12 if has_majority else 1):  # 120 ticks outlast every delay, and there is no election
             home = (caller + attempt) % self.masters
             self.ballot += 1
             if promises := self.ask_all(home, None):

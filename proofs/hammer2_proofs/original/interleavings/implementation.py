@@ -391,6 +391,7 @@ def _search(
     left_out = Counter({size: runs * masters.count(size) for size in masters})
     counts, injected = Counter[str](), Counter[str]()
     is_ordered = False
+    offers = frozenset[Feature]()
     for run in range(total):
         size = masters[run // runs]
         clock.activity = f"run {run + 1} of {total}, on {size} masters"
@@ -405,15 +406,16 @@ def _search(
         if error is not None:
             raise_unchanged(error)
         left_out[size] -= 1
+        offers = machine._subject.offers
         counts += machine.counts
         injected += machine._injector.injected
         is_ordered |= machine._injector.is_ordered
-    unchecked = invariants.unchecked(machine._subject.offers)
+    unchecked = invariants.unchecked(offers)
     if register:
         unchecked[EXCLUSION] = "register=False"
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
     report._left_out = [(size, count) for size, count in left_out.items() if count]
     report._is_ordered = is_ordered and not injected[Kind.REPEAT]
-    if Feature.FAULTS in machine._subject.offers:
+    if Feature.FAULTS in offers:
         report.injected = {str(kind): injected[kind] for kind in Kind}
     return report

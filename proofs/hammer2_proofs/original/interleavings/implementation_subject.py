@@ -6,6 +6,7 @@ Where designs may differ, the books favour the implementation.
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import lru_cache
 from typing import Any, Final, Protocol
 
 from hammer2_cluster import UnknownOutcomeError
@@ -129,12 +130,16 @@ class ImplementationSubject:
 
     def observe(self) -> Observation:
         """See ``Subject``."""
-        nodes = tuple(map(self._node, range(self._masters)))
-        seen = Observation(nodes, tuple(self._locks[client] for client in sorted(self._locks)))
+        locks = tuple(self._locks[client] for client in sorted(self._locks))
+        seen = _without_disks(self._masters, frozenset(self._running), frozenset(self._sound), locks)
+        if Feature.DISKS in self.offers:
+            seen = Observation(
+                tuple(self._with_disk(number, node.state) for number, node in enumerate(seen.nodes)), locks
+            )
         if self._is_disturbed:  # a node may not have heard of another, or of the end of a lock
             return seen
         if Feature.VOTES in self.offers:
-            members = tuple(Member(node, PfsType.MASTER, nodes[node].tid) for node in sorted(self._running))
+            members = tuple(Member(node, PfsType.MASTER, seen.nodes[node].tid) for node in sorted(self._running))
             quorum, focus, flags = self._call("vote")
             decision = Decision(tuple(quorum), focus, tuple(flags))
             seen = replace(seen, root_votes=(Vote(self._masters, members, decision),))
@@ -236,18 +241,22 @@ class ImplementationSubject:
             masters &= lock.nodes
         return masters
 
-    def _node(self, number: int) -> Node:
-        if number not in self._running:
-            state = NodeState.FAILED
-        elif number in self._sound:
-            state = NodeState.IN_SYNC
-        else:
-            state = NodeState.OUT_OF_SYNC
-        if Feature.DISKS not in self.offers:
-            return Node(PfsType.MASTER, state)
+    def _with_disk(self, number: int, state: NodeState) -> Node:
         tid, content = self._call("disk", number)
         # A design may write to a bare majority, so only a resync promises that a given node is up to date.
         return Node(PfsType.MASTER, state, tid, (_as_content(content, "disk"),), may_lag=number != self._just_resynced)
+
+
+@lru_cache(maxsize=1 << 12)  # the same few recur, and each keeps what was derived from it
+def _without_disks(
+    masters: int, running: frozenset[int], sound: frozenset[int], locks: tuple[Lock, ...]
+) -> Observation:
+    def state_of(node: int) -> NodeState:
+        if node not in running:
+            return NodeState.FAILED
+        return NodeState.IN_SYNC if node in sound else NodeState.OUT_OF_SYNC
+
+    return Observation(tuple(Node(PfsType.MASTER, state_of(node)) for node in range(masters)), locks)
 
 
 def _call_of(step: Step) -> str:

@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict, deque
 from dataclasses import dataclass
+from functools import cached_property
 from random import Random
 from typing import Final, Protocol
 
@@ -9,6 +10,8 @@ from hammer2_proofs.original.interleavings.faults import Fault, Kind
 from hammer2_proofs.original.interleavings.hits import Hits
 
 RECENT_MESSAGES_PER_NODE: Final = 4
+LOSING: Final = frozenset({Kind.LOSS, Kind.PARTITION})
+REPEATING: Final = frozenset({Kind.REPEAT})
 
 
 class Faults(Protocol):
@@ -36,22 +39,27 @@ class _ActiveFault:
         self.log: Final = log
         self._occasions = 0
         self._hits = 0
-        # Its own generator keeps its choices when the shrinker removes another fault.
-        self._rng: Final = Random(str(fault.as_step()))  # noqa: S311 - no secret
+        self._is_random: Final = fault.chance < 1 or isinstance(fault.ticks, range)
+
+    @cached_property
+    def _rng(self) -> Random:
+        """Its own generator keeps its choices when the shrinker removes another fault."""
+        return Random(str(self.fault.as_step()))  # noqa: S311 - no secret
 
     def hits(self) -> bool:
         """Decide on the next message or write within its reach."""
         self._occasions += 1
         if self._occasions <= self.fault.after or self._hits == self.fault.times:
             return False
-        if self._rng.random() >= self.fault.chance:
+        if self._is_random and self._rng.random() >= self.fault.chance:
             return False
         self._hits += 1
         return True
 
     def draw_ticks(self) -> int:
         """Return the delay of a message that it has hit."""
-        return self._rng.choice(self.fault.possible_ticks())
+        possible = self.fault.possible_ticks()
+        return self._rng.choice(possible) if self._is_random else possible[0]
 
 
 @dataclass
@@ -147,21 +155,25 @@ class Injector:
         return self._datagram_delays(link) if link in self._on_links else (0,)
 
     def _datagram_delays(self, link: tuple[int, int]) -> tuple[int, ...]:
-        delays, repeats = {}, {}
+        delay, held_by = 0, None
+        repeats = {}
         for active in self._on_links[link]:
             if not active.hits():
                 continue
-            if active.fault.kind == Kind.DELAY:
-                delays[active] = active.draw_ticks()
-            elif active.fault.kind == Kind.REPEAT:
-                repeats[active] = active.draw_ticks()
-            else:
+            if active.fault.kind in LOSING:
                 self._record(link, active)
                 return ()
-        for causes in (delays, repeats):
-            if causes:
-                self._record(link, *causes)
-        return (max(delays.values(), default=0), *repeats.values())
+            ticks = active.draw_ticks()
+            if active.fault.kind in REPEATING:
+                repeats[active] = ticks
+            elif ticks > delay:
+                delay, held_by = ticks, active
+        if held_by:
+            self._record(link, held_by)
+        if not repeats:
+            return (delay,)
+        self._record(link, *repeats)
+        return (delay, *repeats.values())
 
     def _ordered_delays(self, link: tuple[int, int], now: int) -> tuple[int, ...]:
         if type(now) is not int:
@@ -172,9 +184,9 @@ class Injector:
         connection.advance(now)
         due, held_by = max(now, connection.last_due), connection.held_by
         for active in self._on_links.get(link, ()):
-            if connection.broken_by or active.fault.kind == Kind.REPEAT or not active.hits():
+            if connection.broken_by or active.fault.kind in REPEATING or not active.hits():
                 continue
-            if active.fault.kind != Kind.DELAY:
+            if active.fault.kind in LOSING:
                 connection.broken_by = active
             elif (later := now + active.draw_ticks()) > due:
                 due, held_by = later, active
@@ -203,7 +215,7 @@ class Injector:
         """Note that faults of one kind have changed the fate of a node's write, or of a message between two nodes."""
         kind = causes[0].fault.kind
         self.injected[kind] += 1
-        if kind != Kind.REPEAT:
+        if kind not in REPEATING:
             self.victims.add(nodes[-1])
         for cause in causes:
             cause.log.add(self.step_number, nodes, self._asked[nodes])

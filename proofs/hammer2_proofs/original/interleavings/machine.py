@@ -184,7 +184,7 @@ class Machine(MachineThatMustRun):
         self._calls[step.rule] += 1
         self._writing_steps += step.rule in rules.WRITES
         self._failing_steps += step.rule in rules.FAULTS
-        failed_before = set(self._now.seen.nodes_in(NodeState.FAILED))
+        before_step = self._now.seen
         answers = self._subject.take(self._with_data(step))
         self._now = self._now.after(answers, self._subject.observe())
         self._unchecked.append(self._now)
@@ -192,7 +192,9 @@ class Machine(MachineThatMustRun):
         self._commits += sum(
             answer.reply is Reply.MERGED and bool(before.soft_writes) for answer, before in self._now.answers
         )
-        self._faults += len(set(self._now.seen.nodes_in(NodeState.FAILED)) - failed_before)
+        if self._now.seen.nodes != before_step.nodes:
+            failed = set(self._now.seen.nodes_in(NodeState.FAILED))
+            self._faults += len(failed.difference(before_step.nodes_in(NodeState.FAILED)))
 
     @invariant()
     def check(self) -> None:
