@@ -5,7 +5,7 @@ Hypothesis has no weights for rules, so it sees one rule, which draws from the s
 
 from abc import abstractmethod
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from hashlib import shake_128
 from typing import ClassVar, Final
 
@@ -19,7 +19,7 @@ from hammer2_proofs.original.interleavings.expectations import Expectations, Reg
 from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
 from hammer2_proofs.original.interleavings.own_shrinking import EndOfTest, would_hypothesis_shrink
-from hammer2_proofs.original.interleavings.raising import is_failure, raise_unchanged, raised_by
+from hammer2_proofs.original.interleavings.raising import is_failure, is_interrupt, raise_unchanged, raised_by
 from hammer2_proofs.original.interleavings.subject import Feature, Reply, Step, Subject, Target
 from hammer2_proofs.original.interleavings.trees.model import first_version
 from hammer2_proofs.support.machines import MachineThatMustRun, own_exception
@@ -42,6 +42,8 @@ class Machine(MachineThatMustRun):
         self._unchecked: Final[list[Situation]] = []
         self._failure: Failure | None = None
         self._calls: Final = Counter[str]()
+        self._writing_steps = 0
+        self._failing_steps = 0
         self._commits = 0
         self._faults = 0
 
@@ -180,7 +182,9 @@ class Machine(MachineThatMustRun):
         """Take one step."""
         self.steps.append(step)
         self._calls[step.rule] += 1
-        failed_before = set(self._now.seen.nodes_in(NodeState.FAILED))
+        self._writing_steps += step.rule in rules.WRITES
+        self._failing_steps += step.rule in rules.FAULTS
+        before_step = self._now.seen
         answers = self._subject.take(self._with_data(step))
         self._now = self._now.after(answers, self._subject.observe())
         self._unchecked.append(self._now)
@@ -188,7 +192,9 @@ class Machine(MachineThatMustRun):
         self._commits += sum(
             answer.reply is Reply.MERGED and bool(before.soft_writes) for answer, before in self._now.answers
         )
-        self._faults += len(set(self._now.seen.nodes_in(NodeState.FAILED)) - failed_before)
+        if self._now.seen.nodes != before_step.nodes:
+            failed = set(self._now.seen.nodes_in(NodeState.FAILED))
+            self._faults += len(failed.difference(before_step.nodes_in(NodeState.FAILED)))
 
     @invariant()
     def check(self) -> None:
@@ -205,8 +211,8 @@ class Machine(MachineThatMustRun):
         return self._calls[rule]
 
     def _limits(self) -> rules.Limits:
-        may_write = sum(map(self.count, rules.WRITES)) < self.bounds.writes
-        may_fail = sum(map(self.count, rules.FAULTS)) < self.bounds.faults
+        may_write = self._writing_steps < self.bounds.writes
+        may_fail = self._failing_steps < self.bounds.faults
         return rules.Limits(self.bounds.clients, self._features, may_write, may_fail, self.bounds.phases)
 
     def _with_data(self, step: Step) -> Step:
@@ -276,7 +282,14 @@ class Machine(MachineThatMustRun):
         """Check recovery after a good run, and attach a program to the error of a bad one."""
         if not hasattr(self, "_subject"):
             return
-        error = own_exception(self)
+        try:
+            self._end_run(own_exception(self))
+        except BaseException as error:
+            if is_interrupt(error) and would_hypothesis_shrink():  # it would take pytest's timeout for a failure
+                raise EndOfTest(error) from error
+            raise
+
+    def _end_run(self, error: BaseException | None) -> None:
         if error is None:
             self._count_run()
             self._failure = self._failure_of_run(lambda: None)
@@ -294,7 +307,7 @@ class Machine(MachineThatMustRun):
             raise EndOfTest(shortest) from shortest
         else:
             self._failure.annotated("These steps alone do not always repeat the failure.")
-        if error is None:
+        if error is None or is_interrupt(error):
             raise_unchanged(self._failure.error)
 
     def _count_run(self) -> None:
@@ -323,8 +336,13 @@ class Machine(MachineThatMustRun):
         return self._program_of(self.steps, last_call)
 
     def _program_of(self, steps: Sequence[Step], last_call: str) -> str:
-        calls = [f"start({self.bounds!r})", *steps, f"{last_call}()"]
-        return "\n".join([*self._opening_lines, *(f"machine.{call}" for call in calls)])
+        lines = [*self._opening_lines, f"machine.start({self.bounds!r})"]
+        for number, step in enumerate(steps, 1):
+            lines += [f"machine.{step}", *self._comments_on(number)]
+        return "\n".join([*lines, f"machine.{last_call}()"])
+
+    def _comments_on(self, _step_number: int) -> Iterable[str]:
+        return ()
 
     def _failure_with(self, error: BaseException) -> Failure:
         return Failure(error, tuple(self.steps), self.program())
