@@ -17,7 +17,6 @@ from typing import BinaryIO, Final, Self
 import msgspec
 from msgspec import UNSET
 
-from hammer2_cluster.core.nesting import shallow as shallow  # noqa: PLC0414 - released here
 from hammer2_oracle.records.decoding import (
     XZ_MAGIC,  # noqa: F401 - released here
     XZ_MEMORY_LIMIT,  # noqa: F401 - released here

@@ -14,7 +14,7 @@ from typing import Any, Final, Literal, NamedTuple, Union, get_args, get_origin,
 
 import msgspec
 
-from hammer2_oracle.records.reading import shallow
+from hammer2_cluster.core.nesting import shallow
 from hammer2_proofs.support.machines import StaleStepError
 from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType

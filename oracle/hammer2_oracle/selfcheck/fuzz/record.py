@@ -12,8 +12,9 @@ from typing import Any, Final
 import click
 import msgspec
 
+from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.records.framing import json_texts
-from hammer2_oracle.records.reading import DOCUMENT_LIMIT, PIECE, Lines, Unreadable, shallow
+from hammer2_oracle.records.reading import DOCUMENT_LIMIT, PIECE, Lines, Unreadable
 from hammer2_oracle.terminal.files import write_whole
 
 REPRODUCE: Final = "Reproduce with: "

@@ -24,10 +24,10 @@ from hammer2_proofs.original.interleavings.plain_calls import call_plain
 from hammer2_proofs.original.interleavings.raising import (
     TimeIsUp,
     is_failure,
+    make_visible,
     notes_of,
     raise_unchanged,
     raised_by,
-    show_hidden_notes,
 )
 from hammer2_proofs.original.interleavings.rounds import Round
 from hammer2_proofs.original.interleavings.search_clock import SearchClock
@@ -365,7 +365,7 @@ def check_implementation(
         report = _search(factory, masters, runs, seed, register=register, seconds=seconds)
     except BaseException as error:
         notes_of(error).append(f"Reproduce with: seed={seed}")
-        show_hidden_notes(error)
+        make_visible(error)
         raise
     finally:
         random.setstate(callers_state)

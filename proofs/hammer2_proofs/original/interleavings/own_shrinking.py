@@ -11,7 +11,7 @@ from hypothesis import Phase, currently_in_test_context, settings
 from hypothesis.control import current_build_context
 from hypothesis.errors import FailedHealthCheck
 
-from hammer2_proofs.original.interleavings.raising import raise_unchanged, show_hidden_notes
+from hammer2_proofs.original.interleavings.raising import make_visible, raise_unchanged
 
 
 def would_hypothesis_shrink() -> bool:
@@ -31,5 +31,5 @@ class EndOfTest(FailedHealthCheck):
     def with_traceback(self, _traceback: TracebackType | None, /) -> NoReturn:
         """Raise the error. Hypothesis calls this last, to trim the exception that it is about to pass on."""
         __tracebackhide__ = True  # for pytest
-        show_hidden_notes(self._error)
+        make_visible(self._error)
         raise_unchanged(self._error)

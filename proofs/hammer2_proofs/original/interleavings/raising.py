@@ -62,8 +62,10 @@ def notes_of(error: BaseException) -> list[str]:
     return notes
 
 
-def show_hidden_notes(error: BaseException) -> None:
-    """Print the notes of an exception that Python or pytest shows without them."""
+def make_visible(error: BaseException) -> None:
+    """Print the notes of an exception that Python or pytest shows without them, and let no failure exit with 0."""
+    if isinstance(error, SystemExit) and not error.code and is_failure(error):
+        error.code = 1
     if isinstance(error, SystemExit) or vars(error).get("pytrace") is False:
         print(repr(error), *notes_of(error), sep="\n", file=sys.stderr)
 
