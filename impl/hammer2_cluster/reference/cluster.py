@@ -27,7 +27,7 @@ from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.tree.references import unaccounted
 from hammer2_spec.original.semantics import Semantics, semantics_of
-from hammer2_spec.store.protocol.state import syncing
+from hammer2_spec.store.protocol.state import majority, syncing
 from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 MAX_CLIENTS: Final = 4
@@ -316,6 +316,9 @@ class ReferenceCluster:
         If a lock is in the way, the node stays in the state "resyncing", and the copy goes on after the unlock. If no
         session is open then, it goes on with the next exclusive lock or ``resync``.
 
+        A new session adopts the newest version, which only a minority may have. No node is then in sync until enough
+        of the masters that are behind have had their ``resync``.
+
         Args:
             node: a node that is up.
             halfway: stop after copying, before the node switches to the copy. Another ``resync`` goes on from there.
@@ -584,7 +587,9 @@ class ReferenceCluster:
         control = self._engine.control
         running = [node for node in range(control.setup.masters) if self._disks[node].has_power]
         nodes = [str(node) for node in running if is_out_of_sync(control, node)]  # one that is ahead needs no copy
-        return f"a copy of the last version; resync node {' or '.join(nodes)}"
+        needed = majority(control.setup) - (len(running) - len(nodes))
+        advice = f"{needed} of the nodes {', '.join(nodes)}" if needed > 1 else f"node {' or '.join(nodes)}"
+        return f"a copy of the last version; resync {advice}"
 
     def _lacks_a_source(self, node: int) -> bool:
         return self._state_of(node) is NodeState.RESYNCING and not syncing(self._engine.control.state.nodes[node])

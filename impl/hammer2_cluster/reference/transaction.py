@@ -191,7 +191,7 @@ class Transaction:
         if isinstance(error, Unwritten) and self.state is LockState.RELEASED:
             return UnknownOutcomeError(*error.args)
         if isinstance(error, Unwritten):  # only the empty version after another error is in doubt
-            return NoQuorumError("too few masters are connected, and the lock has changed nothing")
+            return NoQuorumError("too few masters are connected and in sync, and the lock has changed nothing")
         if isinstance(error, UnavailableError):
             return NoQuorumError(*error.args)
         if isinstance(error, Fatal):

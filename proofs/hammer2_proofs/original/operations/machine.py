@@ -9,7 +9,7 @@ the end, no reference or lock may remain.
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, ClassVar, Self, TypeVar, cast
+from typing import Any, ClassVar, Self, TypeVar
 
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -37,7 +37,8 @@ def _step(**arguments: Any) -> Callable[[Method], Method]:  # noqa: ANN401 - the
             method(machine, *values, **named_values)
             machine.answers.end_step()
 
-        return cast("Method", rule(**arguments)(step))
+        as_rule: Callable[..., Method] = rule(**arguments)
+        return as_rule(step)
 
     return decorate
 

@@ -491,11 +491,8 @@ class Reader(Judge):
         if chain is not None:
             self.demand(cluster.array[iocb.lbase].chain is chain, "The control block says which member it was")
             self.demand(iocb.error == 0, "Delivered data has no error")
-            written = cluster.focus is None or None in (cluster.focus.data, chain.data)
-            # A soft master that was unreadable during an unflushed write can become the focus again without it.
-            written = written or bool(chain.flags & ~deref(cluster.focus).flags & ChainFlag.MODIFIED)
-            written = written or deref(chain.data)[EDITED] == deref(deref(cluster.focus).data)[EDITED]
-            self.demand(written, "Delivered data includes the last write")
+            if chain not in valid and chain.data and cluster.focus and cluster.focus.data:  # name the harm, if any
+                self.demand(chain.data[EDITED] == cluster.focus.data[EDITED], "Delivered data includes the last write")
         if ready:
             self.demand(chain in ready and not reads, "Data already resolved is preferred, with no I/O, if it is valid")
             zeroes = None if chain not in blank else bytes(chain.bytes)

@@ -49,6 +49,9 @@ def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
 
     Until a flush, a slave has the tid of a written master. So if a trusted member is MODIFIED, only such members count.
     If the focus decides alone, only members at its tid do, and only those that decide alone and may be read.
+
+    The flag does not show that a member has missed one write and taken the next. The failure handling must prevent
+    that (finding P09).
     """
     members = members_of(cluster)
     slots = validated_slots(on, cluster)

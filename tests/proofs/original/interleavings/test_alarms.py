@@ -6,7 +6,14 @@ from itertools import count
 import pytest
 
 from hammer2_cluster.original import votes
-from hammer2_cluster.reference import NodeState, NoQuorumError, ReferenceCluster, WouldBlockError, operations
+from hammer2_cluster.reference import (
+    NodeState,
+    NoQuorumError,
+    ReferenceCluster,
+    UnknownOutcomeError,
+    WouldBlockError,
+    operations,
+)
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
 from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST, Reached, search_sequences
@@ -48,6 +55,20 @@ def test_no_node_that_a_failed_session_has_left_ahead_is_in_sync():
             cluster.lock()
         assert cluster.resync(0)
         assert [node.state for node in cluster.nodes[2:]] == [NodeState.IN_SYNC] * 2
+
+
+def test_a_refused_lock_says_how_many_masters_need_a_copy():
+    with ReferenceCluster(5) as cluster:
+        for node in range(4):
+            cluster.fail(node, during="blocks")
+        with pytest.raises(UnknownOutcomeError), cluster.lock() as file:
+            file.modify(b"new")
+        for node in range(4):
+            cluster.reconnect(node)
+        with pytest.raises(WouldBlockError, match="2 of the nodes 0, 1, 2, 3 "):
+            cluster.lock()
+        assert [cluster.resync(0), cluster.resync(1)] == [False, True]
+        assert cluster.lock().data == b"new"
 
 
 @pytest.mark.slow

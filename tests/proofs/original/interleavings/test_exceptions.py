@@ -1,6 +1,7 @@
 """The user gets a design's own exception with a short program, whatever its class and its text."""
 
 import asyncio
+import sys
 from concurrent.futures import Future
 from dataclasses import dataclass
 from functools import partial, partialmethod, wraps
@@ -133,6 +134,12 @@ def test_the_program_is_printed_if_no_traceback_would_show_it(error, capsys):
     with pytest.raises(type(error)):
         search(design_with(fail=fail))
     assert "machine.fail(" in capsys.readouterr().err
+
+
+def test_a_design_that_exits_with_0_ends_a_script_with_1():
+    with pytest.raises(SystemExit) as caught:
+        search(design_with(fail=lambda *_: sys.exit(0)))
+    assert caught.value.code == 1
 
 
 @both_ways

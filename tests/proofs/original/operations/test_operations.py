@@ -9,10 +9,12 @@ import icontract
 import pytest
 from hypothesis import settings
 
+from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.decisions import DECISIONS
 from hammer2_cluster.original import life_cycle, locking, lookups, modifying
 from hammer2_cluster.original import snapshot as snapshots
+from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs
@@ -324,3 +326,30 @@ def test_modified_member_is_loaded_although_the_focus_missed_the_write(monkeypat
     assert not focus_is_modified
     assert loaded_member_is_modified
     state.teardown()
+
+
+def after_a_write_that_node_0_has_missed():
+    """It could not be read then. A second lock has read it since."""
+    state = OperationsMachine()
+    state.begin(seed=0, world="three masters", bad=0)
+    state.open(shared=False)
+    state.with_faults({"node 0: load": "read error"}).lookup(beg=1, nolock=False, stale=None)
+    state.edit(byte=1, grow=False, check=None)
+    state.copy()
+    state.use_a_copy(noref=False)
+    return state
+
+
+def test_a_load_from_a_member_that_has_missed_the_last_write_is_reported():
+    state = after_a_write_that_node_0_has_missed()
+    any_member = Edit("hammer2_cluster.original.votes:sources", "return members & modified", "return members")
+    state.client.on = Waiving(state.client.on.chains, REPAIRED_2, [Kind.POSTCONDITION])
+    with injected(any_member), pytest.raises(Violation, match="includes the last write"):
+        state.client.load(state.child)
+
+
+def test_only_the_failure_handling_can_keep_such_a_member_from_the_next_write():
+    state = after_a_write_that_node_0_has_missed()
+    state.resize(nradix=11)
+    state.client.load(state.child)
+    assert state.child.iocb.chain.hmp == 0
