@@ -78,7 +78,8 @@ void h2o_panic(const char *format, ...) {
 
 void *h2o_kmalloc(size_t size, int flags) {
     int is_cluster = size == sizeof(hammer2_cluster_t);
-    void *memory = h2o_allocate(is_cluster ? sizeof(struct h2o_cluster) : size);
+    /* A port that asks for too little for a cluster must not overwrite the memory of the harness. */
+    void *memory = h2o_allocate(size < sizeof(struct h2o_cluster) ? sizeof(struct h2o_cluster) : size);
 
     h2o_last_block->may_be_freed = 1;
     if (!(flags & M_ZERO))
@@ -417,6 +418,8 @@ hammer2_key_t hammer2_dirhash(const void *name, size_t name_len) {
 void kern_uuidgen(struct uuid *store, int count) {
     const struct h2o_chain *owner = h2o_owner_of_data(store);
 
+    if (owner == NULL)
+        h2o_fail(__func__, "must write directly into the data of the new chain, because the oracle compares the place");
     h2o_begin_call("uuidgen");
     h2o_print_pointer("chain", &h2o_chains, owner);
     h2o_print_unsigned("offset", owner ? (uintptr_t)store - (uintptr_t)owner->chain.data : 0);

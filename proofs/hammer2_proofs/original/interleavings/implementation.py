@@ -231,7 +231,7 @@ class ImplementationMachine(Machine):
             return None
         if not is_failure(self._failure.error):
             return self._failure.annotated(UNFINISHED)
-        clock.activity = f"shortening a failure of {len(self._failure.steps)} steps"
+        self._keep_as_shortest(self._failure)
         try:
             return self.shortened_error()
         except TimeIsUp:
@@ -257,7 +257,7 @@ class ImplementationMachine(Machine):
             result = self._restarted().replay(steps, recovers=recovers)
             if not isinstance(result, Failure) or result.kind != failure.kind:
                 return None
-            self._failure = result  # in case the search is stopped
+            self._keep_as_shortest(result)
             return result
 
         shortest = shortened(failure, replay)
@@ -269,6 +269,12 @@ class ImplementationMachine(Machine):
         if recovery and (explicit := replay([*shortest.steps, HEAL, *recovery], recovers=False)):
             return shortened(explicit, partial(replay, recovers=False))
         return shortest
+
+    def _keep_as_shortest(self, failure: Failure) -> None:
+        """The search may be stopped at any moment, so its progress names the failure too."""
+        self._failure = failure
+        if self._clock:
+            self._clock.activity = f"shortening a failure of {len(failure.steps)} steps ({failure.kind.origin})"
 
     def _comments_on(self, step_number: int) -> Iterable[str]:
         hits = self._injector.hits.get(step_number)
