@@ -133,7 +133,7 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
             "name_of(rdata(trusted(entry))) == name",
             "True",
         ),
-        (OUTCOMES, "a failed session", "stepping:SteppedEngine.is_in_sync", "n < setup.masters", "True"),
+        (OUTCOMES, "a failed session", "stepping:SteppedEngine.is_in_sync", "as_far >= majority(setup)", "True"),
         (
             OUTCOMES,
             "a failed session",
