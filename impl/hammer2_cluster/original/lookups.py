@@ -180,10 +180,10 @@ async def next(  # noqa: A001 - the original's name
 
     async def next_member(i: int) -> int | None:
         item = cluster.array[i]
-        chain = item.chain
         is_asked = cparent.array[i].chain is not None and i in readable_parents
-        if chain is None:
+        if cluster.backlog is not None and item.chain is None:  # it has left while it was late
             return await rejoin_scan(on, cparent.array[i], item, key_next, key_end, flags) if is_asked else None
+        chain = deref(item.chain)
         if not is_asked:
             if flags & Lookup.NOLOCK:
                 on.chains.drop(chain)

@@ -56,7 +56,9 @@ async def advance_members(on: Runner, cparent: Cluster, cluster: Cluster, match:
 
 
 def _may_go_on(item: ClusterItem) -> bool:
-    return item.owes > 0 or item.chain is not None or item.resumes_at is not None
+    if item.owes or item.resumes_at is not None:
+        return True
+    return item.chain is not None
 
 
 async def rejoin_scan(
@@ -67,10 +69,8 @@ async def rejoin_scan(
     Only a runner with late members removes such a member. Under the sequential one, it stays in the scan.
     """
     key_beg = item.resumes_at
-    if key_beg is None:
+    if key_beg is None or key_beg > key_end:
         return None
-    if key_beg > key_end:
-        return key_next
     item.chain, own_next = await on.chains.lookup(parent, key_next, key_beg, key_end, flags)
     return own_next
 

@@ -273,12 +273,14 @@ class SteppedEngine(Engine[Inline]):
         return any(self.failures.disconnected(node) for node in sorted(self.failures.away))
 
     def _end_a_lost_session(self) -> bool:
-        """End one idle client's lost session, and return whether there was one.
+        """End one lost session of a client that is idle, in line or only reading, and return whether there was one.
 
-        The client itself would notice only at its next call. Until then, a resync could wait for that session.
+        The client itself would notice only at its next turn. Until then, a resync could wait for that session, or copy
+        its outdated version, and the nodes at that version would count as in sync.
         """
-        idle_clients = filter(self.runner.has_ended, range(len(self.clients)))
-        return any(self.control.attempt(Action.GIVE_UP, client) for client in idle_clients)
+        clients = range(len(self.clients))
+        unaware = (client for client in clients if client not in self.control.queue or client in self._lined_up)
+        return any(self.control.attempt(Action.GIVE_UP, client) for client in unaware)
 
     def _run_until_all_wait(self) -> None:
         for rounds, _ in enumerate(self.runner.rounds()):

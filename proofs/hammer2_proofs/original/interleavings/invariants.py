@@ -388,6 +388,8 @@ OF_VOLUMES: Final = (
     a_failed_snapshot_leaves_nothing,
 )
 """Only the reference cluster shows blocks and snapshots. The model checks a snapshot within its call."""
+OF_SESSIONS: Final = (a_node_in_sync_is_at_the_quorums_tid,)
+"""Only the reference cluster itself reports which nodes are in sync."""
 HEALING: Final = "every_state_can_heal"
 """Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""
 

@@ -120,6 +120,12 @@ def key_of(lock: reference.Lock, name: bytes) -> int:
     return keys.get(name, next(key for key in count(first) if key not in keys.values()))
 
 
+def require_quorum(lock: reference.Lock) -> None:
+    """End a series of calls. A node may have crashed in the last ones, which only unlock and so report nothing."""
+    if not lock.decision.quorum:
+        raise NoQuorumError("the lock has lost its quorum")
+
+
 def _directory_of(lock: reference.Lock) -> Cluster:
     _expect_success(lock, 0, lock.cluster)
     parent: Cluster = lock.call(operations.lookup_init, lock.cluster, 0)

@@ -65,7 +65,8 @@ class InterleavingMachine(ReleasedMachine):
 
     def _check_situation(self, now: invariants.Situation) -> None:
         super()._check_situation(now)
-        invariants.require(invariants.a_node_in_sync_is_at_the_quorums_tid, now)
+        for invariant in invariants.OF_SESSIONS:
+            invariants.require(invariant, now)
 
     def _restarted(self) -> "InterleavingMachine":
         machine = InterleavingMachine(self.semantics)

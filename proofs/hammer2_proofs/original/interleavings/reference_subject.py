@@ -247,11 +247,12 @@ class ReferenceSubject:
 
     def _list_directories(self) -> None:
         """Scan each directory that was just locked or changed. A failed scan may pass the lock to a later request."""
-        for request in self._requests.values():
+        for client, request in self._requests.items():
             lock = request.lock
             if isinstance(lock, reference.LockedDirectory) and lock.state is LockState.HELD and request.listing is None:
-                with suppress(*REFUSALS):
+                with self._giving_up_on_refusal(client):
                     request.listing = lock.entries()
+                    reference_calls.require_quorum(lock)
 
     # ---- the answers that any step can bring
 

@@ -54,7 +54,7 @@ IGNORED_KEYWORDS: Final = frozenset({"until", "fills"})
 """Keywords of ask and tell that the sequential runner ignores."""
 WAITS: Final = frozenset({"known", "decided"})
 """Runner calls that concern late members. The sequential runner has none: `late()` is empty, `owes` is 0, and
-a cluster has no `backlog` and no `lost_focus`."""
+there is no `backlog`, `lost_focus` or `resumes_at`."""
 
 
 @dataclass
@@ -221,7 +221,7 @@ class _Specialiser(ast.NodeTransformer):
                 return ast.copy_location(ast.Constant(getattr(self._semantics, name)), node)
             case ast.Attribute(attr="owes") if self._is_sequential:
                 return ast.copy_location(ast.Constant(0), node)
-            case ast.Attribute(attr="lost_focus" | "backlog", ctx=ast.Load()) if self._is_sequential:
+            case ast.Attribute(attr="lost_focus" | "backlog" | "resumes_at", ctx=ast.Load()) if self._is_sequential:
                 return ast.copy_location(ast.Constant(None), node)
         return self._number(node) or self.generic_visit(node)
 

@@ -1,7 +1,7 @@
 """The search of short sequences, and the states in which the reference and its invariants must agree."""
 
 from contextlib import closing
-from itertools import count
+from itertools import count, product
 
 import pytest
 
@@ -17,7 +17,11 @@ from hammer2_cluster.reference import (
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
 from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST, Reached, search_sequences
+from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.rules import MESSAGES_BEFORE_A_CUT
+from hammer2_proofs.original.interleavings.subject import Step
 from hammer2_proofs.original.interleavings.trees.calls import Caller
+from hammer2_proofs.original.interleavings.trees.model import ROOT
 from hammer2_proofs.original.interleavings.trees.reading import trees_under
 
 
@@ -84,6 +88,37 @@ def test_two_masters_at_different_tids_are_no_majority_in_sync():
         assert sum(node.state is NodeState.IN_SYNC for node in machine.cluster.nodes[:3]) == 1
         machine.resync(node=3)
         machine.recover()
+
+
+@pytest.mark.slow
+def test_the_lost_session_of_a_reader_does_not_decide_which_nodes_are_in_sync():
+    with ReferenceCluster(4, soft_masters=2) as cluster:
+        cluster.fail(0)
+        cluster.lock(client=1).unlock()
+        cluster.reconnect(0)
+        cluster.lock_read_only(client=1)
+        cluster.resync(5, halfway=True)
+        cluster.lock(client=0, queue=True).unlock()
+        in_sync = [number for number, node in enumerate(cluster.nodes) if node.state is NodeState.IN_SYNC]
+        assert tuple(in_sync) == cluster.resolve().quorum == (1, 2, 3)
+        assert not cluster.resync(5)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("extra", "lock", "write"),
+    [
+        ("sizes", "lock", Step.of("modify", client=0)),
+        ("entries", "lock_directory", Step.of("create", client=0, entries=1)),
+        ("trees", "lock_directory", Step.of("change", client=0, change=("edit", (ROOT,), None))),
+    ],
+)
+def test_the_loss_of_the_quorum_at_any_message_of_a_write_raises_no_alarm(extra, lock, write):
+    for node, messages in product(range(2), MESSAGES_BEFORE_A_CUT):
+        machine = InterleavingMachine()
+        machine.start(Bounds(masters=2, clients=1, extras=(extra, "links", "cuts")))
+        steps = [Step.of(lock, client=0), Step.of("cut", node=node, after=messages), write]
+        assert not isinstance(machine.replay((), prepared=steps, recovers=False), Failure)
 
 
 def scan(lock):

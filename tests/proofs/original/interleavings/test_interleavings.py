@@ -128,8 +128,14 @@ async def succeeds(*_):
         (
             "store.replication.engine.Engine.is_in_sync",
             lambda *_: True,
-            "fail 0; lock 1; unlock 1; reconnect 0",
+            "fail 0; lock 1; modify 1; unlock 1; reconnect 0",
             "a_resynchronized",
+        ),
+        (
+            "store.replication.engine.Engine.is_in_sync",
+            lambda *_: True,
+            "fail 0; lock 1; unlock 1; reconnect 0",
+            "a_node_in_sync",
         ),
         ("store.replication.state.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
         ("store.tree.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),

@@ -14,6 +14,7 @@ from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.reference import LockState, NodeState
 from hammer2_cluster.reference.inspection import disks_of
 from hammer2_cluster.store.files.catalog import MARKS
+from hammer2_proofs.original.interleavings.reference_calls import require_quorum
 from hammer2_proofs.original.interleavings.reference_subject import ReferenceSubject
 from hammer2_proofs.original.interleavings.subject import Answer, Feature, Lock, Node, Observation, Reply, Target
 from hammer2_proofs.original.interleavings.trees.calls import make
@@ -76,6 +77,7 @@ class TreeSubject(ReferenceSubject):
             if is_held and request.lock not in self._shown:
                 with self._giving_up_on_refusal(client) as lock:
                     self._scan(lock)
+                    require_quorum(lock)
 
     def _scan(self, lock: reference.Lock) -> None:
         """The way to the snapshots takes an exclusive lock on every node, so another lock can block it."""
