@@ -76,7 +76,7 @@ def test_a_refused_lock_says_how_many_masters_need_a_copy():
 
 
 @pytest.mark.slow
-def test_two_masters_at_different_tids_are_no_majority_in_sync():
+def test_a_rollback_beside_a_reader_leaves_the_masters_in_sync_at_one_tid():
     machine = InterleavingMachine()
     machine.start(Bounds(extras=("rollback", "operations", "read_only", "cache")))
     with closing(machine.cluster):
@@ -85,7 +85,7 @@ def test_two_masters_at_different_tids_are_no_majority_in_sync():
         machine.fail(node=1, during="confirmation")
         machine.rollback(client=1)
         machine.unlock(client=0)
-        assert sum(node.state is NodeState.IN_SYNC for node in machine.cluster.nodes[:3]) == 1
+        assert [(node.state, node.epoch) for node in machine.cluster.nodes[:3]] == [(NodeState.IN_SYNC, 2)] * 3
         machine.resync(node=3)
         machine.recover()
 
