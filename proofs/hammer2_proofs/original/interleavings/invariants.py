@@ -325,11 +325,14 @@ def each_block_counts_its_references(now: Situation) -> Iterator[str]:
 
 def a_node_in_sync_is_at_the_quorums_tid(now: Situation) -> Iterator[str]:
     """While the masters have a quorum, a node in sync has its tid, unless a lock keeps it behind."""
-    for master in quorum_of(now.seen.root_votes[0])[:1]:
-        for number in now.seen.nodes_in(NodeState.IN_SYNC):
-            node = now.seen.nodes[number]
-            if node.tid > master.tid or (node.tid < master.tid and not node.may_lag):
-                yield f"node {number} counts as in sync at tid {node.tid:#x}, but the quorum is at {master.tid:#x}"
+    quorum = quorum_of(now.seen.root_votes[0])
+    if not quorum:
+        return
+    tid = quorum[0].tid
+    for number in now.seen.nodes_in(NodeState.IN_SYNC):
+        node = now.seen.nodes[number]
+        if node.tid > tid or (node.tid < tid and not node.may_lag):
+            yield f"node {number} counts as in sync at tid {node.tid:#x}, but the quorum is at {tid:#x}"
 
 
 def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:

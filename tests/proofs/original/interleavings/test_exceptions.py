@@ -157,7 +157,7 @@ def test_a_skip_in_a_shorter_run_does_not_hide_the_failure():
     assert caught.type is ZeroDivisionError
 
 
-@pytest.mark.parametrize("way", ["search", "hypothesis", "by hand"])
+@pytest.mark.parametrize("way", ["search", "hypothesis", "teardown"])
 def test_the_recovery_is_checked_inside_a_callers_handler(way):
     def lock(*_):
         raise Refused
@@ -171,7 +171,7 @@ def test_the_recovery_is_checked_inside_a_callers_handler(way):
         "hypothesis": partial(
             run_state_machine_as_test, lambda: ImplementationMachine(design), settings=only_the_start
         ),
-        "by hand": machine.teardown,
+        "teardown": machine.teardown,
     }
     try:
         int("the caller's")

@@ -6,7 +6,7 @@ this is a systematic test, and no proof.
 """
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import closing
 from random import Random
 from typing import Final, NamedTuple
@@ -95,10 +95,10 @@ def search_sequences(bounds: Bounds, depth: int) -> Reached | Failure:
     return Reached(len(classes), runs)
 
 
-def _take(run: Run, sequence: Sequence[Move]) -> Iterator[tuple[Move, ...]]:
-    """Make the moves, and yield the sequence with each crash that its last move could have."""
+def _take(run: Run, sequence: Sequence[Move]) -> list[tuple[Move, ...]]:
+    """Make the moves, and return the sequence with each crash that its last move could have."""
     dice = Random(0)  # noqa: S311 - each crash has one phase, so nothing is drawn
     crashing: list[Move] = []
     for move in sequence:
         crashing = run.make(move, dice)
-    return ((*sequence[:-1], move) for move in crashing)
+    return [(*sequence[:-1], move) for move in crashing]
