@@ -56,9 +56,9 @@ NEAREST = {
         "cluster/store/replication/test_checkpoint.py",
     ),
     "front-end": (
-        "cluster/store/runners/test_front_end.py",
+        "cluster/runners/test_front_end.py",
         "cluster/store/tree/test_lock_order.py",
-        "cluster/store/runners/test_threaded.py",
+        "cluster/runners/test_threaded.py",
         "cluster/store/replication/test_retry.py",
         "cluster/store/replication/test_failures.py",
         "cluster/store/replication/test_resync.py",
@@ -103,13 +103,13 @@ FAILURES = (
 )
 FRONT_END = (
     "original.as_of",
-    "store.runners.front_end",
-    "store.runners.loading",
-    "store.runners.sources",
-    "store.runners.nodes",
+    "runners.front_end",
+    "runners.loading",
+    "runners.sources",
+    "runners.nodes",
     "core.retry",
     "original.sequential",
-    "store.runners.threaded",
+    "runners.threaded",
     "core.waiting",
 )
 PARTS_OF_THEIR_OWN = {"failures": FAILURES, "front-end": FRONT_END}

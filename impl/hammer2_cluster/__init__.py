@@ -1,8 +1,8 @@
 """HAMMER2's cluster layer, implemented in Python under contracts. Start with ``ReferenceCluster``.
 
-``original`` is the reference for hammer2_cluster.c of 2015, which ``ReferenceCluster`` runs in memory. ``upstream`` is
-the reference for its successors of 2020. ``store`` is a replicated file store that runs on ``original``; ``create``
-makes one.
+``original`` is the reference for hammer2_cluster.c of 2015, which ``ReferenceCluster`` runs in memory. The ``runners``
+let its operations go on without a slow node. ``upstream`` is the reference for its successors of 2020. ``store`` is a
+replicated file store that runs on ``original``; ``create`` makes one.
 """
 
 from importlib import import_module

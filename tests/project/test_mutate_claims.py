@@ -15,7 +15,7 @@ from mutate_store import function_of
 
 BUGS = read_bugs(mutate_claims.FILE).values()
 IMPORT_FAILS = {
-    "place": "hammer2_cluster.store.runners.loading",
+    "place": "hammer2_cluster.runners.loading",
     "old": "from hammer2_cluster.original.data import load_async",
     "new": "import no_such_module",
 }

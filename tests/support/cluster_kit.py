@@ -6,6 +6,9 @@ from typing import Any
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import QUEUE_LIMIT
+from hammer2_cluster.runners.simulated import Simulation
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.device.memory import MemoryDevice
@@ -17,9 +20,6 @@ from hammer2_cluster.store.replication.failure.failures import Point
 from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.node import QUEUE_LIMIT
-from hammer2_cluster.store.runners.simulated import Simulation
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.inode_data import InodeData

@@ -1,6 +1,6 @@
 """Check that the reference cluster is healthy."""
 
-from hammer2_proofs.original.interleavings.interface.outcomes import expect_health
+from hammer2_proofs.original.interleavings.cluster.interface.outcomes import expect_health
 
 
 def assert_healthy(cluster):

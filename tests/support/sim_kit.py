@@ -7,15 +7,15 @@ from typing import Any
 
 from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import QUEUE_LIMIT, Node
+from hammer2_cluster.runners.simulated import Event, Pick, Simulation
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.files.pfs import assemble, find_root, root_chain
 from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.node import QUEUE_LIMIT, Node
-from hammer2_cluster.store.runners.simulated import Event, Pick, Simulation
 from hammer2_cluster.store.tree import lock_order
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, at_once

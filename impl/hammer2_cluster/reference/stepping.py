@@ -22,6 +22,8 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.filesystem import ListedFilesystem
 from hammer2_cluster.reference.status import ShownCluster
+from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.runners.simulated import Stuck
 from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Copies
 from hammer2_cluster.store.replication.assembly import Served
@@ -32,8 +34,6 @@ from hammer2_cluster.store.replication.resynchronization.sources import Sources
 from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.numbering import zero_sequence
-from hammer2_cluster.store.runners.inline import Inline
-from hammer2_cluster.store.runners.simulated import Stuck
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import UUID_BYTES
 from hammer2_cluster.store.tree.content import Content

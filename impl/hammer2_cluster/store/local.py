@@ -9,6 +9,7 @@ from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.original.objects import Pfs
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.device.device import Device, DeviceError
 from hammer2_cluster.store.files import pfs
 from hammer2_cluster.store.files.directory import FilesystemError, NotFoundError, UnavailableError, about, shown
@@ -21,7 +22,6 @@ from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, S
 from hammer2_cluster.store.replication.failure.restores import Evidence, examine, newest_of, overtaken
 from hammer2_cluster.store.replication.outbox.member import record_types
 from hammer2_cluster.store.replication.outbox.restores import has_stray_tree, mark_on
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.chains import StoredChains, at_once
 from hammer2_cluster.store.tree.layout import INDIRECT_RADIX

@@ -7,6 +7,8 @@ from typing import Final
 
 from hammer2_cluster.core.errors import FilesystemError, QuorumLostError
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
+from hammer2_cluster.runners.node import Node
+from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.device.delays import DelayedDevice
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice
@@ -16,8 +18,6 @@ from hammer2_cluster.store.replication.assembly import Client, Served
 from hammer2_cluster.store.replication.engine import GRACE_TICKS, Engine, Result
 from hammer2_cluster.store.replication.resynchronization.resync import sessions_by_epoch
 from hammer2_cluster.store.replication.soft import SoftMember
-from hammer2_cluster.store.runners.node import Node
-from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
 from hammer2_spec.store.protocol.resynchronization import target_tid
 
 __all__ = ["GRACE_TICKS", "Client", "Result", "Served", "Service"]

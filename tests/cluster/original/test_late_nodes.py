@@ -8,8 +8,8 @@ from hammer2_cluster.original import accessors, data, life_cycle, locking, looku
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_cluster.reference import ReferenceCluster, operations
-from hammer2_cluster.store.runners.loading import load_first
-from hammer2_cluster.store.runners.simulated import Simulation
+from hammer2_cluster.runners.loading import load_first
+from hammer2_cluster.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_proofs.original.operations.search import Script

@@ -8,7 +8,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference import ReferenceCluster
 from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.reference.links.ends import NodeEnd
-from hammer2_cluster.store.runners.node import Suspended, suspended
+from hammer2_cluster.runners.node import Suspended, suspended
 
 MASTERS = 3
 END_OF_REPLY = b""

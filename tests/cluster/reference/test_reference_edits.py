@@ -9,7 +9,14 @@ from icontract import ViolationError
 from hammer2_cluster.reference import ReferenceCluster
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.store.tree.inode_data import OP_FLAGS_AT, REGULAR_FILE
-from hammer2_proofs.original.interleavings.interface.elements import FILE, edit, find, make_block, make_inode, writable
+from hammer2_proofs.original.interleavings.cluster.interface.elements import (
+    FILE,
+    edit,
+    find,
+    make_block,
+    make_inode,
+    writable,
+)
 from tests.support.reference_kit import assert_healthy, bring_back
 
 pytestmark = pytest.mark.slow

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import settings
 
 from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, RetryPolicy, fail_after
+from hammer2_cluster.runners.threaded import TICK_SECONDS
 from hammer2_cluster.store.device.device import Device, WriteError
 from hammer2_cluster.store.device.faults import FOR_EVER, Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
@@ -22,7 +23,6 @@ from hammer2_cluster.store.replication.resynchronization import reclaim
 from hammer2_cluster.store.replication.resynchronization.resync import Resync
 from hammer2_cluster.store.replication.session.sessions import LOST, RECOVERIES
 from hammer2_cluster.store.replication.state.control import STEPS
-from hammer2_cluster.store.runners.threaded import TICK_SECONDS
 from hammer2_cluster.store.service import Service
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.promises import write_promise

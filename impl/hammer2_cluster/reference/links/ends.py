@@ -31,7 +31,7 @@ from hammer2_cluster.reference.links.messages import (
     decoded,
     encoded,
 )
-from hammer2_cluster.store.runners.node import Fenced
+from hammer2_cluster.runners.node import Fenced
 from hammer2_spec.vocabulary import Error
 
 _BLOCKREF_FIELDS: Final = {f"bref.{each.name}": each.name for each in fields(Blockref)}

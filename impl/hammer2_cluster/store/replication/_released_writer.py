@@ -7,6 +7,7 @@ from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Pfs
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.device.device import ReadError, WriteError
 from hammer2_cluster.store.files.directory import UnavailableError, with_name
 from hammer2_cluster.store.replication.assembly import Assembly, Mounted
@@ -16,7 +17,6 @@ from hammer2_cluster.store.replication.session.opening import Opener
 from hammer2_cluster.store.replication.session.sessions import Session, Unwritten
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.replication.state.numbering import random_sequence
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, at_once, own

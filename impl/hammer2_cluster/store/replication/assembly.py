@@ -12,6 +12,9 @@ from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.simulated import Simulation
+from hammer2_cluster.runners.threaded import Threads
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.files.directory import (
     FilesystemError,
@@ -25,9 +28,6 @@ from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOIN
 from hammer2_cluster.store.replication.session.session_context import RECOVERIES, SessionContext
 from hammer2_cluster.store.replication.session.sessions import Session
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.simulated import Simulation
-from hammer2_cluster.store.runners.threaded import Threads
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.write_digest import Journal

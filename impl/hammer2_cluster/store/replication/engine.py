@@ -14,6 +14,9 @@ from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.as_of import narrowed
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.runners.node import Node
+from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice
 from hammer2_cluster.store.device.queued import queue_of, wait_for_queues
@@ -35,9 +38,6 @@ from hammer2_cluster.store.replication.session.session_context import SessionCon
 from hammer2_cluster.store.replication.session.sessions import LOST
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.replication.state.numbering import random_sequence
-from hammer2_cluster.store.runners.inline import Inline
-from hammer2_cluster.store.runners.node import Node
-from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.tree.content import Content
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without

@@ -7,6 +7,9 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.runners.threaded import Threads
 from hammer2_cluster.store.device.device import Device, DeviceError, WriteError
 from hammer2_cluster.store.files.directory import (
     FilesystemError,
@@ -21,9 +24,6 @@ from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, S
 from hammer2_cluster.store.replication.failure.restores import Observed, examine, newest_of, overtaken
 from hammer2_cluster.store.replication.outbox.marks import read_mark
 from hammer2_cluster.store.replication.outbox.restores import has_stray_tree, mark_on
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.inline import Inline
-from hammer2_cluster.store.runners.threaded import Threads
 from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains

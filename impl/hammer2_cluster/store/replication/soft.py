@@ -11,13 +11,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, flushed_volume
 from hammer2_cluster.store.replication.outbox.memory import Seen, copy_and_remember
 from hammer2_cluster.store.replication.outbox.writing import NewFile
-from hammer2_cluster.store.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.tree.volume import Volume
 
 Result = TypeVar("Result")

@@ -10,7 +10,7 @@ from typing import Any, Final
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Pfs
-from hammer2_cluster.store.runners.node import Fenced
+from hammer2_cluster.runners.node import Fenced
 from hammer2_spec.vocabulary import BrefFlag, ChainFlag, Error
 
 NOTHING: Final = b""

@@ -10,16 +10,23 @@ import click
 
 from hammer2_cluster.reference import Phase
 from hammer2_proofs.original.interleavings import coverage, repairs
-from hammer2_proofs.original.interleavings.absences import (
+from hammer2_proofs.original.interleavings.cluster.absences import (
     BESIDE_A_READER,
     SHAPES,
     THREE_MASTERS,
     WITH_A_READER,
     Coverage,
 )
-from hammer2_proofs.original.interleavings.classes.moves import Scope
-from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST
-from hammer2_proofs.original.interleavings.classes.tour import Counts
+from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
+from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST
+from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts
+from hammer2_proofs.original.interleavings.cluster.prepared import (
+    BASIC,
+    OF_HARD_WRITES,
+    OF_SOFT_WRITES,
+    OF_THE_OTHER_RULES,
+    PREPARED,
+)
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample
 from hammer2_proofs.original.interleavings.model.values import World
@@ -37,13 +44,6 @@ from hammer2_proofs.original.interleavings.parts import (
     Replay,
     Trees,
     pieces_of,
-)
-from hammer2_proofs.original.interleavings.prepared import (
-    BASIC,
-    OF_HARD_WRITES,
-    OF_SOFT_WRITES,
-    OF_THE_OTHER_RULES,
-    PREPARED,
 )
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus

@@ -20,8 +20,7 @@ from hammer2_proofs.original.interleavings.failures import Failure, shortened
 from hammer2_proofs.original.interleavings.invariants import HEALING, Situation, violation
 from hammer2_proofs.original.interleavings.own_shrinking import EndOfTest, would_hypothesis_shrink
 from hammer2_proofs.original.interleavings.raising import is_failure, is_interrupt, raise_unchanged, raised_by
-from hammer2_proofs.original.interleavings.subject import Feature, Reply, Step, Subject, Target
-from hammer2_proofs.original.interleavings.trees.model import first_version
+from hammer2_proofs.original.interleavings.subject import Content, Reply, Step, Subject, Target
 from hammer2_proofs.support.machines import MachineThatMustRun, own_exception
 
 EMPTY_CONTENTS: Final = (b"", ())
@@ -54,9 +53,11 @@ class Machine(MachineThatMustRun):
         self._subject = subject
         self._opening_lines = opening_lines
         self._features = subject.offers.difference(set(KNOWN_EXTRAS) - set(bounds.extras))
-        contents = (b"", first_version(bounds.masters)) if Feature.TREES in self._features else EMPTY_CONTENTS
-        self._now = Situation(subject.observe(), Expectations.at_start(contents, bounds.clients, kind))
+        self._now = Situation(subject.observe(), Expectations.at_start(self._first_contents(), bounds.clients, kind))
         self._unchecked.append(self._now)
+
+    def _first_contents(self) -> tuple[Content, Content]:
+        return EMPTY_CONTENTS
 
     # ---- the six basic rules
 

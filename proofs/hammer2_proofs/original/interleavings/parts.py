@@ -8,18 +8,15 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings import coverage, repairs
-from hammer2_proofs.original.interleavings.absences import Coverage, absences_of
-from hammer2_proofs.original.interleavings.classes.moves import Scope
-from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST, search_sequences
-from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
-from hammer2_proofs.original.interleavings.failures import Failure
-from hammer2_proofs.original.interleavings.fixed_point import compare_without_renumbering, explore
-from hammer2_proofs.original.interleavings.interface.losses import losses
-from hammer2_proofs.original.interleavings.interface.outcomes import Outcome
-from hammer2_proofs.original.interleavings.interface.statements import documented_outcomes
-from hammer2_proofs.original.interleavings.model.values import World
-from hammer2_proofs.original.interleavings.prepared import Prepared
-from hammer2_proofs.original.interleavings.trees.search import (
+from hammer2_proofs.original.interleavings.cluster.absences import Coverage, absences_of
+from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
+from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST, search_sequences
+from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts, search_classes
+from hammer2_proofs.original.interleavings.cluster.interface.losses import losses
+from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Outcome
+from hammer2_proofs.original.interleavings.cluster.interface.statements import documented_outcomes
+from hammer2_proofs.original.interleavings.cluster.prepared import Prepared
+from hammer2_proofs.original.interleavings.cluster.trees.search import (
     STARTS,
     Case,
     outlived_elements,
@@ -27,6 +24,9 @@ from hammer2_proofs.original.interleavings.trees.search import (
     sampled_pairs,
     single_changes,
 )
+from hammer2_proofs.original.interleavings.failures import Failure
+from hammer2_proofs.original.interleavings.fixed_point import compare_without_renumbering, explore
+from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.pieces import NotPassed

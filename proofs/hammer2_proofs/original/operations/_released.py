@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
-from hammer2_cluster.store.runners.simulated import Event
+from hammer2_cluster.runners.simulated import Event
 from hammer2_proofs.original.operations.chain_model import Chooser, NodeSpec
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import Violation

@@ -11,7 +11,7 @@ from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.snapshot import snapshot
-from hammer2_cluster.store.runners.loading import load_first
+from hammer2_cluster.runners.loading import load_first
 from hammer2_proofs.original.operations.chain_model import Chooser, NodeSpec
 from hammer2_proofs.original.operations.client import KEYBITS
 from hammer2_proofs.original.operations.judge import Judge, is_cluster

@@ -11,7 +11,7 @@ from typing import Final
 from hammer2_cluster.original import as_of, checked, life_cycle, locking, lookups
 from hammer2_cluster.original.as_of import narrowed
 from hammer2_cluster.original.objects import Cluster
-from hammer2_cluster.store.runners.simulated import Simulation
+from hammer2_cluster.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses

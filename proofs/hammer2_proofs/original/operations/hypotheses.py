@@ -14,7 +14,7 @@ from hammer2_cluster.original import as_of, data, locking, lookups, modifying, s
 from hammer2_cluster.original.membership import roster_of
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_cluster.store.runners import front_end
+from hammer2_cluster.runners import front_end
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.support.wrapping import Function, Wrap, wrapped
 from hammer2_spec.original.votes.situation import Call, Member, Node, Situation

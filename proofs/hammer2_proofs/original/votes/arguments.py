@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.original import membership, snapshot, votes
 from hammer2_cluster.original.matching import Element
 from hammer2_cluster.original.objects import Cluster
-from hammer2_cluster.store.runners import front_end
+from hammer2_cluster.runners import front_end
 from hammer2_proofs.original.votes import outlines, scripted
 from hammer2_proofs.support.wrapping import Function, Wrap, wrapped
 from hammer2_spec.original.decision.configuration import Slot

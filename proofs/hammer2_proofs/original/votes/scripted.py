@@ -8,9 +8,9 @@ from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.membership import is_quorum_known
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_cluster.original.runner import Answer, Step
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.node import Errand, Node
-from hammer2_cluster.store.runners.nodes import Gone, Nodes
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import Errand, Node
+from hammer2_cluster.runners.nodes import Gone, Nodes
 from hammer2_spec.original.votes.situation import Call, Situation
 from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefFlag, BrefType, ChainFlag, ClusterFlag, Error, PfsType
 

@@ -25,6 +25,10 @@ from xxhash import xxh3_128_digest
 
 from hammer2_cluster.core import enforcement
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.runners.front_end import FrontEnd, _Question
+from hammer2_cluster.runners.node import Errand, Node, Suspended, _Ending
+from hammer2_cluster.runners.nodes import Nodes
+from hammer2_cluster.runners.simulated import Simulation
 from hammer2_cluster.store.device.faults import FaultyDevice
 from hammer2_cluster.store.files.filesystem import Filesystem
 from hammer2_cluster.store.replication.assembly import Served
@@ -37,10 +41,6 @@ from hammer2_cluster.store.replication.session.sessions import Session
 from hammer2_cluster.store.replication.session.writing import Writer
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.replication.state.writer_queue import WriterQueue
-from hammer2_cluster.store.runners.front_end import FrontEnd, _Question
-from hammer2_cluster.store.runners.node import Errand, Node, Suspended, _Ending
-from hammer2_cluster.store.runners.nodes import Nodes
-from hammer2_cluster.store.runners.simulated import Simulation
 from hammer2_cluster.store.tree.chain import Children, StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.free_extents import FreeExtents

@@ -17,9 +17,9 @@ from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.runners.node import Node
 from hammer2_cluster.store.files.directory import FilesystemError
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.node import Node
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.promises import EPOCH_BITS

@@ -17,6 +17,9 @@ from typing import Any, Final, NamedTuple, cast
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.original.lookups import lookup_done
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import Suspended, suspended
+from hammer2_cluster.runners.simulated import Event, Simulation
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.files.directory import FilesystemError, lock_again
@@ -26,9 +29,6 @@ from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
 from hammer2_cluster.store.replication.session.sessions import LOST, Session, Unwritten
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.node import Suspended, suspended
-from hammer2_cluster.store.runners.simulated import Event, Simulation
 from hammer2_cluster.store.tree import lock_order
 from hammer2_cluster.store.tree.write_digest import Journal
 from hammer2_proofs.store.schedules.judge import Judge, Outcome, Recorded, Violation

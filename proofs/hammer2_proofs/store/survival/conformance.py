@@ -14,6 +14,7 @@ from functools import cache
 from itertools import product
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices
@@ -23,7 +24,6 @@ from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.resynchronization import reclaim
 from hammer2_cluster.store.replication.resynchronization.resync import Resync
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.images import unique_id
 from hammer2_cluster.store.tree.layout import HEADER_BYTES, MIN_VOLUME_BYTES, header_offset

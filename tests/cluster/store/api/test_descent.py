@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
@@ -14,7 +15,6 @@ from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.session import opening
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree import ancestry
 from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET
 from hammer2_cluster.store.tree.volume_header import NO_ANCESTRY

@@ -10,6 +10,7 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_cluster.store.device.faults import Fault, Kind
@@ -20,7 +21,6 @@ from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.resynchronization import resync_worker
 from hammer2_cluster.store.replication.session import turn_taking
 from hammer2_cluster.store.replication.session.session_context import RECOVERIES
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.service import Service
 from hammer2_cluster.store.tree.making import open_volume
 from tests.support.sim_kit import read_all

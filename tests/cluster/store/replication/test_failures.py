@@ -10,6 +10,7 @@ from typing import cast
 import pytest
 
 from hammer2_cluster.original.objects import Blockref, Chain
+from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.store.device.device import Device, DeviceError
 from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
@@ -22,7 +23,6 @@ from hammer2_cluster.store.replication.failure.failures import ROOT, Cause, comm
 from hammer2_cluster.store.replication.resynchronization.reclaim import snapshots_on
 from hammer2_cluster.store.replication.resynchronization.resync import Interrupted, Progress
 from hammer2_cluster.store.replication.session.sessions import Unwritten
-from hammer2_cluster.store.runners.node import Suspended, suspended
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.layout import HEADER_BYTES, HEADER_COUNT, header_offset

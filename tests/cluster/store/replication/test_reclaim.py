@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.device.queued import QueuedDevice
@@ -20,7 +21,6 @@ from hammer2_cluster.store.replication.resynchronization.reclaim import (
 )
 from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY
 from hammer2_cluster.store.replication.resynchronization.resync_worker import ATTEMPTS
-from hammer2_cluster.store.runners.simulated import Event
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.making import open_volume
 from tests.support.cluster_kit import Cluster

@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 
 from hammer2_cluster.core.retry import WAIT, Cancelled, fail_after
+from hammer2_cluster.runners.node import Suspended, suspended
+from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_cluster.store.files.directory import NoSpaceError, NotFoundError, UnavailableError
 from hammer2_cluster.store.local import Store
@@ -17,8 +19,6 @@ from hammer2_cluster.store.replication.failure.failures import ROOT, Cause, comm
 from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.replication.session import turn_taking
 from hammer2_cluster.store.replication.session.sessions import LOST, OPENING, RECOVERIES, Unwritten
-from hammer2_cluster.store.runners.node import Suspended, suspended
-from hammer2_cluster.store.runners.simulated import Event
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.layout import header_offset
 from hammer2_cluster.store.tree.promises import EPOCH_BITS, read_promise

@@ -4,13 +4,13 @@ import pytest
 
 from hammer2_cluster.core.retry import FAIL, WAIT, RetryPolicy, fail_after
 from hammer2_cluster.original.locking import lock, unlock
+from hammer2_cluster.runners.simulated import Stuck
 from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_cluster.store.files.directory import UnavailableError
 from hammer2_cluster.store.replication.failure.failures import ROOT
 from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.store.replication.session.sessions import DOUBLINGS_OF_A_COPY, LOST
 from hammer2_cluster.store.replication.state.control import Copying
-from hammer2_cluster.store.runners.simulated import Stuck
 from hammer2_spec.vocabulary import Resolve
 from tests.support.cluster_kit import GRACE, Cluster, nothing
 

@@ -13,8 +13,8 @@ from hammer2_cluster.original.locking import lock, unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done, lookup_init, parent
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Pfs
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_cluster.store.runners.node import Errand, Node, Suspended, suspended
-from hammer2_cluster.store.runners.simulated import Event, Stuck
+from hammer2_cluster.runners.node import Errand, Node, Suspended, suspended
+from hammer2_cluster.runners.simulated import Event, Stuck
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.lock_order import OutOfOrder

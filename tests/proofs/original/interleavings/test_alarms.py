@@ -16,13 +16,13 @@ from hammer2_cluster.reference import (
 )
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
-from hammer2_proofs.original.interleavings.classes.sequences import SMALLEST, Reached, search_sequences
+from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST, Reached, search_sequences
+from hammer2_proofs.original.interleavings.cluster.trees.calls import Caller
+from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
+from hammer2_proofs.original.interleavings.cluster.trees.reading import trees_under
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.rules import MESSAGES_BEFORE_A_CUT
 from hammer2_proofs.original.interleavings.subject import Step
-from hammer2_proofs.original.interleavings.trees.calls import Caller
-from hammer2_proofs.original.interleavings.trees.model import ROOT
-from hammer2_proofs.original.interleavings.trees.reading import trees_under
 
 
 @pytest.fixture

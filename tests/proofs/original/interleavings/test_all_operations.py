@@ -19,17 +19,17 @@ from hammer2_oracle.selfcheck.verify.steps import DEFAULT_SEED
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, coverage, invariants, repairs
 from hammer2_proofs.original.interleavings.__main__ import STANDARD, Explore, main
+from hammer2_proofs.original.interleavings.cluster.linked_subject import EQUALS
+from hammer2_proofs.original.interleavings.cluster.read_only import NO_ABSENCE, PREFERS, RETAINS
+from hammer2_proofs.original.interleavings.cluster.trees.calls import EQUALS_THE_MODEL
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, check_short_runs
-from hammer2_proofs.original.interleavings.linked_subject import EQUALS
 from hammer2_proofs.original.interleavings.model.runner import OF_A_CLUSTER
 from hammer2_proofs.original.interleavings.model.values import World
-from hammer2_proofs.original.interleavings.reference_read_only import NO_ABSENCE, PREFERS, RETAINS
-from hammer2_proofs.original.interleavings.trees.calls import EQUALS_THE_MODEL
 from tests.support.bug_kit import with_each_of_its_bugs
 from tests.support.paths import ROOT
 
 ALL_ROUTES = repairs.SMALL_WORLDS["all routes"]
-CALLS = "hammer2_proofs.original.interleavings.reference_calls"
+CALLS = "hammer2_proofs.original.interleavings.cluster.calls"
 
 
 @contextmanager

@@ -18,7 +18,7 @@ for part in STANDARD:
         for piece in pieces_of(part):
             piece.run(Counter())
 """
-FOLDERS = ("reference", "store/runners", "store/replication")
+FOLDERS = ("reference", "runners", "store/replication")
 
 
 def measured_files(folder):

@@ -9,7 +9,7 @@ import pytest
 
 from examples.paxos.test_paxos import Paxos
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
-from hammer2_proofs.original.interleavings.injector import Injector
+from hammer2_proofs.original.interleavings.designs.injector import Injector
 from tests.proofs.original.interleavings.test_implementation import OffersEverything, Plain
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT

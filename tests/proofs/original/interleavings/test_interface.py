@@ -13,10 +13,10 @@ from hammer2_cluster.reference import ReferenceCluster
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Machine
 from hammer2_proofs.original.interleavings import __main__ as command
-from hammer2_proofs.original.interleavings.absences import absences_of
 from hammer2_proofs.original.interleavings.bounds import KNOWN_EXTRAS
-from hammer2_proofs.original.interleavings.interface.kinds import KINDS, SIZES
-from hammer2_proofs.original.interleavings.interface.losses import BETWEEN
+from hammer2_proofs.original.interleavings.cluster.absences import absences_of
+from hammer2_proofs.original.interleavings.cluster.interface.kinds import KINDS, SIZES
+from hammer2_proofs.original.interleavings.cluster.interface.losses import BETWEEN
 from tests.support.paths import ROOT
 
 PARTS = [part for part in command.STANDARD if command.subject_of(part) == "original"]

@@ -10,7 +10,7 @@ from hammer2_cluster.reference import KernelAssert
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, search
-from hammer2_proofs.original.interleavings.prepared import PREPARED
+from hammer2_proofs.original.interleavings.cluster.prepared import PREPARED
 from tests.support.bug_kit import HALF_IS_A_QUORUM, with_each_of_its_bugs
 
 TWO_FAULTS = Bounds(faults=2, phases=())

@@ -5,7 +5,8 @@ from itertools import count
 
 import pytest
 
-from hammer2_proofs.original.interleavings import check_implementation, search_clock
+from hammer2_proofs.original.interleavings import check_implementation
+from hammer2_proofs.original.interleavings.designs import search_clock
 from tests.proofs.original.interleavings.test_exceptions import both_ways, design_with, search
 from tests.proofs.original.interleavings.test_implementation import Plain
 

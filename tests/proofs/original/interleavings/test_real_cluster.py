@@ -8,12 +8,13 @@ from click.testing import CliRunner
 from hammer2_cluster.reference import NodeState
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import __main__ as command
-from hammer2_proofs.original.interleavings import absences, parts
-from hammer2_proofs.original.interleavings.absences import SHAPES, THREE_MASTERS, Absence, Coverage, absences_of
-from hammer2_proofs.original.interleavings.classes import moves
-from hammer2_proofs.original.interleavings.classes.moves import Scope
-from hammer2_proofs.original.interleavings.classes.tour import Counts, search_classes
-from hammer2_proofs.original.interleavings.prepared import BASIC
+from hammer2_proofs.original.interleavings import parts
+from hammer2_proofs.original.interleavings.cluster import absences
+from hammer2_proofs.original.interleavings.cluster.absences import SHAPES, THREE_MASTERS, Absence, Coverage, absences_of
+from hammer2_proofs.original.interleavings.cluster.classes import moves
+from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
+from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts, search_classes
+from hammer2_proofs.original.interleavings.cluster.prepared import BASIC
 from hammer2_proofs.support.options import DEFAULT_SEED
 from tests.support.bug_kit import with_each_of_its_bugs
 

@@ -8,9 +8,9 @@ from click.testing import CliRunner
 from hammer2_cluster.reference import operations as op
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
 from hammer2_proofs.original.interleavings import __main__ as command
-from hammer2_proofs.original.interleavings.trees.choices import LABELS
-from hammer2_proofs.original.interleavings.trees.model import ROOT
-from hammer2_proofs.original.interleavings.trees.search import Case, sampled_pairs, single_changes
+from hammer2_proofs.original.interleavings.cluster.trees.choices import LABELS
+from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
+from hammer2_proofs.original.interleavings.cluster.trees.search import Case, sampled_pairs, single_changes
 from tests.support.bug_kit import BUGS, with_each_of_its_bugs
 
 A, B = 1 << 32, 2 << 32

@@ -13,7 +13,7 @@ from traceback import extract_tb
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.store.runners.node import Suspended, suspended
+from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.making import open_volume
 from hammer2_cluster.store.tree.volume import Volume

@@ -15,8 +15,8 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.original.objects import ClusterItem
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.replication.failure.failures import Failures
-from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree.locks import ChainLock
 from hammer2_proofs.store.schedules import ablation, soundness, walks
 from hammer2_proofs.store.schedules import search as searching

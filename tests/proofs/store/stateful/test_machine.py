@@ -209,7 +209,7 @@ def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_ho
     below_the_host = {"core/host.py", "store/network/sockets.py"}
     of_service = {
         "store/service.py",
-        "store/runners/threaded.py",
+        "runners/threaded.py",
         "store/replication/soft.py",
         "store/device/delays.py",
     }

@@ -11,6 +11,7 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.diagnosis import Diagnosis, agreed_version
 from hammer2_cluster.store.api.client.nodes import Mode, NodeSet
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
@@ -33,7 +34,6 @@ from hammer2_cluster.store.replication.disks.scrub import Verified, scrub
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.session.reading import vote_on_root
 from hammer2_cluster.store.replication.session.sessions import Unwritten
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.lineage import last_write
 from hammer2_cluster.store.tree.members import members_of
 from hammer2_cluster.store.tree.volume import Volume

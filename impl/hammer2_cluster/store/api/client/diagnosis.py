@@ -5,6 +5,7 @@ from collections.abc import Collection
 from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.nodes import NodeSet
 from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError
 from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Health, Observation, Problem, judge
@@ -13,7 +14,6 @@ from hammer2_cluster.store.device.device import DeviceError, is_lock_lost, is_wr
 from hammer2_cluster.store.files.directory import about, with_name
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.failure.failures import Cause, DisabledError
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_spec.store.protocol.state import majority
 

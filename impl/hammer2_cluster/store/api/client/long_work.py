@@ -7,6 +7,7 @@ from dataclasses import replace
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import pause
 from hammer2_cluster.core.retry import FAIL
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Turn
 from hammer2_cluster.store.api.client.pacing import save_progress
@@ -14,7 +15,6 @@ from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.device.frozen_queue import FrozenDevice
 from hammer2_cluster.store.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.volume import Volume
 
 Worked = Callable[[Engine[Inline]], None]

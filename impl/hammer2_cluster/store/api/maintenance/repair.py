@@ -8,6 +8,7 @@ from hammer2_cluster.core import contracts
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.client.long_work import (
     catch_up,
@@ -36,7 +37,6 @@ from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.failure.failures import ROOT, Cause
 from hammer2_cluster.store.replication.outbox.member import Purpose
 from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
-from hammer2_cluster.store.runners.inline import Inline
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.tree.making import open_volume

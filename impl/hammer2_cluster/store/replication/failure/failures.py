@@ -14,6 +14,8 @@ from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.runners.node import Suspended, suspended
+from hammer2_cluster.runners.nodes import Nodes
 from hammer2_cluster.store.device.device import Device, FullError, WriteError
 from hammer2_cluster.store.device.queued import queue_of
 from hammer2_cluster.store.files.directory import UnavailableError, shown
@@ -23,8 +25,6 @@ from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, S
 from hammer2_cluster.store.replication.failure.restores import Evidence, Observed, examine
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.node import Suspended, suspended
-from hammer2_cluster.store.runners.nodes import Nodes
 from hammer2_cluster.store.tree.ancestry import History, Present
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains, own

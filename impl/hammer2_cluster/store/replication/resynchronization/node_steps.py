@@ -6,11 +6,11 @@ from enum import Enum
 from typing import TypeVar
 
 from hammer2_cluster.original.objects import Pfs
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.directory import UnavailableError, with_name
 from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.lock_order import to_be_flushed

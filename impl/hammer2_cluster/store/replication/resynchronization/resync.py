@@ -12,6 +12,7 @@ from typing import Final
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Pfs
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.device.device import DeviceError, FullError
 from hammer2_cluster.store.files.catalog import read_catalog
 from hammer2_cluster.store.files.pfs import LABEL
@@ -31,7 +32,6 @@ from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.contracts import is_confirmed
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.replication.state.writer_queue import Copying
-from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree import flush
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.chain import StoredChain

@@ -11,6 +11,7 @@ from typing import Final
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.retry import Cancelled
+from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.directory import UnavailableError
 from hammer2_cluster.store.replication.disks.compaction import compact
@@ -18,7 +19,6 @@ from hammer2_cluster.store.replication.failure.failures import Cause, overlap
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
 from hammer2_cluster.store.replication.state.actions import Action
-from hammer2_cluster.store.runners.node import TooLate, within
 from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.store.protocol.state import Phase, syncing

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.store.device.device import DeviceError, DisconnectedError, ReadError
 from hammer2_cluster.store.files.directory import with_name
 from hammer2_cluster.store.files.lenders import Disk, Lenders
@@ -13,7 +14,6 @@ from hammer2_cluster.store.files.replicas import Block, Copies, Replicas
 from hammer2_cluster.store.replication.disks.tree_diff import Path
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
-from hammer2_cluster.store.runners.node import TooLate, within
 from hammer2_cluster.store.tree.blockref import Entry
 from hammer2_cluster.store.tree.lineage import committed_tid
 from hammer2_cluster.store.tree.volume import Volume

@@ -5,11 +5,11 @@ from concurrent.futures import Future
 from typing import Final
 
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.inline import MEDIA
 from hammer2_cluster.store.device.queued import queue_of
 from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.inline import MEDIA
 from hammer2_spec.store.protocol.state import State, majority
 
 

@@ -8,13 +8,13 @@ from hammer2_cluster.original.locking import lock, tid_of, unlock
 from hammer2_cluster.original.membership import believed
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import wait_for
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.files.directory import wrong_with
 from hammer2_cluster.store.files.voted import Vote
 from hammer2_cluster.store.replication.session.planning import masters_of
 from hammer2_cluster.store.replication.session.session_context import SessionContext
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree.promises import EPOCH_BITS
 from hammer2_spec.store import recovery
 from hammer2_spec.store.protocol.reading import quorum_answers

@@ -6,12 +6,12 @@ from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.replication.failure.failures import Failures
 from hammer2_cluster.store.replication.session.barrier import Barrier
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.replication.state.numbering import ClientState
-from hammer2_cluster.store.runners.front_end import FrontEnd
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import own
 from hammer2_spec.store.protocol.state import State, holds_reply, majority

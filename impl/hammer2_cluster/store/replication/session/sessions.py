@@ -14,6 +14,8 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import Fenced
 from hammer2_cluster.store.files.directory import FilesystemError, UnavailableError
 from hammer2_cluster.store.files.voted import Vote
 from hammer2_cluster.store.replication.failure import replacements
@@ -26,8 +28,6 @@ from hammer2_cluster.store.replication.session.writing import WriteKind, Writer
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.contracts import is_durable, is_promised
 from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.node import Fenced
 from hammer2_cluster.store.tree.write_digest import NOTHING, Journal
 from hammer2_spec.store.protocol.state import Client, Phase
 

@@ -3,5 +3,5 @@
 ``values`` defines the states. For one call, ``memory`` builds chains and clusters from them, and ``client`` runs the
 operations with their contracts. Only values outlive the call, so equal states have equal futures.
 
-Commit, crash, copy and recovery are a model, in ``steps``. The real ones run in ``reference_subject``.
+Commit, crash, copy and recovery are a model, in ``steps``. The real ones run in ``cluster``.
 """

@@ -14,8 +14,8 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.objects import Cluster, Iocb
-from hammer2_cluster.store.runners.front_end import FrontEnd
-from hammer2_cluster.store.runners.simulated import Event, Simulation
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.simulated import Event, Simulation
 from hammer2_proofs.original.operations.caller import FAILED, Call, Caller
 from hammer2_proofs.original.operations.lateness.sequential import Answer, Program
 from hammer2_proofs.original.operations.search import World

@@ -1,1 +1,0 @@
-"""Runners that execute the operations inline, on threads or in simulation."""

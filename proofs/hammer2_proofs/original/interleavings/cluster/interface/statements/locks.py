@@ -1,0 +1,237 @@
+"""How a lock waits, and how it ends."""
+
+from collections.abc import Callable, Mapping
+from typing import Final, cast
+
+from icontract import ViolationError
+
+from hammer2_cluster.reference import (
+    Lock,
+    LockState,
+    NodeState,
+    NoQuorumError,
+    NotFoundError,
+    Phase,
+    ReferenceCluster,
+    RestartedError,
+    UnknownOutcomeError,
+    WouldBlockError,
+)
+from hammer2_cluster.reference import operations as op
+from hammer2_cluster.reference.inspection import disks_of
+from hammer2_proofs.original.interleavings.cluster.interface.kinds import (
+    KINDS,
+    NEW,
+    OLD,
+    ON_MASTERS,
+    AnyLock,
+    cluster_of,
+    modify,
+    read,
+    write,
+)
+from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
+    Statements,
+    expect,
+    expect_health,
+    heal,
+    nodes_in,
+    raising,
+)
+
+statement: Final = Statements()
+_Ending = Callable[[ReferenceCluster, AnyLock], object]
+
+
+def _raise_in_the_block(_cluster: ReferenceCluster, lock: AnyLock) -> None:
+    with raising(KeyError), lock:
+        raise KeyError
+
+
+_ENDINGS: Final[Mapping[str, _Ending]] = {
+    "unlock": lambda _, lock: lock.unlock(),
+    "the end of its block": lambda *_: None,
+    "rollback": lambda _, lock: lock.rollback(),
+    "an exception": _raise_in_the_block,
+    "restart": lambda cluster, _: cluster.restart(),
+}
+_ONE_OF_EACH_CLASS: Final = (
+    "exclusive file",
+    "shared directory",
+    "read-only slave and caches",
+    "exclusive soft master",
+)
+
+
+def _smallest_cluster(kind: str, links: bool) -> ReferenceCluster:
+    return cluster_of(links, masters=1) if kind in ON_MASTERS else cluster_of(links, **KINDS[kind].nodes)
+
+
+@statement(kind=KINDS)
+def a_lock_commits_only_by_its_unlock(kind: str, links: bool) -> None:
+    """Each ending releases all, and leaves a lock that refuses its calls."""
+    with _smallest_cluster(kind, links) as cluster:
+        stored = OLD
+        for ending, end in _ENDINGS.items():
+            lock = KINDS[kind].take(cluster, client=1)
+            with raising(RestartedError if ending == "restart" else None), lock:
+                expect((lock.client, lock.shared, read(lock)), (1, not KINDS[kind].is_exclusive, stored))
+                expect([*cluster.locks, *cluster.soft_locks], [lock])
+                with raising(ViolationError if lock.shared else None, "exclusive"):
+                    modify(lock, ending.encode())
+                with raising(WouldBlockError, "already has a lock"):
+                    cluster.lock(client=1, shared=True)
+                end(cluster, lock)
+            if not lock.shared and ending in ("unlock", "the end of its block"):
+                stored = ending.encode()
+            _expect_ended(lock, LockState.FAILED if ending == "restart" else LockState.RELEASED)
+            expect([*cluster.locks, *cluster.soft_locks, *cluster.leaks()], [])
+        expect(read(KINDS[kind].take(cluster)), stored)
+
+
+def _expect_ended(lock: AnyLock, state: LockState) -> None:
+    for call in (read, modify):
+        with raising(ViolationError):
+            call(lock)
+    with raising(ViolationError if isinstance(lock, Lock) or lock.error is None else type(lock.error)):
+        lock.unlock()
+    with lock:
+        lock.rollback()  # it accepts a loss
+    expect((lock.state, lock.focus, lock.flags, state in repr(lock)), (state, None, (), True))
+
+
+@statement(kind=_ONE_OF_EACH_CLASS)
+def closing_commits_nothing(kind: str, links: bool) -> None:
+    """The end of a writer's block reports that."""
+    cluster = _smallest_cluster(kind, links)
+    lock = KINDS[kind].take(cluster)
+    before = [disk.durable for disk in disks_of(cluster)]
+    with raising(None if lock.shared else ValueError, "closed"), cluster, lock:
+        if not lock.shared:
+            modify(lock)
+        cluster.close()
+    expect(([disk.durable for disk in disks_of(cluster)], "closed" in repr(cluster)), (before, True))
+    with raising(ValueError, "closed"):
+        cluster.lock()
+
+
+@statement(held=ON_MASTERS, wanted=ON_MASTERS)
+def locks_conflict_unless_both_are_shared(held: str, wanted: str, links: bool) -> None:
+    """A lock that is refused or withdrawn changes nothing, and a queued one follows the unlock."""
+    with cluster_of(links, masters=1) as cluster:
+        first = KINDS[held].take(cluster)
+        before = cluster.nodes
+        conflicts = KINDS[held].is_exclusive or KINDS[wanted].is_exclusive
+        with raising(WouldBlockError if conflicts else None, "client 0"):
+            KINDS[wanted].take(cluster, 1).unlock()
+        KINDS[wanted].take(cluster, 1, queue=True).unlock()
+        second = KINDS[wanted].take(cluster, 1, queue=True)
+        expect((second.state, cluster.nodes), (LockState.WAITING if conflicts else LockState.HELD, before))
+        with raising(ViolationError if conflicts else None):
+            read(second)
+        with first:
+            if not first.shared:
+                modify(first)
+        with second:
+            expect(read(second), OLD if first.shared else NEW)
+        expect_health(cluster)
+
+
+@statement(event=["rollback", "restart", "a lost master", "a lost quorum"])
+def waiting_locks_are_granted_in_order_or_fail(event: str, links: bool) -> None:
+    """None sees a change that was not committed."""
+    with cluster_of(links, clients=4, masters=3) as cluster:
+        holder = cluster.lock()
+        holder.modify(NEW)
+        line = [
+            cluster.lock(3, queue=True),
+            cluster.lock_read_only(2, queue=True),
+            cluster.lock(1, shared=True, queue=True),
+        ]
+        expect([lock.copies for lock in line], [{}] * len(line))
+        with raising(ViolationError):
+            line[0].call(op.rdata, line[0].cluster)
+        for node in {"a lost master": [0], "a lost quorum": [0, 1]}.get(event, []):
+            cluster.fail(node)
+        if event == "restart":
+            cluster.restart()
+        holder.rollback()
+        for lock in line:
+            if error := {"restart": RestartedError, "a lost quorum": NoQuorumError}.get(event):
+                expect((lock.state, type(lock.error)), (LockState.FAILED, error))
+            else:
+                expect(lock.data, OLD)
+                lock.unlock()
+        heal(cluster)
+
+
+@statement(kind=["exclusive file", "shared directory", "read-only master"])
+def a_lock_waits_for_a_copy_of_the_last_version(kind: str, links: bool) -> None:
+    """A majority is up, but only one of its masters has that version."""
+    with cluster_of(links, masters=3) as cluster:
+        cluster.fail(0)
+        write(cluster)
+        cluster.fail(1)
+        cluster.reconnect(0)
+        with raising(WouldBlockError, "resync node 0"):
+            KINDS[kind].take(cluster)
+        with KINDS[kind].take(cluster, queue=True) as lock:
+            cluster.resync(0)
+            expect(read(lock), NEW)
+        heal(cluster)
+
+
+@statement(phase=["blocks", "reply"], nodes=[(0, 3), (2, 3), (0, 1)])
+def an_interrupt_acts_like_a_restart(phase: str, nodes: tuple[int, int], links: bool) -> None:
+    """It strikes at one node of so many. A single master also loses its power."""
+    node, masters = nodes
+    with cluster_of(links, masters=masters) as cluster:
+        disk = disks_of(cluster)[node]
+
+        def interrupt(reached: Phase) -> None:
+            if reached == phase:
+                disk.on_phase = lambda _: None
+                disk.has_power = masters > 1
+                raise KeyboardInterrupt
+
+        file = cluster.lock()
+        waiting = cluster.lock(1, queue=True)
+        file.modify(NEW)
+        disk.on_phase = interrupt
+        with raising(KeyboardInterrupt):
+            file.unlock()
+        expect((type(file.error), type(waiting.error)), (UnknownOutcomeError, RestartedError))
+        if masters == 1:
+            expect(nodes_in(cluster, NodeState.FAILED), [node])
+            heal(cluster)
+        expect_health(cluster)
+        expect(cluster.lock().data, OLD, NEW)
+
+
+@statement(kind=["shared file", "read-only master"], queue=[False, True])
+def a_reader_waits_behind_a_resync(kind: str, queue: bool) -> None:
+    """The resync waits for an earlier reader, at a master that the quorum needs. A slave returns meanwhile."""
+    with cluster_of(False, masters=2, slaves=2) as cluster:
+        cluster.fail(3)
+        write(cluster)
+        with cluster.lock_directory(shared=True):
+            expect(cluster.resync(2), False)
+            with raising(None if queue else WouldBlockError):
+                KINDS[kind].take(cluster, 1, queue=queue)
+            cluster.reconnect(3)
+        expect([read(cast("AnyLock", lock)) for lock in cluster.locks], [NEW] if queue else [])
+        for lock in cluster.locks:
+            lock.unlock()
+        heal(cluster)
+
+
+@statement(loses_its_quorum=[False, True])
+def a_lock_of_a_missing_file_changes_no_entry(loses_its_quorum: bool, links: bool) -> None:
+    """Its empty version may fail to commit."""
+    with cluster_of(links, "empty", masters=2) as cluster:
+        if loses_its_quorum:
+            cluster.fail(0, during=Phase.HEADER)
+        with raising(NoQuorumError, "changed nothing") if loses_its_quorum else raising(NotFoundError):
+            cluster.lock()
+        heal(cluster)
+        expect(cluster.entries(0), {})

@@ -1,0 +1,230 @@
+"""Snapshots, the super-root, and the calls on trees that are refused."""
+
+from collections.abc import Callable, Mapping
+from itertools import product
+from typing import Any, Final
+
+from hammer2_cluster.reference import (
+    FILE_NAME,
+    Lock,
+    LockState,
+    NodeState,
+    NoSpaceError,
+    Phase,
+    UnknownOutcomeError,
+    WouldBlockError,
+)
+from hammer2_cluster.reference import operations as op
+from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, TABLE_AT
+from hammer2_proofs.original.interleavings.cluster.interface.elements import (
+    FILE,
+    FREE_KEY,
+    TEXT,
+    edit,
+    file_in,
+    find,
+    make_block,
+    make_inode,
+    super_root,
+)
+from hammer2_proofs.original.interleavings.cluster.interface.kinds import NEW, SIZES, cluster_of, read, write
+from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
+    Statements,
+    expect,
+    expect_health,
+    heal,
+    raising,
+)
+from hammer2_spec.vocabulary import SET_COUNT, OpFlag
+
+statement: Final = Statements()
+_Call = Callable[[Lock], tuple[Any, ...]]
+"""Prepares a call under a lock on the directory, and returns the operation with its arguments."""
+_MOST_SHARERS: Final = 254
+
+
+def _directory(lock: Lock, **fields: object) -> op.Cluster:
+    return make_inode(lock, lock.cluster, FREE_KEY, **fields)
+
+
+def _filled_directory(lock: Lock) -> op.Cluster:
+    directory = _directory(lock)
+    make_inode(lock, directory, FREE_KEY)
+    return directory
+
+
+def _changed_super_root(lock: Lock) -> op.Cluster:
+    lock.call(op.snapshot, lock.cluster, "first")
+    return super_root(lock)
+
+
+def _block_table(lock: Lock) -> op.Cluster:
+    tables = (find(lock, lock.cluster, op.dirhash(name))[0] for name in SIZES["large"])
+    return next(table for table in tables if lock.call(op.type, table) == op.BrefType.INDIRECT)
+
+
+def _deleted(lock: Lock, element: op.Cluster, flags: int = 0) -> op.Cluster:
+    expect(lock.call(op.delete, lock.call(op.parent, element), element, flags), 0)
+    return element
+
+
+def _destroyed(lock: Lock) -> op.Cluster:
+    return _deleted(lock, _directory(lock), op.Delete.PERMANENT)
+
+
+def _creation(parent: op.Cluster, key: int, keybits: int = 0) -> tuple[Any, ...]:
+    return op.create, parent.pmp, parent, None, key, keybits, op.BrefType.DATA, op.INODE_BYTES, 0
+
+
+_WRONG_TARGETS: Final[Mapping[str, _Call]] = {
+    "not a file": lambda lock: (op.snapshot, _directory(lock, type=REGULAR_FILE), "wrong"),
+    "a directory, not": lambda lock: (op.snapshot, file_in(lock, op.Lookup.NODATA), "wrong"),
+    "or its data": lambda lock: (op.snapshot, make_block(lock, lock.cluster, 0), "wrong"),
+    "needs a directory": lambda lock: (op.snapshot, _directory(lock, op_flags=OpFlag.DIRECTDATA), "wrong"),
+    "to a block table": lambda lock: (op.snapshot, _block_table(lock), "wrong"),
+    "lacks this directory": lambda lock: (op.snapshot, _filled_directory(lock), "wrong"),
+    "its own source": lambda lock: (op.snapshot, _changed_super_root(lock), "wrong"),
+    "is not deleted": lambda lock: (op.snapshot, _deleted(lock, _directory(lock)), "wrong"),
+    "root directory": lambda lock: (op.delete, super_root(lock), lock.cluster, 0),
+    "already deleted": lambda lock: (op.delete, lock.cluster, _deleted(lock, file_in(lock)), 0),
+    "before delete": lambda lock: (op.delete, _directory(lock), file_in(lock), 0),
+    "before resize": lambda lock: (op.resize, None, _directory(lock), file_in(lock), 11, 0),
+    "deleted permanently": lambda lock: (op.modify, _destroyed(lock), 0),
+    "table with entries": lambda lock: (op.resize, None, lock.cluster, _block_table(lock), 10, 0),
+    "take the super-root": lambda lock: (op.setmethod_check, super_root(lock), 0),
+}
+"""By the cause in the message."""
+_WRONG_PLACES: Final[Mapping[str, _Call]] = {
+    "is taken": lambda lock: _creation(lock.cluster, FILE >> 16 << 16, 16),
+    "before create": lambda lock: _creation(
+        lock.cluster, lock.call(op.bref, make_block(lock, lock.cluster, 0)).key + 1
+    ),
+    "before rename": lambda lock: (op.rename, lock.cluster, _deleted(lock, _directory(lock)), 0, (FILE, 0)),
+    "reserved": lambda lock: _creation(super_root(lock), (1 << 63) - 1),
+    "cparent is deleted": lambda lock: _creation(_destroyed(lock), 0),
+    "cannot attach": lambda lock: (op.rename, lock.cluster, _destroyed(lock), 0, None),
+    "other keys": lambda lock: (op.rename, lock.cluster, _deleted(lock, _block_table(lock)), 0, (0, 0)),
+}
+
+
+@statement(cause=[*_WRONG_TARGETS, *_WRONG_PLACES])
+def a_call_that_would_damage_a_tree_is_refused(cause: str, links: bool) -> None:
+    """A wrong target leaves the lock held, and a wrong place ends it."""
+    with cluster_of(links, "large", clients=1, masters=1) as cluster:
+        directory = cluster.lock_directory()
+        call = {**_WRONG_TARGETS, **_WRONG_PLACES}[cause](directory)
+        with raising(ValueError, cause):
+            directory.call(*call)
+        if cause in _WRONG_TARGETS:
+            directory.unlock()
+        else:
+            expect((directory.state, cluster.entries(0)), (LockState.FAILED, SIZES["large"]))
+        expect(b"wrong" in cluster.snapshots(0), False)
+        expect_health(cluster)
+
+
+@statement()
+def each_key_of_a_large_directory_is_taken() -> None:
+    """That does not depend on whether its block table is in memory."""
+    with cluster_of(False, "large", clients=1, masters=1) as cluster:
+        for name, is_loaded in product(SIZES["large"], [False, True]):
+            with raising(ValueError, "is taken"), cluster.lock_directory() as directory:
+                key = op.dirhash(name)
+                directory.call(
+                    *_creation(find(directory, directory.cluster, key)[0] if is_loaded else directory.cluster, key)
+                )
+
+
+@statement(size=SIZES)
+def a_resync_copies_the_whole_super_root(size: str, links: bool) -> None:
+    """It has a snapshot of itself, a data block, and a label that is repeated until it needs an indirect block."""
+    with cluster_of(links, size, clients=1, masters=1, slaves=1) as cluster:
+        with cluster.lock_directory() as directory:
+            expect(directory.call(op.snapshot, super_root(directory), "all"), 0)
+            edit(directory, make_block(directory, super_root(directory), 1 << 63), 0, NEW)
+            for _ in range(SET_COUNT):
+                expect(directory.call(op.snapshot, directory.cluster, "same"), 0)
+        expect(cluster.resync(1), True)
+        labels = [b"same", *(b"%#x" % (op.dirhash(b"same") + later) for later in range(1, SET_COUNT))]
+        expect(
+            [cluster.snapshots(node) for node in (0, 1)],
+            [{b"all": {b"ROOT": b""}, **dict.fromkeys(labels, SIZES[size])}] * 2,
+        )
+        with cluster.lock_directory() as directory:
+            for label in (b"all", b"same"):
+                directory.call(op.delete, *find(directory, super_root(directory), op.dirhash(label)), 0)
+        heal(cluster)
+        expect(len(cluster.snapshots(1)), SET_COUNT - 1)
+
+
+@statement(node=[0, 2], fault=["write", "a cut", "no quorum"])
+def a_snapshot_needs_only_a_quorum(node: int, fault: str) -> None:
+    """A node is lost inside the call, which follows a change of the directory."""
+    has_quorum = fault != "no quorum"
+    with cluster_of(fault == "a cut", clients=1, masters=3) as cluster:
+        with raising(None if has_quorum else UnknownOutcomeError), cluster.lock_directory() as directory:
+            directory.delete(FILE_NAME)
+            if fault == "a cut":
+                cluster.cut(node, after=4 * (node + 1))
+            else:
+                cluster.fail(node, during=Phase.WRITE)
+            if not has_quorum:
+                cluster.fail(1, during=Phase.WRITE)
+            error = directory.call(op.snapshot, directory.cluster, "kept")
+            expect((has_quorum and bool(error), cluster.nodes[node].state), (False, NodeState.FAILED))
+        heal(cluster)
+        as_a_whole: object = ({}, {b"kept": SIZES["small"]})
+        expect(
+            (cluster.entries(0), cluster.snapshots(0)), as_a_whole, as_a_whole if has_quorum else (SIZES["small"], {})
+        )
+
+
+@statement(shared=[False, True])
+def a_stale_node_supplies_no_snapshot(shared: bool, links: bool) -> None:
+    """Super-roots have no vote that would reject it."""
+
+    def kept_file(lock: Lock) -> op.Cluster:
+        file: op.Cluster = find(lock, find(lock, super_root(lock), op.dirhash(b"kept"))[1], FILE)[1]
+        return file
+
+    with cluster_of(links, clients=1, masters=3) as cluster:
+        with cluster.lock_directory() as directory:
+            directory.call(op.snapshot, directory.cluster, "kept")
+        cluster.fail(0)
+        with cluster.lock_directory() as directory:
+            edit(directory, kept_file(directory), TABLE_AT, NEW)
+        cluster.reconnect(0)
+        with cluster.lock_directory(shared=shared) as directory:
+            expect(directory.call(op.rdata, kept_file(directory)).data[TEXT], NEW)
+        heal(cluster)
+        expect((cluster.entries(0), cluster.snapshots(0)), (SIZES["small"], {b"kept": {FILE_NAME: NEW}}))
+
+
+@statement(obstacle=["a late node", "a resync"])
+def a_search_of_the_super_root_needs_every_node(obstacle: str, links: bool) -> None:
+    """The refusal leaves no deadlock."""
+    with cluster_of(links, masters=3, slaves=1) as cluster:
+        write(cluster)
+        with cluster.lock_read_only(1):
+            directory = cluster.lock_directory(shared=obstacle == "a resync")
+            read(directory)
+            if obstacle == "a resync":
+                cluster.locks[1].unlock()
+                expect(cluster.resync(3), False)
+            with raising(WouldBlockError):
+                root = directory.call(op.lookup_init, directory.cluster, op.Lookup.SHARED)
+                find(directory, directory.call(op.parent, root), op.KEY_MAX)
+        heal(cluster)
+
+
+@statement()
+def a_block_has_a_limit_of_sharers() -> None:
+    """The commit of one more snapshot is refused."""
+    with cluster_of(False, clients=1, masters=1) as cluster:
+        with cluster.lock_directory() as directory:
+            for number in range(1, _MOST_SHARERS):
+                directory.call(op.snapshot, directory.cluster, str(number))
+        with raising(NoSpaceError), cluster.lock_directory() as directory:
+            directory.call(op.snapshot, directory.cluster, "last")
+        expect(len(cluster.snapshots(0)), _MOST_SHARERS - 1)
+        expect_health(cluster)

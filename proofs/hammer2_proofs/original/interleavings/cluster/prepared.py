@@ -1,0 +1,112 @@
+"""States of the reference cluster from which every short sequence of steps is taken."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from hammer2_proofs.original.interleavings.bounds import WITH_CUTS, Bounds
+from hammer2_proofs.original.interleavings.cluster.classes.moves import is_basic
+from hammer2_proofs.original.interleavings.cluster.exhaustive import Ended, take_sequences
+from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
+from hammer2_proofs.original.interleavings.rules import FAULTS, WRITES
+from hammer2_proofs.original.interleavings.subject import Step
+
+Steps = tuple[Step, ...]
+
+
+class Prepared(NamedTuple):
+    """A state, and the steps that lead to it."""
+
+    name: str
+    steps: Steps
+    bounds: Bounds = Bounds(clients=1, phases=())
+
+    def search(self, depth: int) -> Ended:
+        """Take every sequence from here with at most one more write and one more fault, and heal after each."""
+        writes = sum(step.rule in WRITES for step in self.steps)
+        faults = sum(step.rule in FAULTS for step in self.steps)
+        bounds = self.bounds._replace(writes=writes + 1, faults=faults + 1)
+        return take_sequences(bounds, "repaired-2", depth, self.steps, recovers=True, is_covered=self._is_covered)
+
+    def _is_covered(self, sequence: Sequence[Step]) -> bool:
+        """Return whether the search of the classes of states, with one client, has these steps from such a state."""
+        return self in BASIC and all(is_basic(step, clients=1) for step in sequence)
+
+
+def _client(*rules: str, **options: object) -> Steps:
+    return tuple(Step.of(rule, client=0, **options) for rule in rules)
+
+
+def _nodes(rule: str, *nodes: int, **options: object) -> Steps:
+    return tuple(Step.of(rule, node=node, **options) for node in nodes)
+
+
+def _missed_by_master_0(change: Steps) -> Steps:
+    return _nodes("fail", 0) + change + _client("unlock") + _nodes("reconnect", 0)
+
+
+def _only_on_master_0(change: Steps) -> Steps:
+    return change + _nodes("fail", 1, 2, during="blocks") + _client("unlock") + _nodes("reconnect", 1, 2)
+
+
+def _lost(change: Steps) -> Steps:
+    return _only_on_master_0(change) + _missed_by_master_0(_client("lock"))
+
+
+_WRITE: Final = _client("lock", "modify")
+_STALE: Final = _missed_by_master_0(_WRITE)
+_TWO_ENTRIES: Final = _client("lock_directory") + _client("create", entries=2) + _client("unlock")
+_NEW_NAMES: Final = _client("lock_directory", "rename") + _client("delete", "create", entries=1)
+_STALE_SOFT_SLAVE: Final = _nodes("fail", 2) + _WRITE + _client("unlock") + _nodes("resync", 1) + _nodes("reconnect", 2)
+_ORPHANED_COPY: Final = (
+    _WRITE
+    + _nodes("fail", 1, 2, during="blocks")
+    + _client("unlock")
+    + _nodes("reconnect", 1)
+    + _nodes("resync", 1, halfway=True)
+    + _nodes("fail", 0)
+    + _nodes("reconnect", 2)
+)
+_SOFT_WRITE: Final = _client("soft_write", node=3)
+_FAILED_MERGE: Final = (
+    _SOFT_WRITE + _nodes("fail", 1, 2, during="blocks") + _client("merge", node=3) + _nodes("reconnect", 1, 2)
+)
+_HALF_MERGE: Final = _client("merge", node=3, halfway=True)
+_LAPTOP: Final = Bounds(soft_masters=1, clients=1, phases=("header",))
+
+BASIC: Final = (
+    Prepared("a stale master", _STALE, Bounds(phases=())),
+    Prepared("a write that reached only a minority", _only_on_master_0(_WRITE)),
+    Prepared("a master with a lost write", _lost(_WRITE)),
+)
+"""The states that the search of the classes reaches too."""
+OF_HARD_WRITES: Final = (
+    *BASIC,
+    Prepared("a half-done copy", _STALE + _nodes("resync", 0, halfway=True)),
+    Prepared("a half-done copy that has lost its source", _ORPHANED_COPY),
+    Prepared("a write on three of four masters", _nodes("fail", 0) + _WRITE, Bounds(masters=4, clients=1)),
+    Prepared("a stale master and a stale slave", _STALE, Bounds(slaves=1, clients=1, phases=())),
+    Prepared("two soft slaves that differ", _STALE_SOFT_SLAVE, Bounds(masters=1, soft_slaves=2, clients=1, phases=())),
+    Prepared("a restart after a write on a minority", (*_only_on_master_0(_WRITE), Step.of("restart"))),
+    Prepared("a master with stale entries", _TWO_ENTRIES + _missed_by_master_0(_NEW_NAMES)),
+    Prepared("a master with lost entries", _TWO_ENTRIES + _lost(_NEW_NAMES)),
+)
+OF_SOFT_WRITES: Final = (
+    Prepared("a soft write without a quorum", _nodes("fail", 0, 1) + _SOFT_WRITE, _LAPTOP),
+    Prepared("a soft write in conflict", _SOFT_WRITE + _WRITE + _client("unlock"), _LAPTOP),
+    Prepared("a merge that its node has not followed", _SOFT_WRITE + _WRITE + _client("unlock") + _HALF_MERGE, _LAPTOP),
+    Prepared("a soft write after a merge that reached only a minority", _FAILED_MERGE + _SOFT_WRITE, _LAPTOP),
+)
+PREPARED: Final = (*OF_HARD_WRITES, *OF_SOFT_WRITES)
+_NEW_TREES: Final = (
+    _client("lock_directory")
+    + _client("change", change=("plant", (ROOT,), "three levels"))
+    + _client("unlock", "lock_directory")
+    + _client("change", change=("snapshot", (ROOT,), "low"))
+)
+OF_THE_OTHER_RULES: Final = (
+    Prepared(
+        "new trees behind a lost link", _nodes("cut", 0) + _NEW_TREES, Bounds(clients=1, extras=("trees", *WITH_CUTS))
+    ),
+    *OF_SOFT_WRITES,
+)
+"""Their own steps have the rules that no absence of the standard run has."""

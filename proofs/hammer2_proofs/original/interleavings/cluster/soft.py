@@ -1,0 +1,79 @@
+"""The rules ``soft_write`` and ``merge`` on the reference cluster."""
+
+from collections.abc import Mapping
+
+from hammer2_cluster import reference
+from hammer2_cluster.reference import (
+    FILE_NAME,
+    NodeState,
+    NoQuorumError,
+    StoreError,
+    UnknownOutcomeError,
+    WouldBlockError,
+)
+from hammer2_proofs.original.interleavings.cluster.observer import copies_in
+from hammer2_proofs.original.interleavings.invariants import check_vote
+from hammer2_proofs.original.interleavings.subject import Answer, FileState, Member, Merge, Reply, SoftWrite, Vote
+from hammer2_spec.vocabulary import PfsType
+
+
+def soft_write(
+    cluster: reference.ReferenceCluster, client: int, node: int, data: bytes, seen: bytes | None
+) -> list[Answer]:
+    """Write to a soft master. Only a crash of that node may prevent it; its disk then tells the outcome.
+
+    seen: the content that the writer remembers, or None if it reads the file now.
+    """
+    masters = sum(other.type == PfsType.MASTER for other in cluster.nodes)
+    write = None
+    try:
+        with cluster.lock(client, soft=node) as file:
+            check_vote(Vote(masters, (Member(node, PfsType.SOFT_MASTER, cluster.nodes[node].tid),), file.decision))
+            write = SoftWrite(node, file.data if seen is None else seen, data)
+            file.modify(data, base=seen)
+    except (StoreError, UnknownOutcomeError) as error:
+        if cluster.nodes[node].state is not NodeState.FAILED:
+            raise
+        if isinstance(error, StoreError) or cluster.pending(node).get(FILE_NAME) != data:
+            return []
+    return [Answer(Reply.SOFT_WRITTEN, None, write)]
+
+
+def merge(
+    cluster: reference.ReferenceCluster, client: int, node: int, sound_masters: frozenset[int], *, halfway: bool
+) -> list[Answer]:
+    """Read the quorum's files under a lock, which decides all earlier commits, and then merge."""
+    if cluster.locks or any(other.state is NodeState.RESYNCING for other in cluster.nodes):
+        sound_masters = frozenset()  # a merge does not wait
+    answers = []
+    planned_failures, planned_cuts = cluster.planned_failures, cluster.planned_cuts  # they are meant for the merge
+    cluster.cancel_planned_failures()
+    try:
+        with cluster.lock_directory(client) as directory:
+            before = _state_of(directory.entries())
+            answers += [Answer(Reply.GRANTED, client, before.content, is_final=True), Answer(Reply.RELEASED, client)]
+    except (NoQuorumError, UnknownOutcomeError, WouldBlockError):
+        return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
+    finally:
+        for failing, phase in planned_failures.items():
+            cluster.fail(failing, during=phase)
+        for failing, messages in planned_cuts.items():
+            cluster.cut(failing, after=messages)
+    try:
+        conflicts = cluster.merge(node, client, halfway=halfway)
+    except UnknownOutcomeError:
+        return [*answers, Answer(Reply.MERGE_UNKNOWN, None, Merge(node, before), sound_masters=sound_masters)]
+    except (NoQuorumError, WouldBlockError):
+        return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
+    except StoreError:
+        if cluster.nodes[node].state is not NodeState.FAILED:
+            raise
+        return answers
+    masters = {number: other.tid for number, other in enumerate(cluster.nodes) if other.type == PfsType.MASTER}
+    entries = cluster.entries(max(masters, key=masters.__getitem__))
+    told = tuple(entries[conflict.copy] for conflict in conflicts if conflict.copy is not None)
+    return [*answers, Answer(Reply.MERGED, None, Merge(node, before, _state_of(entries), told))]
+
+
+def _state_of(entries: Mapping[bytes, bytes]) -> FileState:
+    return FileState(entries[FILE_NAME], copies_in(entries))
