@@ -104,9 +104,11 @@ class Match:
 
     def key_next(self) -> int:
         """Return the key to continue at, or 0 at the end of the key space."""
-        if self._on.semantics.fresh_key_next:
-            return self._key_next_of_the_winners()
-        return self._key_next_of_all()
+        if not self._on.semantics.fresh_key_next:
+            # The original starts from the variable's old value, and includes members that found nothing (L814, L869).
+            return min([self._key_next, *self._key_nexts.values()])
+        of_the_winners = [self._key_nexts[i] for i, answer in self._found_there().items() if answer is not None]
+        return min([KEY_MAX + 1, *of_the_winners]) & KEY_MAX
 
     def holds_something(self) -> bool:
         """Return whether any answer that still counts is an element."""
@@ -126,16 +128,7 @@ class Match:
         for field, (expected, got) in enumerate(zip(deref(self._first), element(chain), strict=True)):
             kkassert(expected == got, f"L{self._line + field}")
 
-    def _key_next_of_all(self) -> int:
-        """Start from the variable's old value, and include the members that found nothing (L814, L869)."""
-        return min([self._key_next, *self._key_nexts.values()])
-
     # ---- the repairs: the answers are votes, and a minority is removed
-
-    def _key_next_of_the_winners(self) -> int:
-        """Use only the members whose element still counts."""
-        nexts = [self._key_nexts[i] for i, answer in self._found_there().items() if answer is not None]
-        return min([KEY_MAX + 1, *nexts]) & KEY_MAX
 
     def outvoted(self) -> Sequence[int] | None:
         """Discard the answers that lost the vote and return their slots, or None if no answer won."""
