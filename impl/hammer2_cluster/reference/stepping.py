@@ -264,10 +264,6 @@ class SteppedEngine(Engine[Inline]):
                 return True
         return False
 
-    def forget_read_errors(self, node: int) -> None:
-        """Clear the suspicion of damage. A read fails here only because its node crashes, which harms no block."""
-        self.failures.forget_read_errors(node)
-
     def _disconnect_a_failed_node(self) -> bool:
         """Disconnect one node that has lost power, and return whether there was one still in service."""
         return any(self.failures.disconnected(node) for node in sorted(self.failures.away))

@@ -116,21 +116,19 @@ class Link:
         other.setup = self.setup._replace(**{mechanism: False})  # type: ignore[arg-type]  # a mechanism is a bool
         return other
 
-    def _lift(self, function: Function, *arguments: Any) -> tuple[Any, Truth]:  # noqa: ANN401 - symbolic
-        """Return the value of a call, and the condition that it raises nothing."""
-        return self._lifter.lift_partial(function, *arguments)
-
     def _value(self, function: Function, *arguments: Any) -> Any:  # noqa: ANN401 - symbolic
         """Return the value of a call that cannot raise. Raises ValueError if it may."""
-        value, is_defined = self._lift(function, *arguments)
+        value, is_defined = self._lifter.lift_partial(function, *arguments)
         if is_defined is not True:
             raise ValueError(f"{function.__name__} may raise")
         return value
 
     def _related(self, state: State, abstract_state: abstract.State) -> Truth:
-        return conjunction(
-            *(condition for part in RELATION for condition in self._lift(part, self.setup, state, abstract_state))
-        )
+        conditions: list[Any] = []
+        for part in RELATION:
+            holds, is_defined = self._lifter.lift_partial(part, self.setup, state, abstract_state)
+            conditions += [holds, is_defined]
+        return conjunction(*conditions)
 
     def _is_below(self, index: Bits, size: int) -> Truth:
         return values.contains(tuple(range(size)), index)
@@ -224,14 +222,14 @@ class Link:
         in_range = [
             self._is_below(index, self._sizes[domain]) for index, domain in zip(indices, action.over, strict=True)
         ]
-        result, is_defined = self._lift(action.step, self.setup, self.state, *indices)
+        result, is_defined = self._lifter.lift_partial(action.step, self.setup, self.state, *indices)
         result = values.optional(result)
         required: list[Truth] = []
         after = fitted(result.value or self.state, self.state, required)
         plan = list(self._plan(action.name, after))
         abstract_state = self.page
         for when, step, arguments in plan:
-            taken, raises_nothing = self._lift(step, abstract_state, *arguments)
+            taken, raises_nothing = self._lifter.lift_partial(step, abstract_state, *arguments)
             taken = values.optional(taken)
             required.append(disjunction(negation(when), conjunction(raises_nothing, negation(taken.none))))
             abstract_state = choose(when, taken.value or abstract_state, abstract_state)
