@@ -32,7 +32,7 @@ from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import Verdict
 from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.effects.lookups import asked_slots, identity_of, winning_slots
+from hammer2_spec.original.effects.lookups import asked_slots, element_of, winning_slots
 from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, VERSION_2_REPAIRS, Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType
@@ -360,7 +360,7 @@ class Judge(ReleasedMethods):
     ) -> tuple[bool, Chain | None]:
         """Return whether the deciding members agree on the first element of a range, and that element."""
         firsts = self.first_elements(cluster, beg, end, scanning)
-        votes = {i: identity_of(first) for i, first in firsts.items()}
+        votes = {i: element_of(first) for i, first in firsts.items()}
         winners = winning_slots(self.ideal, cluster, cluster.slot_of(cluster.focus), votes)
         return bool(winners), firsts[winners[0]] if winners else None
 

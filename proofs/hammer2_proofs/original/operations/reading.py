@@ -21,7 +21,7 @@ from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects.data import sources
-from hammer2_spec.original.effects.lookups import identity_of, votes_on_the_directory, winning_slots
+from hammer2_spec.original.effects.lookups import element_of, votes_on_the_directory, winning_slots
 from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
@@ -201,7 +201,7 @@ class Reader(Judge):
         self.demand(is_agreed and expected is not None, "A lookup returns the quorum's element")
         assert expected is not None  # noqa: S101 - just demanded
         for _, chain in found.members():
-            same = identity_of(chain) == identity_of(expected)
+            same = element_of(chain) == element_of(expected)
             where = f"key {chain.bref.key}, expected {expected.bref.key}"
             self.demand(same, "A lookup returns the quorum's element", where)
 
@@ -212,7 +212,7 @@ class Reader(Judge):
             follows=parent.slot_of(parent.focus),
             members=tuple(item.chain for item in parent.array),
             unread=frozenset(i for i, chain in parent.members() if chain.error),
-            there={i: identity_of(first) for i, first in firsts.items()},
+            there={i: element_of(first) for i, first in firsts.items()},
             is_above=all(
                 chain.bref.type != BrefType.INDIRECT
                 or chain.bref.key <= beg <= end < chain.bref.key + 2**chain.bref.keybits
@@ -228,7 +228,7 @@ class Reader(Judge):
         first_elements = dict(before.there)
         for i in first_elements:
             first = self.first_of(self.model.nodes[i], parent.array[i].chain or deref(before.members[i]), beg, end)
-            first_elements[i] = identity_of(first)
+            first_elements[i] = element_of(first)
         return None if first_elements == before.there else before._replace(there=first_elements)
 
     def _check_departures(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
@@ -241,7 +241,7 @@ class Reader(Judge):
             focus_slot is None or parent.array[focus_slot].chain is None or parent.slot_of(parent.focus) == focus_slot,
             "The parent's focus stays where it is while that member stays",
         )
-        found_elements = [None] if found is None else [identity_of(chain) for _, chain in found.members()]
+        found_elements = [None] if found is None else [element_of(chain) for _, chain in found.members()]
         for i, old_chain in enumerate(before.members):
             new_chain = parent.array[i].chain
             if old_chain is not None and i not in first_elements:
@@ -418,7 +418,7 @@ class Reader(Judge):
         for i in self.may_be_read(parent):
             for child in self.model.nodes[i].elements(self.inode_of(deref(parent.array[i].chain))):
                 if beg <= child.bref.key <= end:
-                    votes[child.bref.key][i] = identity_of(child)
+                    votes[child.bref.key][i] = element_of(child)
         focus_slot = parent.slot_of(parent.focus)
         return [key for key in sorted(votes) if winning_slots(self.ideal, parent, focus_slot, votes[key])]
 

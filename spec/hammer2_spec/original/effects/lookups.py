@@ -19,7 +19,7 @@ Found = tuple[ClusterView | None, int]
 """The element and the key_next that a search returns."""
 
 
-def identity_of(chain: ChainView | None) -> Hashable:
+def element_of(chain: ChainView | None) -> Hashable:
     """Return the fields of an element that must be equal on all nodes."""
     return None if chain is None else (chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
 
@@ -100,7 +100,7 @@ def _agreed(
     on: RunnerView, cparent: ClusterView, searches: Mapping[int, Call]
 ) -> dict[int, tuple[ChainView | None, int]]:
     """Return the chain and key_next of the nodes whose answer wins. One that cannot read its directory abstains."""
-    votes = {slot: identity_of(call.result[0]) for slot, call in searches.items() if not call.has_failed}
+    votes = {slot: element_of(call.result[0]) for slot, call in searches.items() if not call.has_failed}
     return {slot: searches[slot].result for slot in winning_slots(on, cparent, _focus_slot(cparent), votes)}
 
 
@@ -257,7 +257,7 @@ def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD:
 def _directory_of(above: ChainView) -> Hashable:
     while above.bref.type == BrefType.INDIRECT and above.parent is not None:
         above = above.parent
-    return None if above.bref.flags & BrefFlag.PFSROOT else identity_of(above)  # a root's key differs between nodes
+    return None if above.bref.flags & BrefFlag.PFSROOT else element_of(above)  # a root's key differs between nodes
 
 
 def votes_on_the_directory(members: Mapping[int, ChainView]) -> dict[int, Hashable]:
