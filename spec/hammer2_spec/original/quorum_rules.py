@@ -32,7 +32,7 @@ ACCEPTANCE: Final = ("sound_votes", "believed_writes")
 
 
 DECIDING_ALONE: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
-"""The types that need no quorum (C37-C39)."""
+"""The types that need no quorum (C37-C39), in order of precedence."""
 
 _GRANTS: Final[dict[int, int]] = {
     PfsType.MASTER: ClusterFlag.RDHARD | ClusterFlag.WRHARD,

@@ -12,10 +12,11 @@ from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.snapshot import CLID, FSID, snapshot
 from hammer2_proofs.original.operations.chain_model import NEW_DIRECTORY
-from hammer2_proofs.original.operations.judge import ALONE, Violation, Write
+from hammer2_proofs.original.operations.judge import Violation, Write
 from hammer2_proofs.original.operations.reading import Reader
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects.writing import error_of_a_refusal
+from hammer2_spec.original.quorum_rules import DECIDING_ALONE
 from hammer2_spec.vocabulary import (
     CLUSTER_WROK,
     INODE_BYTES,
@@ -330,7 +331,7 @@ class Client(Reader):
         """Check snapshot, and return whether it succeeded."""
         old = [set(node.elements(node.super_root)) for node in self.model.nodes]
         write = self._about_to_write(cluster)
-        able = self.needed(write.decides) if write.decides in ALONE else len(self.deciding(cluster))
+        able = self.needed(write.decides) if write.decides in DECIDING_ALONE else len(self.deciding(cluster))
         known = len(self.model.chains)
         created = self.model.given["inode_create", "done"]
         contents = {

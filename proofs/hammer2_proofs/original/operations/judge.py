@@ -6,7 +6,7 @@ leak is reported at the operation that causes it. The expected verdicts, trusted
 the functions in ``spec/`` that the contracts use. The judge applies them to the model's trees, and under any semantics.
 
 The *deciding* members are those whose answer settles an operation: a quorum of masters, or one member of a type in
-``ALONE``. A *bad answer* is a fault or another unusual result that the model's chain layer gives.
+``DECIDING_ALONE``. A *bad answer* is a fault or another unusual result that the model's chain layer gives.
 """
 
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
@@ -34,6 +34,7 @@ from hammer2_spec.original.decision.configuration import Verdict
 from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.original.effects.lookups import asked_slots, element_of, winning_slots
 from hammer2_spec.original.effects.writing import error_of_a_refusal
+from hammer2_spec.original.quorum_rules import DECIDING_ALONE
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, VERSION_2_REPAIRS, Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType
 
@@ -89,10 +90,6 @@ def is_cluster(result: object) -> TypeGuard[Cluster]:
 def parameters(operation: Callable[..., Any]) -> list[str]:
     """Return the names of an operation's parameters."""
     return list(signature(operation).parameters)
-
-
-ALONE: Final = quorum_rules.DECIDING_ALONE
-"""The types that decide without a quorum (C37-C39), in order of precedence."""
 
 
 ALWAYS: Final = (
@@ -313,7 +310,7 @@ class Judge(ReleasedMethods):
     def deciding_type(self, cluster: Cluster) -> int:
         """Return the deciding PfsType: soft master, soft slave, super-root or master, in that order."""
         present_types = {self.model.types[i] for i, _ in cluster.members()}
-        return next((pfs_type for pfs_type in ALONE if pfs_type in present_types), PfsType.MASTER)
+        return next((pfs_type for pfs_type in DECIDING_ALONE if pfs_type in present_types), PfsType.MASTER)
 
     def needed(self, pfs_type: int = PfsType.MASTER) -> int:
         """Return how many deciding members are needed: a quorum of masters, or one of any other type."""

@@ -11,7 +11,6 @@ from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.snapshot import CLID, FSID
 from hammer2_proofs.original.operations.caller import EDIT, FAILED
-from hammer2_proofs.original.operations.judge import ALONE
 from hammer2_proofs.original.operations.lateness.late_run import LateRun
 from hammer2_proofs.original.operations.lateness.sequential import (
     Answer,
@@ -23,6 +22,7 @@ from hammer2_proofs.original.operations.lateness.sequential import (
     trusted_nodes,
 )
 from hammer2_proofs.original.operations.search import World
+from hammer2_spec.original.quorum_rules import DECIDING_ALONE
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
@@ -63,7 +63,7 @@ class Comparison:
         self._reference: Final = sequential.reference.records
         types = [spec.type for spec in sequential.world.specs]
         self._masters: Final = {node for node, pfs_type in enumerate(types) if pfs_type == PfsType.MASTER}
-        self._soft: Final = {node for node, pfs_type in enumerate(types) if pfs_type in ALONE}
+        self._soft: Final = {node for node, pfs_type in enumerate(types) if pfs_type in DECIDING_ALONE}
         self._deciding_soft: Final = {node for node in self._soft if types[node] == PfsType.SOFT_MASTER} or self._soft
         self._matching = 0
         """The number of first calls that have had the reference's results."""
