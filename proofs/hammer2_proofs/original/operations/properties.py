@@ -9,8 +9,9 @@ one direction of a branch.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from operator import itemgetter
+from typing import Final, NamedTuple, TypeVar
 
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.lateness.comparison import SequentialRuns
@@ -22,6 +23,8 @@ from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, cases, runs
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_spec.original.semantics import REPAIRED_2
+
+Result = TypeVar("Result")
 
 MAX_BAD: Final = 1
 """The most bad answers in one run."""
@@ -43,22 +46,26 @@ class CoveringRun(NamedTuple):
         return None if violation is None else violation.operation
 
 
+def _first_of_each_coverage(results: Iterator[Result], group_of: Callable[[Result], Hashable]) -> Iterator[Result]:
+    """Yield the first few results of each group and coverage. The iterator must make one run for each result."""
+    seen: set[Way] = set()
+    note_ways(seen)
+    alike: Counter[tuple[Hashable, frozenset[Way]]] = Counter()
+    for result in results:
+        key = group_of(result), frozenset(seen)
+        seen.clear()
+        alike[key] += 1
+        if alike[key] <= ALIKE:
+            yield result
+
+
 def covering_runs(every: Sequence[Case], most_bad: int) -> list[CoveringRun | Misused]:
     """Select the runs to keep, in a subprocess."""
 
     def work() -> list[tuple[int, tuple[int, ...]]]:
-        seen: set[Way] = set()
-        note_ways(seen)
         number = {(case.program_name, case.world_name): n for n, case in enumerate(every)}
-        alike: Counter[tuple[str, frozenset[Way]]] = Counter()
-        kept = []
-        for run in runs(every, REPAIRED_2, most_bad, Coverage()):
-            key = run.case.world_name, frozenset(seen)
-            seen.clear()
-            alike[key] += 1
-            if alike[key] <= ALIKE:
-                kept.append((number[run.case.program_name, run.case.world_name], run.picks))
-        return kept
+        kept = _first_of_each_coverage(runs(every, REPAIRED_2, most_bad, Coverage()), lambda run: run.case.world_name)
+        return [(number[run.case.program_name, run.case.world_name], run.picks) for run in kept]
 
     return [CoveringRun(every[n], picks) for n, picks in in_subprocess(work)]
 
@@ -84,18 +91,9 @@ def covering_late_runs(sizes: Sequence[Size]) -> list[LateCase]:
     """Select the runs with late nodes to keep, in a subprocess."""
 
     def work() -> list[LateCase]:
-        seen: set[Way] = set()
-        note_ways(seen)
-        alike: Counter[tuple[Size, frozenset[Way]]] = Counter()
-        kept = []
-        for size in sizes:
-            for result in search(size, PROGRAMS):
-                key = size, frozenset(seen)
-                seen.clear()
-                alike[key] += 1
-                if alike[key] <= ALIKE and result.plan is not None:
-                    kept.append(LateCase(size, result.program, result.plan))
-        return kept
+        results = ((size, result) for size in sizes for result in search(size, PROGRAMS))
+        kept = _first_of_each_coverage(results, group_of=itemgetter(0))
+        return [LateCase(size, result.program, result.plan) for size, result in kept if result.plan is not None]
 
     return in_subprocess(work)
 
