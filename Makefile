@@ -61,7 +61,6 @@ pages: environment
 	@$(PY) -m hammer2_proofs.original.decision.stored_names
 	@$(PY) tools/properties.py
 	@$(PY) tools/operations_table.py
-	@$(PY) tools/repairs_table.py
 	@$(PY) tools/protocol_tables.py
 	@$(PY) tools/findings.py
 	@$(PY) tools/sync_findings.py

@@ -1,4 +1,4 @@
-"""Write docs/reference/claims.md, the list of claims and their checks.
+"""Write docs/reference/claims.md, the list of claims.
 
 With ``--check``, write nothing, and fail unless every claim has a check and the page is current.
 """
@@ -10,13 +10,12 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.selfcheck.claims.ledger import Check, Means, checks, findings_of
+from hammer2_oracle.selfcheck.claims.ledger import checks, findings_of
 from hammer2_spec.original.claims import CLAIMS, GAPS, providers_of
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.transition_system import for_display
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
-HEAD: Final = """# Claims and their checks
+HEAD: Final = """# Claims
 
 A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
 given in parentheses. `hammer2-cluster claims --verbose` shows the latest results. `make pages` writes this page.
@@ -24,21 +23,16 @@ Each claim names the code that implements it: [the operations](operations.md),
 [`ReferenceCluster`](reference-cluster.md) or the store.
 A part that the original leaves undefined, or that is implemented differently, is marked in bold.
 
+`hammer2-cluster claims C34` lists the checks of one claim, and the mutants that each has killed.
+A check has one of four strengths:
+
 - *proved*: for all inputs, by z3, and in some cases also by cvc5
 - *confirmed*: a contract, on all paths, by CrossHair
 - *explored*: every run or reachable state, up to the bounds that `hammer2-cluster verify --verbose` prints
 - *tested*: on chosen or random cases, by the named step or by tests in the named file
 
 A check has the strength of its step. The checks of `operations` count as explored only after a deep run.
-
-`hammer2-cluster claims C34` also names the tests, and lists the mutants that each check has killed.
 """
-WORDS: Final = {
-    Means.PROOF: "proved",
-    Means.PATHS: "confirmed",
-    Means.EXPLORATION: "explored",
-    Means.TEST: "tested",
-}
 
 
 def page() -> str:
@@ -48,7 +42,6 @@ def page() -> str:
 
 def _claims() -> Iterator[str]:
     section = ""
-    every = checks()
     for number, claim in CLAIMS.items():
         if claim.section != section:
             section = claim.section
@@ -61,15 +54,7 @@ def _claims() -> Iterator[str]:
         for finding in findings_of(number):
             repair = FINDINGS[finding].repair
             yield f"- broken by the original: [{finding}](findings/{finding}.md), repaired by `{repair}`"
-        yield from dict.fromkeys(map(_line, every[number]))
         yield ""
-
-
-def _line(check: Check) -> str:
-    if check.is_pytest:  # without its name, so that renaming a test leaves the page as it is
-        return f"- {WORDS[check.means]} in [{check.by}](../../{check.by})"
-    statement = f": {check.says}" if check.says else ""
-    return f"- {WORDS[check.means]} (`{check.by}`) `{for_display(check.name)}`{statement}"
 
 
 def wrong() -> Iterator[str]:

@@ -5,7 +5,6 @@ from dataclasses import fields
 import pytest
 from click.testing import CliRunner
 
-import repairs_table
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import repairs
@@ -19,6 +18,7 @@ from hammer2_proofs.original.interleavings.fixed_point import (
 from hammer2_proofs.original.interleavings.model.values import ChainValue, ClusterValue, World
 from hammer2_spec.original.semantics import Semantics
 from tests.support.bug_kit import A_MASTER_AHEAD_IS_BELIEVED, HALF_IS_A_QUORUM, with_each_of_its_bugs
+from tests.support.paths import ROOT
 
 MODEL = "hammer2_proofs.original.interleavings.model"
 SMALL = World(clients=1, writes=1, faults=2)
@@ -99,9 +99,10 @@ def test_arithmetic_on_tids_shows_in_the_comparison_without_renumbering():
         compare_without_renumbering(world)
 
 
-def test_the_table_has_every_repair_and_is_current():
+def test_every_repair_has_a_stored_result_and_the_manual_counts_them():
     assert tuple(repairs.stored()) == Semantics._fields
-    assert repairs_table.PAGE.read_text() == repairs_table.page(), "make pages"
+    detected = sum(detection is not None for detection in repairs.stored().values())
+    assert f"{detected} of the {len(Semantics._fields)}" in (ROOT / "docs/explanation/interleavings.md").read_text()
 
 
 @pytest.mark.slow
